@@ -14,7 +14,7 @@ import { formatOf } from '../src/ca/key/format.ts';
 import { CaState } from '../src/ca/state/ca-state.ts';
 import { CA_TABLE } from '../src/ca/state/rows.ts';
 import { pemText } from '../src/ca/x509/pem.ts';
-import type { AuthorityView } from '../src/node/schemas/ca-schemas.ts';
+import type { AuthorityView } from '../src/schemas/ca-schemas.ts';
 import { dataDirPaths } from '../src/storage/datadir.ts';
 import { openStore } from '../src/storage/store.ts';
 import { systemClock } from '../src/system/system.ts';

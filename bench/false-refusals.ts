@@ -6,7 +6,7 @@
  * @module
  */
 import { createCipheriv } from 'node:crypto';
-import { HEAD_BYTES, sniffFormats } from '../src/mpc/formats/sniffing.ts';
+import { HEAD_BYTES, sniffFormats } from '../src/formats/sniffing.ts';
 
 const keystream = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16));
 const random = (size: number): Buffer => keystream.update(Buffer.alloc(size));

@@ -3,6 +3,8 @@
  * creating them through the daemons. Every host gets a share of each key and a replica of each file.
  */
 import { randomBytes } from 'node:crypto';
+import { entryName, type FileEntry, type FileItem } from '../src/backup/snapshot/files.ts';
+import { importFiles } from '../src/backup/snapshot/files-import.ts';
 import type { ClusterId, KeyId } from '../src/base/brands.ts';
 import { compareText } from '../src/base/bytes.ts';
 import { contentPin, encode } from '../src/base/codec.ts';
@@ -16,8 +18,6 @@ import { Keystore } from '../src/mpc/keys/keystore.ts';
 import { Secret } from '../src/mpc/secret.ts';
 import { encodedEd25519 } from '../src/mpc/suites/encoded-sodium.ts';
 import { sodiumField } from '../src/mpc/suites/sodium-field.ts';
-import { entryName, type FileEntry, type FileItem } from '../src/node/snapshot/files.ts';
-import { importFiles } from '../src/node/snapshot/files-import.ts';
 import { prepareDataDir } from '../src/storage/datadir.ts';
 import { loadIdentity } from '../src/storage/identity.ts';
 import { keySource } from '../src/storage/shares.ts';

@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { fingerprintOfKey } from '../src/access/ssh-signature.ts';
 import { connect } from '../src/client/node/connect.ts';
-import type { AccessResponse } from '../src/node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../src/schemas/access-schemas.ts';
 import { keyOf } from '../test/access/support.ts';
 import bundle from '../test/support/bundle.ts';
 import { Cluster } from '../test/support/cluster.ts';

@@ -83,7 +83,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/power-cut',
   'lan/records',
   'lan/versions',
-  'node/snapshot/files.long',
+  'backup/snapshot/files.long',
   'ucxl/versions/contents.long',
 ];
 

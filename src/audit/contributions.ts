@@ -6,8 +6,8 @@
  * A row has a size limit, so long lists continue in further rows of the same session.
  * @module
  */
-import { truncate } from '../mpc/formats/display-text.ts';
-import type { ParsedMessage } from '../mpc/formats/types.ts';
+import { truncate } from '../formats/display-text.ts';
+import type { ParsedMessage } from '../formats/types.ts';
 import { IDENTIFYING_FIELDS } from '../mpc/policy/identifying-fields.ts';
 import { redactText } from '../system/log/redact.ts';
 import {

@@ -4,10 +4,10 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { memoizeWeak } from '../base/memoize.ts';
+import { parseMessage } from '../formats/parse-message.ts';
+import { isStandardSuite } from '../formats/types.ts';
 import { decodeChange } from '../mpc/certificate/consents.ts';
 import { initialHistory } from '../mpc/certificate/history.ts';
-import { parseMessage } from '../mpc/formats/parse-message.ts';
-import { isStandardSuite } from '../mpc/formats/types.ts';
 import type { KeyEntry } from '../mpc/keys/key-entry.ts';
 import { validateCa } from '../mpc/policy/ca-config.ts';
 import { ANY, lifetimeOf, valuesOf } from '../mpc/policy/formats/limit.ts';

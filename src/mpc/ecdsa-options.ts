@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { ECDSA_HASHES } from './formats/types.ts';
+import { ECDSA_HASHES } from '../formats/types.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from './suite-sizes.ts';
 import { type EcdsaOptions, isEcdsaSuite, type SuiteName } from './types.ts';
 

@@ -27,10 +27,10 @@ import { fixesTiming, sharedSettings } from '../config/shared.ts';
 import { HIDDEN } from '../config/values.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
+import type { SettingChangeResponse } from '../schemas/setting-schemas.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { Resolver } from '../ucxl/resolver.ts';
 import type { Backends } from './records/backends.ts';
-import type { SettingChangeResponse } from './schemas/setting-schemas.ts';
 
 /**
  * The settings that this host announces to other members, so that they can detect configuration

@@ -3,10 +3,11 @@
  * lacks, and the keys that the newest backups of all hosts could not restore.
  * @module
  */
+
+import type { MadeBackup } from '../backup/maker.ts';
 import type { KeyId } from '../base/brands.ts';
-import type { MadeBackup } from '../node/backup/maker.ts';
 import type { Node } from '../node/node.ts';
-import type { BackupReport } from '../node/schemas/schemas.ts';
+import type { BackupReport } from '../schemas/schemas.ts';
 import { badShares, byRemedy, keysAtRisk, notRestorableRisk } from './key-risks.ts';
 import { riskFacts } from './risk-facts.ts';
 import { keysPhrase } from './risk-text.ts';

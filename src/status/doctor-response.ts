@@ -8,7 +8,7 @@ import type { Logger } from '../base/ports.ts';
 import type { Config } from '../config/config.ts';
 import type { MemberFacts, NodeFacts, Note } from '../net/diagnostics/types.ts';
 import { SYSTEM } from '../node/control-socket/find-socket.ts';
-import type { DiagnosisResponse } from '../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../schemas/schemas.ts';
 import { dataDirPaths } from '../storage/datadir.ts';
 import { plainHostKeys } from '../storage/host-keys.ts';
 import { diagnose } from './doctor/diagnose.ts';

@@ -8,7 +8,7 @@ import { escapeText } from '../base/escape.ts';
 import type { KeyView } from '../mpc/api/responses.ts';
 import { type Detail, timeText } from '../mpc/review/detail.ts';
 import { isDecryptionSuite } from '../mpc/types.ts';
-import type { KeyUsageResponse } from '../node/schemas/key-usage-schemas.ts';
+import type { KeyUsageResponse } from '../schemas/key-usage-schemas.ts';
 
 type Key = Pick<KeyView, 'name' | 'suite'>;
 

@@ -9,7 +9,7 @@ import { longestFirst, USE_LIMITS } from '../audit/key-use.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { KeyView, SessionResponse } from '../mpc/api/responses.ts';
 import type { HostReport, HostUsage } from '../node/key-usage.ts';
-import type { KeyUsageResponse } from '../node/schemas/key-usage-schemas.ts';
+import type { KeyUsageResponse } from '../schemas/key-usage-schemas.ts';
 import { usageDetails } from './key-usage-details.ts';
 
 export interface UsageSources {

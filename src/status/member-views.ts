@@ -9,7 +9,7 @@ import { decodeLeaderCertificate } from '../election/record/certificate.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
-import type { LeaderResponse, PeerResponse, RosterResponse } from '../node/schemas/schemas.ts';
+import type { LeaderResponse, PeerResponse, RosterResponse } from '../schemas/schemas.ts';
 
 /**
  * Describes the current leader.

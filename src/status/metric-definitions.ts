@@ -7,12 +7,12 @@
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { keysWithoutBackup } from '../backup/last-backup.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import { graceMs } from '../base/overload.ts';
 import { CA_PROBLEMS } from '../ca/health.ts';
 import { type KeyAge, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
-import { keysWithoutBackup } from '../node/backup/last-backup.ts';
 import type { Node } from '../node/node.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { ACCESS_PROBLEMS } from './access-facts.ts';

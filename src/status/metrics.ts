@@ -9,7 +9,7 @@ import type { BlockCounterName } from '../dht/blocks/counters.ts';
 import type { HealthStatus } from '../dht/health.ts';
 import type { PartyStats } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
-import type { BackendView } from '../node/schemas/schemas.ts';
+import type { BackendView } from '../schemas/schemas.ts';
 import { healthOf } from './health.ts';
 import { type MetricReading, readMetrics } from './metric-definitions.ts';
 import { MetricsText } from './metrics-text.ts';

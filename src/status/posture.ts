@@ -7,9 +7,9 @@
 import { deniedCalls } from '../audit/denied-calls.ts';
 import type { AuditQuery } from '../audit/schemas.ts';
 import type { Posture } from '../audit/score.ts';
+import { keysWithoutBackup } from '../backup/last-backup.ts';
 import type { Config } from '../config/config.ts';
 import { validityOf } from '../mpc/keys/key-age.ts';
-import { keysWithoutBackup } from '../node/backup/last-backup.ts';
 import type { Node } from '../node/node.ts';
 import { isEarlier } from '../system/version.ts';
 

@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { BackupGap } from '../backup/last-backup.ts';
+import { keysWithoutBackup, namesOfKeys } from '../backup/last-backup.ts';
 import type { PeerId } from '../base/brands.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import type { CaProblem } from '../ca/health.ts';
@@ -13,8 +15,6 @@ import type { RestoreStage } from '../net/announcement.ts';
 import type { Advice } from '../net/diagnostics/types.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
-import type { BackupGap } from '../node/backup/last-backup.ts';
-import { keysWithoutBackup, namesOfKeys } from '../node/backup/last-backup.ts';
 import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import { type AccessFacts, accessFacts } from './access-facts.ts';

@@ -7,7 +7,7 @@ import type { PeerId } from '../base/brands.ts';
 import { compareText, sha256 } from '../base/bytes.ts';
 import { routingTableOf } from '../net/peering/finder.ts';
 import type { Node } from '../node/node.ts';
-import type { ContactResponse } from '../node/schemas/dht-schemas.ts';
+import type { ContactResponse } from '../schemas/dht-schemas.ts';
 
 /** Returns the length of the common prefix of two peers' Kademlia IDs, in bits. */
 function bucketOf(self: PeerId, peer: PeerId): number {

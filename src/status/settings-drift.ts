@@ -11,7 +11,7 @@ import {
 } from '../config/shared.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
-import type { ClusterSettingsResponse } from '../node/schemas/setting-schemas.ts';
+import type { ClusterSettingsResponse } from '../schemas/setting-schemas.ts';
 
 type NodeView = Pick<Node, 'network'>;
 

@@ -9,7 +9,7 @@ import { keyRoutes } from '../../src/api/operations/keys.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { parsePermissions } from '../../src/auth/permissions.ts';
 import type { KeyId, PeerId } from '../../src/base/brands.ts';
-import { ageIdentity } from '../../src/mpc/formats/age-key.ts';
+import { ageIdentity } from '../../src/formats/age-key.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { loginKeyOf } from '../access/support.ts';
 import { ageFile } from '../mpc/protocols/decrypt/support.ts';

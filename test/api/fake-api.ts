@@ -13,8 +13,8 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { Channels } from '../../src/net/channels.ts';
 import type { HostUsage } from '../../src/node/key-usage.ts';
-import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
-import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
+import type { InviteRequest, JobRequest } from '../../src/schemas/schemas.ts';
+import type { TokenRequest } from '../../src/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { type FakeNode, KEY, PEER_A, PEER_B } from './fake-node.ts';
 

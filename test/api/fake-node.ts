@@ -17,8 +17,8 @@ import type {
   SignResponse,
 } from '../../src/mpc/api/responses.ts';
 import type { Node } from '../../src/node/node.ts';
-import type { OverviewResponse } from '../../src/node/schemas/overview-schemas.ts';
-import type { LinksResponse } from '../../src/node/schemas/record-link-schemas.ts';
+import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
+import type { LinksResponse } from '../../src/schemas/record-link-schemas.ts';
 import type {
   BackendView,
   InviteRequest,
@@ -28,9 +28,9 @@ import type {
   StatusResponse,
   TermView,
   VersionResponse,
-} from '../../src/node/schemas/schemas.ts';
-import type { AddressServices, SetupServices } from '../../src/node/schemas/services.ts';
-import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
+} from '../../src/schemas/schemas.ts';
+import type { AddressServices, SetupServices } from '../../src/schemas/services.ts';
+import type { TokenRequest } from '../../src/schemas/token-schemas.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { type Source, streamOf } from '../../src/ucxl/content.ts';

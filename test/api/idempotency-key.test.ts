@@ -1,7 +1,7 @@
 /** The `Idempotency-Key` header, with which clients retry a write. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { requestIdOf, writeRequestId } from '../../src/node/schemas/idempotency-key.ts';
-import type { WriteRequest } from '../../src/node/schemas/services.ts';
+import { requestIdOf, writeRequestId } from '../../src/schemas/idempotency-key.ts';
+import type { WriteRequest } from '../../src/schemas/services.ts';
 import { Harness } from './harness.ts';
 
 const HEX = '0123456789abcdef0123456789abcdef';

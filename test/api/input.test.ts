@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { decodeField, validate } from '../../src/api/core/input.ts';
 import { jobField } from '../../src/election/jobs/types.ts';
 import { denyRequest, trustRequest } from '../../src/mpc/api/requests.ts';
-import { mediaType, writeRequest } from '../../src/node/schemas/schemas.ts';
+import { mediaType, writeRequest } from '../../src/schemas/schemas.ts';
 
 // The CLI prints `details.wants` after the name of an option and a verb.
 it.each<[string, z.ZodType, unknown]>([

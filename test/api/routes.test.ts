@@ -4,9 +4,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
+import { ageIdentity } from '../../src/formats/age-key.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { ageIdentity } from '../../src/mpc/formats/age-key.ts';
-import { failure } from '../../src/node/schemas/schemas.ts';
+import { failure } from '../../src/schemas/schemas.ts';
 import {
   ENROLLMENT,
   JOB,

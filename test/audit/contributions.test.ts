@@ -2,8 +2,8 @@
 import { encodeFunctionData, erc20Abi, serializeTransaction, toBytes } from 'viem';
 import { expect, it } from 'vitest';
 import { contributionEvents } from '../../src/audit/contributions.ts';
-import { parseKeccakMessage } from '../../src/mpc/formats/ethereum/parse.ts';
-import { encodeJws, parseJws } from '../../src/mpc/formats/jws.ts';
+import { parseKeccakMessage } from '../../src/formats/ethereum/parse.ts';
+import { encodeJws, parseJws } from '../../src/formats/jws.ts';
 
 const session = { sessionId: 'aa', requester: 'self', key: 'pay', keyId: 'bb', messageHash: 'cc' };
 

@@ -13,13 +13,13 @@ import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts'
 import { type AuditEvent, decodeRow, encodeRow } from '../../src/audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';
 import type { PeerId } from '../../src/base/brands.ts';
-import { encodeJws } from '../../src/mpc/formats/jws.ts';
-import { parseMessage } from '../../src/mpc/formats/parse-message.ts';
-import type { ParsedMessage } from '../../src/mpc/formats/types.ts';
+import { encodeJws } from '../../src/formats/jws.ts';
+import { parseMessage } from '../../src/formats/parse-message.ts';
+import type { ParsedMessage } from '../../src/formats/types.ts';
 import { CA_CONFLICTS } from '../../src/mpc/policy/authority.ts';
 import { OWNER, runAs } from '../../src/system/limits/sender.ts';
 import { EventLog } from '../../src/system/log/events.ts';
-import { signed } from '../mpc/formats/vectors/vectors.ts';
+import { signed } from '../formats/vectors/vectors.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 import { directoryOf } from './world.ts';
 

@@ -7,7 +7,7 @@ import type { User } from '../../src/access/types.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
-import { sshFingerprint, sshKeyBlob } from '../../src/mpc/formats/ssh-key.ts';
+import { sshFingerprint, sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';

@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { API_BUDGETS } from '../../src/base/budgets.ts';
 import { jsonSyntaxError, parseJsonText } from '../../src/base/json-text.ts';
+import { readKeyFile } from '../../src/formats/files/read-key.ts';
+import { readSignatureFile } from '../../src/formats/files/read-signature.ts';
 import { parseJson } from '../../src/frontends/http/request.ts';
-import { readKeyFile } from '../../src/mpc/formats/files/read-key.ts';
-import { readSignatureFile } from '../../src/mpc/formats/files/read-signature.ts';
 import { keyFromJson } from '../../src/mpc/keys/key-package.ts';
 import { parseDecision } from '../../src/ucxl/decisions/decision.ts';
 

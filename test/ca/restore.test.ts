@@ -1,14 +1,14 @@
 /** Managed CAs in backups and snapshots, and the hosts that join after a restore. */
 import { describe, expect, it } from 'vitest';
+import { caItems } from '../../src/backup/authorities.ts';
+import { decryptBackup } from '../../src/backup/file.ts';
+import { CaImporter, caEntries, caPart } from '../../src/backup/snapshot/authorities.ts';
+import type { Entry } from '../../src/backup/snapshot/format.ts';
+import { caFingerprint } from '../../src/backup/snapshot/schedule-triggers.ts';
 import { CaState } from '../../src/ca/state/ca-state.ts';
 import { CA_TABLE, ROWS } from '../../src/ca/state/rows.ts';
 import { CA_LIMITS, DAY_MS, HOUR_MS } from '../../src/ca/types.ts';
-import { caItems } from '../../src/node/backup/authorities.ts';
-import { decryptBackup } from '../../src/node/backup/file.ts';
-import { CaImporter, caEntries, caPart } from '../../src/node/snapshot/authorities.ts';
-import type { Entry } from '../../src/node/snapshot/format.ts';
-import { caFingerprint } from '../../src/node/snapshot/schedule-triggers.ts';
-import { all, fileOf, passphrase, sourceOf } from '../node/backup/contents.ts';
+import { all, fileOf, passphrase, sourceOf } from '../backup/contents.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import { Lab } from './lab.ts';
 import { testCa } from './support.ts';

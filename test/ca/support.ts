@@ -8,10 +8,10 @@ import { serialFrom, validityFrom } from '../../src/ca/x509/fields.ts';
 import { x509Format } from '../../src/ca/x509/format.ts';
 import { commonName, EMPTY_NAME, hostAltName } from '../../src/ca/x509/names.ts';
 import { leafMessage, rootMessage } from '../../src/ca/x509/templates.ts';
-import { der, TAG } from '../../src/mpc/formats/der.ts';
-import { EXTENSION } from '../../src/mpc/formats/x509-ids.ts';
-import { encodeSigned } from '../../src/mpc/formats/x509-key.ts';
-import { encodeRequest } from '../../src/mpc/formats/x509-request.ts';
+import { der, TAG } from '../../src/formats/der.ts';
+import { EXTENSION } from '../../src/formats/x509-ids.ts';
+import { encodeSigned } from '../../src/formats/x509-key.ts';
+import { encodeRequest } from '../../src/formats/x509-request.ts';
 import type { CaConfig, X509CaConfig } from '../../src/mpc/types.ts';
 
 type Suite = 'ed25519' | 'ecdsa-p256';

@@ -10,7 +10,7 @@ import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { serveUi } from '../../src/cli/ui/server.ts';
 import { connect } from '../../src/client/node/connect.ts';
-import { sshKeyBlob } from '../../src/mpc/formats/ssh-key.ts';
+import { sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { listenAt } from '../../src/node/control-socket/socket.ts';
 import { inProcess, type Ran } from './harness.ts';
 

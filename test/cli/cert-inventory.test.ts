@@ -6,7 +6,7 @@ import { findCertificates } from '../../src/cli/commands/certificates/inventory.
 import { describeCa } from '../../src/cli/commands/certificates/show.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
-import type { CertificateEntry } from '../../src/node/schemas/ca-schemas.ts';
+import type { CertificateEntry } from '../../src/schemas/ca-schemas.ts';
 import { testCa } from '../ca/support.ts';
 
 const id = (n: number): string => n.toString(16).padStart(64, '0');

@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { requestIdOf } from '../../src/node/schemas/idempotency-key.ts';
+import { requestIdOf } from '../../src/schemas/idempotency-key.ts';
 import { checkDecision } from '../../src/ucxl/decisions/decision.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { Harness } from '../api/harness.ts';

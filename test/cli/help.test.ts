@@ -6,7 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { manualPage } from '../../scripts/package/manual.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';

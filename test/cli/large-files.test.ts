@@ -17,7 +17,7 @@ import { run } from '../../src/cli/run.ts';
 import type { Io } from '../../src/cli/terminal/context.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { limitForOldHosts } from '../../src/node/records/old-hosts.ts';
-import type { PutRequest } from '../../src/node/schemas/services.ts';
+import type { PutRequest } from '../../src/schemas/services.ts';
 import { PEER_A } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { eventLine } from '../../src/cli/terminal/event-text.ts';
 import { table } from '../../src/cli/terminal/text.ts';
-import type { PeerResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { PeerResponse, StatusResponse } from '../../src/schemas/schemas.ts';
 import { type FakeNode, JOB, LEADER, PEER_A, PEER_B, TERMS } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran, start } from './harness.ts';

@@ -16,8 +16,8 @@ import {
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { minisignKeyText } from '../../src/mpc/formats/files/minisign.ts';
-import { FILE_FORMATS } from '../../src/mpc/formats/files/types.ts';
+import { minisignKeyText } from '../../src/formats/files/minisign.ts';
+import { FILE_FORMATS } from '../../src/formats/files/types.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { overviewScreen } from '../../src/cli/commands/texts/overview-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
-import type { OverviewResponse } from '../../src/node/schemas/overview-schemas.ts';
+import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
 import { PEER_A } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { PAGE } from '../ucxl/versions/support.ts';

@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
-import type { BackendView } from '../../src/node/schemas/schemas.ts';
+import type { BackendView } from '../../src/schemas/schemas.ts';
 import {
   backendOf,
   FAST_FALLBACK,

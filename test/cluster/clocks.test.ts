@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
 

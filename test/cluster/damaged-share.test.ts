@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { loseShare } from '../support/lost-share.ts';
 

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { HistoryEntryView, PutResponse } from '../../src/node/schemas/schemas.ts';
+import type { HistoryEntryView, PutResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';

@@ -18,7 +18,7 @@ import { sha256, toHex } from '../../src/base/bytes.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import { openResult } from '../../src/mpc/protocols/sign/machine/result.ts';
-import { members, typedMessage } from '../mpc/formats/ethereum-requests.ts';
+import { members, typedMessage } from '../formats/ethereum-requests.ts';
 import { withApprovals } from '../support/approvals.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { agree, type } from '../support/doc-shell.ts';

@@ -18,7 +18,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { TOOLS } from '../../src/cli/mcp/tools.ts';
 import { run as runCli } from '../../src/cli/run.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
-import type { HistoryEntryView } from '../../src/node/schemas/schemas.ts';
+import type { HistoryEntryView } from '../../src/schemas/schemas.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
 import { inProcess, type Ran, start } from '../cli/harness.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';

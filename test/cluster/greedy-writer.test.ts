@@ -1,7 +1,7 @@
 /** Write rate limiting: one member writes as fast as it can while the others work normally. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { PutResponse, ResolveResponse } from '../../src/node/schemas/schemas.ts';
+import type { PutResponse, ResolveResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 

@@ -8,7 +8,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { bzzzPath, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 

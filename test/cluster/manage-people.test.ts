@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { AccessResponse } from '../../src/node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../../src/schemas/access-schemas.ts';
 import { bzzzPath, Cluster, run, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';

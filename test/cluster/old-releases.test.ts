@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { UPGRADE_PATH } from '../../src/base/hints.ts';
-import type { RosterResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { RosterResponse, StatusResponse } from '../../src/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
   commitOf,

@@ -3,7 +3,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { framesReceived } from '../support/metrics/frames.ts';
 

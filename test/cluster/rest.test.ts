@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
-import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
   agreedLeader,

@@ -7,8 +7,8 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SignResponse } from '../../src/mpc/api/responses.ts';
-import type { ReplicasResponse } from '../../src/node/schemas/dht-schemas.ts';
-import type { PutResponse } from '../../src/node/schemas/schemas.ts';
+import type { ReplicasResponse } from '../../src/schemas/dht-schemas.ts';
+import type { PutResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS, mapConcurrently } from '../support/records.ts';

@@ -9,7 +9,7 @@ import { toBzzzError } from '../../src/base/errors.ts';
 import { formatOf } from '../../src/ca/key/format.ts';
 import { readList, type SignedList } from '../../src/ca/state/revocations.ts';
 import { caFromJson } from '../../src/mpc/ca-json.ts';
-import type { AuthorityView } from '../../src/node/schemas/ca-schemas.ts';
+import type { AuthorityView } from '../../src/schemas/ca-schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';

@@ -3,7 +3,7 @@
  * daemons, following docs/how-to/manage-hosts.md.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { RosterEntryView } from '../../src/node/schemas/schemas.ts';
+import type { RosterEntryView } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import {

@@ -3,7 +3,7 @@
  * tests observe the first daemon, and stop the other two to simulate a network failure.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { PutResponse } from '../../src/node/schemas/schemas.ts';
+import type { PutResponse } from '../../src/schemas/schemas.ts';
 import {
   type BackendName,
   backendOf,

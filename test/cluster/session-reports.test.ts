@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import type { ResolveResponse } from '../../src/node/schemas/schemas.ts';
+import type { ResolveResponse } from '../../src/schemas/schemas.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { registryAddress } from '../../src/ucxl/protocol-addresses.ts';
 import { Cluster, until } from '../support/cluster.ts';

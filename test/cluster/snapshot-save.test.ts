@@ -12,13 +12,13 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { openSnapshot } from '../../src/node/snapshot/read.ts';
+import { openSnapshot } from '../../src/backup/snapshot/read.ts';
 import { inProcess, type Ran } from '../cli/harness.ts';
 import { Cluster, type RunResult, run, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
 
-const FOREIGN = join(import.meta.dirname, '../node/snapshot/vectors/lab.snap');
+const FOREIGN = join(import.meta.dirname, '../backup/snapshot/vectors/lab.snap');
 let cluster: Cluster;
 const at = (name: string): string => join(cluster.home, name);
 const saved = (): string[] => readdirSync(cluster.home).filter((name) => name.startsWith('lab.'));

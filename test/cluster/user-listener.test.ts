@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { HOSTS_HEADER, hostsDigest } from '../../src/access/hosts-digest.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
 import type { ClusterId } from '../../src/base/brands.ts';
-import type { AccessResponse } from '../../src/node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../../src/schemas/access-schemas.ts';
 import { admin, firstList, signedBy, user } from '../access/support.ts';
 import { type ApiHost, clientOf, listBody, logIn, tryLogIn } from '../auth/user-client.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';

@@ -1,7 +1,7 @@
 /** `dht peers` and `dht find` on six hosts, of which five hold each record. */
 import { randomBytes } from 'node:crypto';
 import { beforeAll, expect, it } from 'vitest';
-import type { ContactResponse, ReplicasResponse } from '../../src/node/schemas/dht-schemas.ts';
+import type { ContactResponse, ReplicasResponse } from '../../src/schemas/dht-schemas.ts';
 import { type Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';

@@ -1,6 +1,6 @@
 /** The registry records at the well-known addresses of hosts. */
 import { beforeAll, expect, it } from 'vitest';
-import type { DiscoverResponse, ResolveResponse } from '../../src/node/schemas/schemas.ts';
+import type { DiscoverResponse, ResolveResponse } from '../../src/schemas/schemas.ts';
 import type { Cluster, TestNode } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { TestNode, until } from '../support/cluster.ts';
 import { lanMissing } from '../support/netns.ts';
 

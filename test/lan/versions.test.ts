@@ -1,10 +1,6 @@
 /** Versioned writes on five hosts in network namespaces, with and without partitions. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type {
-  HistoryEntryView,
-  PutResponse,
-  ResolveResponse,
-} from '../../src/node/schemas/schemas.ts';
+import type { HistoryEntryView, PutResponse, ResolveResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { steadyClock } from '../support/steady-clock.ts';

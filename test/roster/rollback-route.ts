@@ -2,12 +2,8 @@
 import { rosterHistoryRoutes } from '../../src/api/operations/roster-history.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { MemberNames, type MemberNamesDeps } from '../../src/net/members/names.ts';
-import type {
-  RollbackBody,
-  RollbackResponse,
-  RosterEntryView,
-} from '../../src/node/schemas/schemas.ts';
 import type { Chain } from '../../src/roster/chain.ts';
+import type { RollbackBody, RollbackResponse, RosterEntryView } from '../../src/schemas/schemas.ts';
 
 /** The host knows no announced names, as after many membership changes. */
 function contextOf(chain: Chain, self: PeerId): never {

@@ -9,7 +9,7 @@ import { OutageTracker } from '../../src/status/notify/notifier.ts';
 import type { RiskFacts } from '../../src/status/risk-facts.ts';
 import { risksOf } from '../../src/status/risks.ts';
 import { admin, firstList, user } from '../access/support.ts';
-import { edited } from '../node/backup/lists.ts';
+import { edited } from '../backup/lists.ts';
 import { QUIET_FACTS } from '../support/key-facts.ts';
 
 const DAY = 86_400_000;

@@ -28,8 +28,8 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/suites/resharing.ts': 'splits a share into subshares, and adds subshares',
   'src/mpc/suites/share-proof.ts': 'proves knowledge of a share',
   'src/mpc/suites/signing.ts': 'computes FROST nonces and signature shares',
-  'src/node/backup/format-v1.ts': 'encrypts shares for a backup',
-  'src/node/backup/format-v2.ts': 'encrypts shares for a backup',
+  'src/backup/format-v1.ts': 'encrypts shares for a backup',
+  'src/backup/format-v2.ts': 'encrypts shares for a backup',
 };
 
 const root = resolve(import.meta.dirname, '../..');

@@ -9,6 +9,7 @@ const LAYERS = [
   'base',
   'access',
   'client',
+  'formats',
   'roster',
   'dht',
   'ucxl',
@@ -21,6 +22,8 @@ const LAYERS = [
   'audit',
   'auth',
   'net',
+  'schemas',
+  'backup',
   'node',
   'status',
   'api',
@@ -257,7 +260,7 @@ describe('the source tree', () => {
 it('the daemon imports nothing on demand, because an upgrade deletes its files while it runs', () => {
   const served = all.filter(
     (file) =>
-      layerOf(file) >= LAYERS.indexOf('roster') &&
+      layerOf(file) >= LAYERS.indexOf('formats') &&
       layerOf(file) <= LAYERS.indexOf('frontends') &&
       // Only clients load this file.
       file !== 'src/auth/credentials/saved-login.ts' &&

@@ -39,14 +39,14 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   ],
   'is content, named by its hash: one content has one list': ['src/dht/blocks/list.ts'],
   'is a backup: a host that skipped a part of it would lose that part': [
-    'src/node/backup/abstention.ts',
-    'src/node/backup/contents.ts',
-    'src/node/backup/format-v1.ts',
-    'src/node/backup/format-v2.ts',
-    'src/node/backup/host-state.ts',
-    'src/node/backup/key.ts',
-    'src/node/backup/last-backup.ts',
-    'src/node/snapshot/files.ts itemSchema',
+    'src/backup/abstention.ts',
+    'src/backup/contents.ts',
+    'src/backup/format-v1.ts',
+    'src/backup/format-v2.ts',
+    'src/backup/host-state.ts',
+    'src/backup/key.ts',
+    'src/backup/last-backup.ts',
+    'src/backup/snapshot/files.ts itemSchema',
   ],
   'comes from an ACME client': [
     'src/ca/acme/certificate.ts',
@@ -95,7 +95,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/audit/violations.ts',
     'src/api/',
     'src/frontends/http/',
-    'src/node/schemas/',
+    'src/schemas/',
   ],
 };
 

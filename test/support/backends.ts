@@ -2,7 +2,7 @@
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { HealthStatus } from '../../src/dht/health.ts';
-import type { BackendView, PutResponse, ResolveResponse } from '../../src/node/schemas/schemas.ts';
+import type { BackendView, PutResponse, ResolveResponse } from '../../src/schemas/schemas.ts';
 import { type TestNode, until } from './cluster.ts';
 
 export const COMPONENTS = ['dht', 'discovery', 'resolver', 'sync'] as const;

@@ -1,5 +1,5 @@
 /** Runs `bzzz doctor` on the hosts of a virtual LAN. */
-import type { DiagnosisResponse } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../src/schemas/schemas.ts';
 import { run, type TestNode } from './cluster.ts';
 
 export type Findings = DiagnosisResponse['findings'];

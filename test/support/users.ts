@@ -17,7 +17,7 @@ import { toBase64 } from '../../src/base/base64.ts';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { sha256 } from '../../src/base/bytes.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
-import type { AccessResponse } from '../../src/node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../../src/schemas/access-schemas.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { bzzzPath, type Cluster, type RunResult, run, until } from './cluster.ts';
 

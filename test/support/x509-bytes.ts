@@ -1,17 +1,17 @@
 /** Encodes X.509 names, certificates and revocation lists as a certificate authority would. */
-import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
+import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/formats/der.ts';
 import {
   type Certificate,
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
-} from '../../src/mpc/formats/x509-cert.ts';
+} from '../../src/formats/x509-cert.ts';
 import {
   ED25519,
   type Extension,
   encodeExtensions,
   encodeTime,
-} from '../../src/mpc/formats/x509-parts.ts';
+} from '../../src/formats/x509-parts.ts';
 
 const IDS: Readonly<Record<string, string>> = {
   CN: '2.5.4.3',

@@ -13,7 +13,7 @@ import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';
 import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
 import type { Node } from '../../node/node.ts';
-import { pendingContent, pendingRequest } from '../../node/schemas/approval-schemas.ts';
+import { pendingContent, pendingRequest } from '../../schemas/approval-schemas.ts';
 import { decodeField } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 

@@ -19,7 +19,7 @@ import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../node/schemas/ca-schemas.ts';
+import * as s from '../../schemas/ca-schemas.ts';
 import type { NodeContext } from '../core/context.ts';
 import { countParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';

@@ -21,7 +21,7 @@ import { caUrlOf } from '../../mpc/policy/ca-config.ts';
 import { valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../node/schemas/ca-schemas.ts';
+import * as s from '../../schemas/ca-schemas.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { decodeField } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';

@@ -9,7 +9,7 @@ import { backendMetrics } from '../../base/backend-metrics.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Config } from '../../config/config.ts';
-import * as s from '../../node/schemas/schemas.ts';
+import * as s from '../../schemas/schemas.ts';
 import { metricsInput, prometheusText } from '../../status/metrics.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 

@@ -5,8 +5,8 @@
 import { z } from 'zod';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { addressOf } from '../../node/records/content.ts';
-import { contact, replicas } from '../../node/schemas/dht-schemas.ts';
-import * as s from '../../node/schemas/schemas.ts';
+import { contact, replicas } from '../../schemas/dht-schemas.ts';
+import * as s from '../../schemas/schemas.ts';
 import { contactsOf } from '../../status/routing-table.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { operation, type RouteTable } from '../core/operation.ts';

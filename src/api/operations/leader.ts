@@ -10,7 +10,7 @@ import type { TermRecord } from '../../election/history.ts';
 import { jobViewSchema } from '../../election/jobs/types.ts';
 import { checkRefreshJob } from '../../node/leader-tasks/refreshes.ts';
 import { type Node, removedError } from '../../node/node.ts';
-import * as s from '../../node/schemas/schemas.ts';
+import * as s from '../../schemas/schemas.ts';
 import { leaderOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';

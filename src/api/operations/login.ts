@@ -8,7 +8,7 @@ import type { User } from '../../access/types.ts';
 import { type Grant, loginOf } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../node/schemas/access-schemas.ts';
+import * as s from '../../schemas/access-schemas.ts';
 import { decodeField } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 

@@ -5,6 +5,7 @@
 
 import { z } from 'zod';
 import { actorOf, limitedReader, maySeeKey } from '../../auth/scope.ts';
+import { backupStatus } from '../../backup/status.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -14,11 +15,10 @@ import { HIDDEN } from '../../base/setting-values.ts';
 import { describeConfig } from '../../config/config.ts';
 import { emptyGuardWarnings } from '../../config/empty-guards.ts';
 import { healthStatus } from '../../dht/health.ts';
-import { backupStatus } from '../../node/backup/status.ts';
 import type { Node } from '../../node/node.ts';
-import { overview, overviewQuery } from '../../node/schemas/overview-schemas.ts';
-import * as s from '../../node/schemas/schemas.ts';
-import * as settingSchemas from '../../node/schemas/setting-schemas.ts';
+import { overview, overviewQuery } from '../../schemas/overview-schemas.ts';
+import * as s from '../../schemas/schemas.ts';
+import * as settingSchemas from '../../schemas/setting-schemas.ts';
 import { backupReport } from '../../status/backup-report.ts';
 import { diagnosisOf } from '../../status/doctor-response.ts';
 import { healthOf } from '../../status/health.ts';

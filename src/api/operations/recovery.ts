@@ -11,7 +11,7 @@ import { expiryOf } from '../../mpc/protection/pass.ts';
 import { sealSetCodec } from '../../mpc/redundancy/seal-set.ts';
 import { Secret } from '../../mpc/secret.ts';
 import { recoveryListView, setRecoveryList } from '../../node/recovery-list.ts';
-import * as s from '../../node/schemas/recovery-schemas.ts';
+import * as s from '../../schemas/recovery-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** How long `unlock` waits for receipts, which reveal a share that was damaged unnoticed. */

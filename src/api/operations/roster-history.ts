@@ -11,7 +11,6 @@ import { BzzzError } from '../../base/errors.ts';
 import { LAST_INSTANT_MS } from '../../base/limits.ts';
 import { resolvePreferring } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../node/schemas/schemas.ts';
 import type { Entry } from '../../roster/entry.ts';
 import {
   chainAt,
@@ -20,6 +19,7 @@ import {
   type RollbackRequest,
   storedChain,
 } from '../../roster/rollback.ts';
+import * as s from '../../schemas/schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** The most entries in one response. */

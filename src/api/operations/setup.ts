@@ -5,7 +5,7 @@
  */
 
 import { API_BUDGETS } from '../../base/budgets.ts';
-import * as s from '../../node/schemas/schemas.ts';
+import * as s from '../../schemas/schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 const initCluster = operation({

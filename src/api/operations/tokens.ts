@@ -14,7 +14,7 @@ import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { defaultTokenName } from '../../base/named-token.ts';
 import { formatToken } from '../../base/token-text.ts';
-import * as s from '../../node/schemas/token-schemas.ts';
+import * as s from '../../schemas/token-schemas.ts';
 import { series } from '../../ucxl/address.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import { flagParam } from '../core/input.ts';

@@ -22,11 +22,11 @@ import {
 } from '../../ca/x509/fields.ts';
 import { commonName, hostAltName } from '../../ca/x509/names.ts';
 import { pemText } from '../../ca/x509/pem.ts';
-import { der, TAG } from '../../mpc/formats/der.ts';
-import { encodeCertificate } from '../../mpc/formats/x509-cert.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { encodeSigned, signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
-import type { Certificate } from '../../mpc/formats/x509-parts.ts';
+import { der, TAG } from '../../formats/der.ts';
+import { encodeCertificate } from '../../formats/x509-cert.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { encodeSigned, signatureAlgorithm } from '../../formats/x509-key.ts';
+import type { Certificate } from '../../formats/x509-parts.ts';
 
 export interface CertificateOptions {
   readonly key: KeyObject;

@@ -5,11 +5,11 @@
  */
 import { z } from 'zod';
 import { memoizeLast, memoizeWeak } from '../../base/memoize.ts';
-import { x509KeyProblem } from '../../mpc/formats/subject-key.ts';
-import { readCertificate } from '../../mpc/formats/x509-cert.ts';
-import { altNameText } from '../../mpc/formats/x509-names.ts';
-import { readName } from '../../mpc/formats/x509-parts.ts';
-import { readRequest } from '../../mpc/formats/x509-request.ts';
+import { x509KeyProblem } from '../../formats/subject-key.ts';
+import { readCertificate } from '../../formats/x509-cert.ts';
+import { altNameText } from '../../formats/x509-names.ts';
+import { readName } from '../../formats/x509-parts.ts';
+import { readRequest } from '../../formats/x509-request.ts';
 import { type AcmeRule, acmeRulesOf } from '../managed-key.ts';
 import type { CaState } from '../state/ca-state.ts';
 import type { Chain, ManagedKey } from '../types.ts';

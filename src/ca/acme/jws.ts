@@ -10,7 +10,7 @@ import { sha256, utf8Bytes } from '../../base/bytes.ts';
 import { check } from '../../base/codec.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
-import { x509KeyProblem } from '../../mpc/formats/subject-key.ts';
+import { x509KeyProblem } from '../../formats/subject-key.ts';
 import { Problem } from './problem.ts';
 
 export const toBase64Url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');

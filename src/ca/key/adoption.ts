@@ -6,10 +6,10 @@
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { limitText } from '../../base/size-text.ts';
+import { DerReader, TAG } from '../../formats/der.ts';
+import { readRevocationList } from '../../formats/x509-crl.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
-import { DerReader, TAG } from '../../mpc/formats/der.ts';
-import { readRevocationList } from '../../mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
 import { listTime, readList, type SignedList } from '../state/revocations.ts';
 import { CA_LIMITS, type Chain } from '../types.ts';

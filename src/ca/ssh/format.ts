@@ -8,18 +8,18 @@ import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto
 import { equalBytes } from '../../base/bytes.ts';
 import { encodeSshSig } from '../../base/ssh-signature.ts';
 import { SshWriter } from '../../base/ssh-wire.ts';
-import { quote } from '../../mpc/formats/display-text.ts';
-import { ecdsaSpki } from '../../mpc/formats/ecdsa-public-key.ts';
-import { readSshSignature, sshSignatureText } from '../../mpc/formats/files/ssh.ts';
-import { fullName } from '../../mpc/formats/full-name.ts';
-import { decode, KINDS, splitSshCertificate } from '../../mpc/formats/ssh-cert.ts';
+import { quote } from '../../formats/display-text.ts';
+import { ecdsaSpki } from '../../formats/ecdsa-public-key.ts';
+import { readSshSignature, sshSignatureText } from '../../formats/files/ssh.ts';
+import { fullName } from '../../formats/full-name.ts';
+import { decode, KINDS, splitSshCertificate } from '../../formats/ssh-cert.ts';
 import {
   readSshSignatureBlob,
   SSH_P256,
   sshKeyBlob,
   sshKeyType,
   sshSignatureBlob,
-} from '../../mpc/formats/ssh-key.ts';
+} from '../../formats/ssh-key.ts';
 import type { CaFormat, Leaf, ListContent, ManagedKey } from '../types.ts';
 import { isSshSerial, listText, readListText } from './list.ts';
 

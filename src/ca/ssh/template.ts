@@ -5,9 +5,9 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
-import { encodeSshCertificate, KINDS, parseSshCertificate } from '../../mpc/formats/ssh-cert.ts';
-import { CERTIFICATE_TYPES, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
-import type { ParsedMessage } from '../../mpc/formats/types.ts';
+import { encodeSshCertificate, KINDS, parseSshCertificate } from '../../formats/ssh-cert.ts';
+import { CERTIFICATE_TYPES, sshKeyBlob } from '../../formats/ssh-key.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { covers } from '../../mpc/policy/formats/limits.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';

@@ -2,12 +2,12 @@
  * Encodes and reads the certificate revocation lists (CRLs) of a managed CA (RFC 5280 §5).
  * @module
  */
-import { DerReader, der, derInteger, readSequence, TAG } from '../../mpc/formats/der.ts';
-import { encodeRevocationList, readRevocationList } from '../../mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
-import { encodeTime, readTime, serialText } from '../../mpc/formats/x509-parts.ts';
-import { revocationListProblem } from '../../mpc/formats/x509-profile.ts';
+import { DerReader, der, derInteger, readSequence, TAG } from '../../formats/der.ts';
+import { encodeRevocationList, readRevocationList } from '../../formats/x509-crl.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { signatureAlgorithm } from '../../formats/x509-key.ts';
+import { encodeTime, readTime, serialText } from '../../formats/x509-parts.ts';
+import { revocationListProblem } from '../../formats/x509-profile.ts';
 import type { CaFormat, ListContent, Serial } from '../types.ts';
 import { authorityKeyId, extensionOf } from './fields.ts';
 import { isSameName } from './names.ts';

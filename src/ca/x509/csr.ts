@@ -4,12 +4,12 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { der, readSequence, TAG } from '../../mpc/formats/der.ts';
-import { x509KeyProblem } from '../../mpc/formats/subject-key.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { altNameText, isValidAltName, MAX_NAMES, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
-import { readName } from '../../mpc/formats/x509-parts.ts';
-import { type ParsedRequest, readRequest } from '../../mpc/formats/x509-request.ts';
+import { der, readSequence, TAG } from '../../formats/der.ts';
+import { x509KeyProblem } from '../../formats/subject-key.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { altNameText, isValidAltName, MAX_NAMES, NAME_TAGS } from '../../formats/x509-names.ts';
+import { readName } from '../../formats/x509-parts.ts';
+import { type ParsedRequest, readRequest } from '../../formats/x509-request.ts';
 import { extensionOf, type LeafContent } from './fields.ts';
 import { encodeAltName, parseSubject } from './names.ts';
 import { DAMAGED, decodeOne, invalidFile, signatureProblem } from './pem.ts';

@@ -13,16 +13,11 @@ import {
   oidText,
   readSequence,
   TAG,
-} from '../../mpc/formats/der.ts';
-import { EXTENSION, PURPOSES } from '../../mpc/formats/x509-ids.ts';
-import { NAME_TAGS } from '../../mpc/formats/x509-names.ts';
-import {
-  type Certificate,
-  type Extension,
-  nameText,
-  readName,
-} from '../../mpc/formats/x509-parts.ts';
-import { KEY_USAGES } from '../../mpc/formats/x509-rights.ts';
+} from '../../formats/der.ts';
+import { EXTENSION, PURPOSES } from '../../formats/x509-ids.ts';
+import { NAME_TAGS } from '../../formats/x509-names.ts';
+import { type Certificate, type Extension, nameText, readName } from '../../formats/x509-parts.ts';
+import { KEY_USAGES } from '../../formats/x509-rights.ts';
 
 /** Certificates and lists are backdated for clients whose clocks are behind. */
 export const BACKDATE_MS = 5 * 60_000;

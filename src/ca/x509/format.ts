@@ -2,8 +2,8 @@
  * The X.509 implementation of {@link CaFormat}.
  * @module
  */
-import { readCertificate } from '../../mpc/formats/x509-cert.ts';
-import { encodeSigned } from '../../mpc/formats/x509-key.ts';
+import { readCertificate } from '../../formats/x509-cert.ts';
+import { encodeSigned } from '../../formats/x509-key.ts';
 import type { CaFormat } from '../types.ts';
 import { crlMessage, isX509Serial, readCrl } from './crl.ts';
 import { isSameName } from './names.ts';

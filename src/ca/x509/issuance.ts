@@ -4,10 +4,10 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { parseMessage } from '../../mpc/formats/parse-message.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { altNameText, readAltNames } from '../../mpc/formats/x509-names.ts';
-import { type Certificate, serialText } from '../../mpc/formats/x509-parts.ts';
+import { parseMessage } from '../../formats/parse-message.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { altNameText, readAltNames } from '../../formats/x509-names.ts';
+import { type Certificate, serialText } from '../../formats/x509-parts.ts';
 import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
 import { isAcmeRule } from '../../mpc/policy/formats/x509-limits.ts';

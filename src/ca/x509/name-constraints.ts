@@ -10,10 +10,10 @@ import {
   der,
   readSequence,
   TAG,
-} from '../../mpc/formats/der.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { altNameText, isValidAltName, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
-import { type Certificate, readName } from '../../mpc/formats/x509-parts.ts';
+} from '../../formats/der.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { altNameText, isValidAltName, NAME_TAGS } from '../../formats/x509-names.ts';
+import { type Certificate, readName } from '../../formats/x509-parts.ts';
 import { extensionOf, subjectText } from './fields.ts';
 import { comparableName } from './names.ts';
 

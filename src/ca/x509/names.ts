@@ -7,9 +7,9 @@
 import { domainToASCII } from 'node:url';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { der, derOid, TAG } from '../../mpc/formats/der.ts';
-import { isIpAddress, isValidAltName, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
-import { ATTRIBUTES, readName } from '../../mpc/formats/x509-parts.ts';
+import { der, derOid, TAG } from '../../formats/der.ts';
+import { isIpAddress, isValidAltName, NAME_TAGS } from '../../formats/x509-names.ts';
+import { ATTRIBUTES, readName } from '../../formats/x509-parts.ts';
 
 /** The upper bound of a common name or an organization (RFC 5280, appendix A.1). */
 const MAX_VALUE_LENGTH = 64;

@@ -16,12 +16,12 @@ import {
   oidText,
   readSequence,
   TAG,
-} from '../../mpc/formats/der.ts';
-import { base64Lines, fromBase64, readArmour } from '../../mpc/formats/files/armour.ts';
-import { fileKind } from '../../mpc/formats/files/file-kind.ts';
-import { pastedText } from '../../mpc/formats/files/pasted-text.ts';
-import { readCertificate } from '../../mpc/formats/x509-cert.ts';
-import type { Certificate } from '../../mpc/formats/x509-parts.ts';
+} from '../../formats/der.ts';
+import { base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
+import { fileKind } from '../../formats/files/file-kind.ts';
+import { pastedText } from '../../formats/files/pasted-text.ts';
+import { readCertificate } from '../../formats/x509-cert.ts';
+import type { Certificate } from '../../formats/x509-parts.ts';
 
 /** The PEM label of each kind of file (RFC 7468). */
 export const LABELS = {

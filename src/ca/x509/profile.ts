@@ -1,23 +1,23 @@
 /**
  * What the holders of a managed CA require of its certificates, whatever the key's rules allow. It
- * extends the profile of all keys (mpc/formats/x509-profile.ts).
+ * extends the profile of all keys (formats/x509-profile.ts).
  * @module
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { quote, truncate } from '../../mpc/formats/display-text.ts';
-import { fullName } from '../../mpc/formats/full-name.ts';
-import { decode, readCertificate } from '../../mpc/formats/x509-cert.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { altNameText, isIpAddress, readAltNames } from '../../mpc/formats/x509-names.ts';
+import { quote, truncate } from '../../formats/display-text.ts';
+import { fullName } from '../../formats/full-name.ts';
+import { decode, readCertificate } from '../../formats/x509-cert.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { altNameText, isIpAddress, readAltNames } from '../../formats/x509-names.ts';
 import {
   type Certificate,
   type Extension,
   encodeExtensions,
   readName,
-} from '../../mpc/formats/x509-parts.ts';
-import { certificateProblem } from '../../mpc/formats/x509-profile.ts';
-import { isAuthority, readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
+} from '../../formats/x509-parts.ts';
+import { certificateProblem } from '../../formats/x509-profile.ts';
+import { isAuthority, readPurposes, readUsages } from '../../formats/x509-rights.ts';
 import { CA_LIMITS, type Chain, HOUR_MS, type Leaf } from '../types.ts';
 import {
   checkPath,

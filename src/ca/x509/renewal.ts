@@ -5,9 +5,9 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileBytes, fileText } from '../../base/file-text.ts';
-import { base64Lines, fromBase64, readArmour } from '../../mpc/formats/files/armour.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { type Certificate, serialText } from '../../mpc/formats/x509-parts.ts';
+import { base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { type Certificate, serialText } from '../../formats/x509-parts.ts';
 import { CA_LIMITS, DAY_MS, type ListContent, MINUTE_MS } from '../types.ts';
 import { isCa, isLegacyRoot } from './chain.ts';
 import { BACKDATE_MS, extensionOf, leafKeyUsage, type Validity } from './fields.ts';

@@ -4,12 +4,12 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { DerReader, type DerValue, readSequence } from '../../mpc/formats/der.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { altNameText, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
-import { type Extension, readExtensions, readName } from '../../mpc/formats/x509-parts.ts';
-import { EXTENSION_REQUEST, type ParsedRequest } from '../../mpc/formats/x509-request.ts';
-import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
+import { DerReader, type DerValue, readSequence } from '../../formats/der.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { altNameText, NAME_TAGS } from '../../formats/x509-names.ts';
+import { type Extension, readExtensions, readName } from '../../formats/x509-parts.ts';
+import { EXTENSION_REQUEST, type ParsedRequest } from '../../formats/x509-request.ts';
+import { readPurposes, readUsages } from '../../formats/x509-rights.ts';
 import { isCa } from './chain.ts';
 import { extensionOf, subjectText } from './fields.ts';
 import type { Named } from './name-constraints.ts';

@@ -5,12 +5,12 @@
  */
 import { taggedHash } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { SigningKey } from '../../mpc/formats/types.ts';
-import { encodeCertificate } from '../../mpc/formats/x509-cert.ts';
-import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
-import { publicKeyInfo, signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
-import { type Certificate, type Extension, encodeTime } from '../../mpc/formats/x509-parts.ts';
-import { encodeRequest } from '../../mpc/formats/x509-request.ts';
+import type { SigningKey } from '../../formats/types.ts';
+import { encodeCertificate } from '../../formats/x509-cert.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import { publicKeyInfo, signatureAlgorithm } from '../../formats/x509-key.ts';
+import { type Certificate, type Extension, encodeTime } from '../../formats/x509-parts.ts';
+import { encodeRequest } from '../../formats/x509-request.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
 import { type Chain, CLOCK_SKEW_MS, DAY_MS, type ManagedKey } from '../types.ts';
 import {

@@ -9,15 +9,15 @@ import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { escapeText } from '../../base/escape.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { describeRaw, rawMessage } from '../../mpc/formats/raw.ts';
-import type { RequestSummary } from '../../mpc/formats/types.ts';
-import { ECDSA_HASHES } from '../../mpc/formats/types.ts';
+import { describeRaw, rawMessage } from '../../formats/raw.ts';
+import type { RequestSummary } from '../../formats/types.ts';
+import { ECDSA_HASHES } from '../../formats/types.ts';
 import { parseEcdsaOptions } from '../../mpc/policy/ecdsa-request.ts';
 import { hashRequest } from '../../mpc/policy/request.ts';
 import { decryptionSummary } from '../../mpc/review/decryption.ts';
 import { type Detail, listRow, row } from '../../mpc/review/detail.ts';
 import { requestDetails } from '../../mpc/review/message.ts';
-import { pendingContent } from '../../node/schemas/approval-schemas.ts';
+import { pendingContent } from '../../schemas/approval-schemas.ts';
 import { falseResponse, type Pending, parseResponse, type Reviewed } from './requests.ts';
 
 interface Content {

@@ -6,7 +6,7 @@
 
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { pastedText, unquoted } from '../../mpc/formats/files/pasted-text.ts';
+import { pastedText, unquoted } from '../../formats/files/pasted-text.ts';
 import {
   type Ciphertext,
   isValidHeader,

@@ -51,7 +51,7 @@ async function printSocket(
   offered: readonly OfferedKey[],
   shell: Shell | undefined,
 ): Promise<void> {
-  const { sshFingerprint, sshKeyBlob } = await import('../../mpc/formats/ssh-key.ts');
+  const { sshFingerprint, sshKeyBlob } = await import('../../formats/ssh-key.ts');
   const keys = offered.map(({ name, publicKey, formats: forms }) => ({
     name,
     publicKey: Buffer.from(publicKey).toString('hex'),

@@ -8,7 +8,7 @@ import type { AuditPage } from '../../audit/schemas.ts';
 import { quoted } from '../../base/escape.ts';
 import { nearest } from '../../config/nearest.ts';
 import { matchesMember } from '../../net/members/reference.ts';
-import type { RosterResponse } from '../../node/schemas/schemas.ts';
+import type { RosterResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** The number of rows returned without `--limit`. */

@@ -157,7 +157,7 @@ async function verify(
     members = await membersToShow(context, client);
   } else {
     warnIgnored(context, { since }, 'for an archive');
-    const { checkReadable, fileSource } = await import('../../node/backup/file-io.ts');
+    const { checkReadable, fileSource } = await import('../../backup/file-io.ts');
     const { verifyArchive } = await import('../../audit/archive.ts');
     await checkReadable(file);
     found = await verifyArchive(fileSource(file)());
@@ -211,7 +211,7 @@ async function archive(context: Context, file: string, before: string): Promise<
       hint: 'run `bzzz audit` to list the entries',
     });
   }
-  const { writeBackup } = await import('../../node/backup/file-io.ts');
+  const { writeBackup } = await import('../../backup/file-io.ts');
   const { writeArchive: archiveOf, verifyArchive } = await import('../../audit/archive.ts');
   await writeBackup({
     path: file,

@@ -5,7 +5,7 @@
  */
 
 import { backendAlias } from '../../base/backend-names.ts';
-import type { BackendView } from '../../node/schemas/schemas.ts';
+import type { BackendView } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';

@@ -4,11 +4,11 @@
  * @module
  */
 
+import type { BackupSummary, DecryptedBackup } from '../../backup/contents.ts';
+import type { BackupSource } from '../../backup/format-v2.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Config } from '../../config/config.ts';
-import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
-import type { BackupSource } from '../../node/backup/format-v2.ts';
-import type { BackupReport } from '../../node/schemas/schemas.ts';
+import type { BackupReport } from '../../schemas/schemas.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -45,8 +45,8 @@ const rows = (s: Summary): readonly (readonly [string, string])[] => [
 async function backup(context: Context, file: string, options: Options): Promise<void> {
   const [{ readPassphrase }, { writeBackup }, { summaryOf }] = await Promise.all([
     import('../../mpc/keys/keyfile.ts'),
-    import('../../node/backup/file-io.ts'),
-    import('../../node/backup/contents.ts'),
+    import('../../backup/file-io.ts'),
+    import('../../backup/contents.ts'),
   ]);
   // Fail early. `writeBackup` also refuses to overwrite a file.
   if (await exists(file)) {
@@ -135,7 +135,7 @@ const wipe = (passphrases: readonly Uint8Array[]): void => {
 /** Decrypts a backup. Throws the errors of `readPassphrase` and `decryptBackup`. */
 async function open(source: BackupSource, passphraseFile: string): Promise<DecryptedBackup> {
   const [{ decryptBackup }, { readPassphrase }] = await Promise.all([
-    import('../../node/backup/file.ts'),
+    import('../../backup/file.ts'),
     import('../../mpc/keys/keyfile.ts'),
   ]);
   const passphrases = await readPassphrase(passphraseFile);
@@ -144,7 +144,7 @@ async function open(source: BackupSource, passphraseFile: string): Promise<Decry
 
 async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<readonly string[]> {
   const { hostStateOfBackup, restoreWarnings, wipeHostState } = await import(
-    '../../node/backup/host-state.ts'
+    '../../backup/host-state.ts'
   );
   const state = await hostStateOfBackup(opened);
   wipeHostState(state);
@@ -154,9 +154,9 @@ async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<
 async function restore(context: Context, file: string, options: Options): Promise<void> {
   const [{ summaryOf }, { checkReadable, heldFile }, { foreignData, restoreBackup }, system] =
     await Promise.all([
-      import('../../node/backup/contents.ts'),
-      import('../../node/backup/file-io.ts'),
-      import('../../node/backup/restore.ts'),
+      import('../../backup/contents.ts'),
+      import('../../backup/file-io.ts'),
+      import('../../backup/restore.ts'),
       import('../../system/system.ts'),
     ]);
   const { config, becomeOwner } = await restoreTarget(

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LinksResponse } from '../../node/schemas/record-link-schemas.ts';
+import type { LinksResponse } from '../../schemas/record-link-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { ERRORS } from '../../base/errors.ts';
-import type { ReplicaPart } from '../../node/schemas/dht-schemas.ts';
+import type { ReplicaPart } from '../../schemas/dht-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';

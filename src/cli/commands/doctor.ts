@@ -5,7 +5,7 @@
  */
 
 import type { Reach } from '../../net/diagnostics/types.ts';
-import type { DiagnosisResponse } from '../../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';

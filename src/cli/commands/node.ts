@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
 import type { Named } from '../../net/members/reference.ts';
-import type { SetupStatusResponse, StatusResponse } from '../../node/schemas/schemas.ts';
+import type { SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';

@@ -11,7 +11,7 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { verbOf } from '../../mpc/types.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
-import type { RosterResponse, StatusResponse } from '../../node/schemas/schemas.ts';
+import type { RosterResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
 import { nameLookup } from '../terminal/host-names.ts';

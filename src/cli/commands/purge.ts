@@ -5,7 +5,7 @@
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import type { PurgeResponse } from '../../node/schemas/purge-schemas.ts';
+import type { PurgeResponse } from '../../schemas/purge-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { confirm, type Prompt } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

@@ -6,7 +6,7 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import { pinnedAddress } from '../../base/pinned-address.ts';
-import type { RemoveContentResponse, ResolveResponse } from '../../node/schemas/schemas.ts';
+import type { RemoveContentResponse, ResolveResponse } from '../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import { isPlainPath } from '../../ucxl/file-paths.ts';
 import type { ControlClient } from '../terminal/client.ts';

@@ -12,7 +12,7 @@ import { issuePass } from '../../mpc/protection/pass.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal, sealSetCodec, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import { reveal } from '../../mpc/secret.ts';
-import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
+import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
 import { systemRandom } from '../../system/system.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';

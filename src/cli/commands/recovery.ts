@@ -3,9 +3,9 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { ageRecipient } from '../../mpc/formats/age-key.ts';
+import { ageRecipient } from '../../formats/age-key.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
-import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
+import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import { requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

@@ -12,7 +12,7 @@ import { fileText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
 import { decodeList, formatOf } from '../../ca/key/format.ts';
 import { readList } from '../../ca/state/revocations.ts';
-import type { AuthorityView } from '../../node/schemas/ca-schemas.ts';
+import type { AuthorityView } from '../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin, readFileOrStdin } from '../terminal/input.ts';

@@ -5,8 +5,8 @@
  */
 import { COMPARE_HASHES } from '../../base/hints.ts';
 import type { Named } from '../../net/members/reference.ts';
-import type { RollbackResponse, RosterEntryView } from '../../node/schemas/schemas.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
+import type { RollbackResponse, RosterEntryView } from '../../schemas/schemas.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields, table } from '../terminal/text.ts';

@@ -6,7 +6,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { RecoveryResponse, RosterResponse } from '../../node/schemas/schemas.ts';
+import type { RecoveryResponse, RosterResponse } from '../../schemas/schemas.ts';
 import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { RosterResponse } from '../../node/schemas/schemas.ts';
+import type { RosterResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

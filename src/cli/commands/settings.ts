@@ -9,7 +9,7 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import { SETTING_LIST, SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { SettingChangeResponse } from '../../node/schemas/setting-schemas.ts';
+import type { SettingChangeResponse } from '../../schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';

@@ -10,7 +10,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
-import type { InitResponse, JoinResponse } from '../../node/schemas/schemas.ts';
+import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
 import { allHosts, askAll } from '../terminal/all-hosts.ts';

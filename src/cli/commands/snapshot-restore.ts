@@ -5,6 +5,17 @@
  */
 import { createPrivateKey } from 'node:crypto';
 import { pinOf } from '../../auth/listener/certificate.ts';
+import { heldFile } from '../../backup/file-io.ts';
+import { identityOnly, restoreWarnings, wipeHostState } from '../../backup/host-state.ts';
+import { SILENT } from '../../backup/read-keys.ts';
+import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
+import {
+  checkTarget,
+  restoreSnapshot,
+  type SnapshotRestore,
+} from '../../backup/snapshot/restore.ts';
+import { planAccess } from '../../backup/snapshot/restore-access.ts';
+import { doubtAbout, listedKey, openHostSeal } from '../../backup/snapshot/restore-host.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -12,13 +23,6 @@ import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { resolveCurrentOrFormer } from '../../net/members/reference.ts';
-import { heldFile } from '../../node/backup/file-io.ts';
-import { identityOnly, restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
-import { SILENT } from '../../node/backup/read-keys.ts';
-import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../node/snapshot/read.ts';
-import { checkTarget, restoreSnapshot, type SnapshotRestore } from '../../node/snapshot/restore.ts';
-import { planAccess } from '../../node/snapshot/restore-access.ts';
-import { doubtAbout, listedKey, openHostSeal } from '../../node/snapshot/restore-host.ts';
 import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
 import { systemClock, systemRandom } from '../../system/system.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';

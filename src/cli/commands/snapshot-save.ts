@@ -5,15 +5,15 @@
 
 import { fstatSync, fsyncSync, writeFileSync } from 'node:fs';
 import { Writable } from 'node:stream';
-import { counted } from '../../base/counted.ts';
-import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { sizeText } from '../../base/size-text.ts';
 import {
   copySnapshot,
   type SavedSnapshot,
   storeSnapshot,
   writeError,
-} from '../../node/snapshot/save.ts';
+} from '../../backup/snapshot/save.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { sizeText } from '../../base/size-text.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context, Io } from '../terminal/context.ts';

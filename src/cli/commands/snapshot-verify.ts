@@ -4,20 +4,20 @@
  * @module
  */
 import type { SignedList } from '../../access/list.ts';
-import type { PeerId } from '../../base/brands.ts';
-import { compareText } from '../../base/bytes.ts';
-import { counted } from '../../base/counted.ts';
-import { BzzzError, errorText } from '../../base/errors.ts';
-import { openHostState, wipeHostState } from '../../node/backup/host-state.ts';
-import { type SnapshotKey, usableSet } from '../../node/snapshot/contents.ts';
+import { openHostState, wipeHostState } from '../../backup/host-state.ts';
+import { type SnapshotKey, usableSet } from '../../backup/snapshot/contents.ts';
 import {
   hostOfRecoveryKey,
   openSnapshot,
   readSnapshot,
   recipientsOf,
   type SnapshotContents,
-} from '../../node/snapshot/read.ts';
-import { planAccess } from '../../node/snapshot/restore-access.ts';
+} from '../../backup/snapshot/read.ts';
+import { planAccess } from '../../backup/snapshot/restore-access.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { compareText } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { type Identity, openSeals, readIdentities } from '../offline/sealed-shares.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';

@@ -10,7 +10,7 @@ import { fileBytes, fileText } from '../../base/file-text.ts';
 import { parseDuration } from '../../base/setting-values.ts';
 import { isToken, parseToken } from '../../base/token-text.ts';
 import { tokenLines } from '../../client/node/token-file.ts';
-import type { TokenView } from '../../node/schemas/token-schemas.ts';
+import type { TokenView } from '../../schemas/token-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

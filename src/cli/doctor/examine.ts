@@ -19,7 +19,7 @@ import {
   isNodeNamed,
   SYSTEM,
 } from '../../node/control-socket/find-socket.ts';
-import type { DiagnosisResponse } from '../../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../schemas/schemas.ts';
 import { badSettings, diagnose } from '../../status/doctor/diagnose.ts';
 import { hostFacts } from '../../status/doctor/host-facts.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';

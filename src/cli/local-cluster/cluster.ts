@@ -11,7 +11,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { systemReason } from '../../base/system-reason.ts';
-import type { StatusResponse } from '../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';

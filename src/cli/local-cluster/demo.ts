@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
-import type { StatusResponse } from '../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
 import { eventually, LocalCluster, type LocalNode } from './cluster.ts';
 import { Progress } from './progress.ts';

@@ -2,13 +2,14 @@
  * Opens backup files for commands that take several of them, so every error names its file.
  * @module
  */
+
+import type { DecryptedBackup } from '../../backup/contents.ts';
+import { decryptBackup } from '../../backup/file.ts';
+import { backupVersion, checkReadable, fileSource } from '../../backup/file-io.ts';
+import { notABackup } from '../../backup/key.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readPassphrase } from '../../mpc/keys/keyfile.ts';
-import type { DecryptedBackup } from '../../node/backup/contents.ts';
-import { decryptBackup } from '../../node/backup/file.ts';
-import { backupVersion, checkReadable, fileSource } from '../../node/backup/file-io.ts';
-import { notABackup } from '../../node/backup/key.ts';
 import type { Context } from '../terminal/context.ts';
 import { askPassphrase } from '../terminal/passphrase-prompt.ts';
 

@@ -2,12 +2,13 @@
  * Opens the seals in a snapshot or backup with recovery keys.
  * @module
  */
+
+import type { SavedKey, SavedKeys, SavedShare, SavedState } from '../../backup/read-keys.ts';
+import type { SnapshotKey } from '../../backup/snapshot/contents.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
-import type { SavedKey, SavedKeys, SavedShare, SavedState } from '../../node/backup/read-keys.ts';
-import type { SnapshotKey } from '../../node/snapshot/contents.ts';
 import type { Context } from '../terminal/context.ts';
 import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 

@@ -5,6 +5,8 @@
  * before it received that share's link.
  * @module
  */
+
+import { isShareOf, type SavedKeys, type SavedShare } from '../../backup/read-keys.ts';
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
@@ -12,7 +14,6 @@ import { advance } from '../../mpc/certificate/history.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
-import { isShareOf, type SavedKeys, type SavedShare } from '../../node/backup/read-keys.ts';
 import { cutMiddle } from '../terminal/text.ts';
 
 /** The saved keys and shares of one host. */

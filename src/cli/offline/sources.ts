@@ -3,15 +3,16 @@
  * on the kind of file that they came from.
  * @module
  */
+
+import type { DecryptedBackup } from '../../backup/contents.ts';
+import { checkReadable, fileSource } from '../../backup/file-io.ts';
+import { readBackupKeys, readHostNames, readSealSets } from '../../backup/read-keys.ts';
+import type { SnapshotKey } from '../../backup/snapshot/contents.ts';
+import { ArchiveReader } from '../../backup/snapshot/format.ts';
+import { openSnapshot, recipientsOf, wrongRecoveryKey } from '../../backup/snapshot/read.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { sealIn, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
-import type { DecryptedBackup } from '../../node/backup/contents.ts';
-import { checkReadable, fileSource } from '../../node/backup/file-io.ts';
-import { readBackupKeys, readHostNames, readSealSets } from '../../node/backup/read-keys.ts';
-import type { SnapshotKey } from '../../node/snapshot/contents.ts';
-import { ArchiveReader } from '../../node/snapshot/format.ts';
-import { openSnapshot, recipientsOf, wrongRecoveryKey } from '../../node/snapshot/read.ts';
 import type { Context } from '../terminal/context.ts';
 import { visible } from '../terminal/text.ts';
 import { checkBackupFile, openBackupFile, pairPassphrases } from './backup-files.ts';

@@ -5,8 +5,8 @@
  */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { systemCode } from '../../base/errors.ts';
-import { type DerValue, readSequence, TAG } from '../../mpc/formats/der.ts';
-import { base64Lines } from '../../mpc/formats/files/armour.ts';
+import { type DerValue, readSequence, TAG } from '../../formats/der.ts';
+import { base64Lines } from '../../formats/files/armour.ts';
 import { Secret } from '../../mpc/secret.ts';
 import {
   type Curve,

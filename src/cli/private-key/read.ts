@@ -5,8 +5,8 @@
  */
 
 import { fileText } from '../../base/file-text.ts';
-import { TAG } from '../../mpc/formats/der.ts';
-import { type Block, readArmour } from '../../mpc/formats/files/armour.ts';
+import { TAG } from '../../formats/der.ts';
+import { type Block, readArmour } from '../../formats/files/armour.ts';
 import { reveal } from '../../mpc/secret.ts';
 import { isBinaryAgeFile } from '../ciphertext/age-file.ts';
 import { ageIdentitiesIn, decryptAgeFile, readAgeIdentity } from './age.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { SettingView } from '../../node/schemas/setting-schemas.ts';
+import type { SettingView } from '../../schemas/setting-schemas.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
 

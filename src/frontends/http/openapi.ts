@@ -10,7 +10,7 @@ import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
 import type { Route } from '../../api/routes.ts';
 import type { Scope } from '../../auth/scope.ts';
-import { failure, readiness } from '../../node/schemas/schemas.ts';
+import { failure, readiness } from '../../schemas/schemas.ts';
 import { SIZE_HEADER, TYPE_HEADER } from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {

@@ -12,7 +12,7 @@ import type { Grant } from '../../auth/scope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
-import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
+import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
 import { contentBody, messageBody, readBody } from './body.ts';
 

@@ -3,8 +3,9 @@
  * Pure.
  * @module
  */
+
+import { isSshSuite } from '../../formats/types.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { isSshSuite } from '../../mpc/formats/types.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The message formats that SSH signs: logins, certificates and `ssh-keygen -Y` signatures. */

@@ -13,16 +13,16 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { parseMessage } from '../../mpc/formats/parse-message.ts';
+import { parseMessage } from '../../formats/parse-message.ts';
 import {
   SSH_ED25519,
   SSH_P256,
   sshKeyBlob,
   sshKeyType,
   unknownCertificateType,
-} from '../../mpc/formats/ssh-key.ts';
-import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
-import type { ParsedMessage } from '../../mpc/formats/types.ts';
+} from '../../formats/ssh-key.ts';
+import { decode as decodeLogin } from '../../formats/ssh-login.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 import { type OfferedKey, SSH_FORMATS, type SshFormat } from './offered-keys.ts';
 import { type AgentRequest, encodeSignature, FAILURE } from './protocol.ts';
 

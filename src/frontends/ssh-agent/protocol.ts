@@ -11,7 +11,7 @@ import {
   sshFingerprint,
   sshKeyBlob,
   sshSignatureBlob,
-} from '../../mpc/formats/ssh-key.ts';
+} from '../../formats/ssh-key.ts';
 
 /** Message numbers (RFC 9987, section 6.1). */
 const TYPE = {

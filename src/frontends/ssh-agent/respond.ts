@@ -4,7 +4,7 @@
  * @module
  */
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { sshKeyType } from '../../mpc/formats/ssh-key.ts';
+import { sshKeyType } from '../../formats/ssh-key.ts';
 import { type ClientState, type Decision, refusalResponse, type SignAttempt } from './policy.ts';
 import { type AgentRequest, encodeIdentities, encodeSignature, SUCCESS } from './protocol.ts';
 

@@ -8,7 +8,7 @@
 import { z } from 'zod';
 import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ECDSA_HASHES } from '../formats/types.ts';
+import { ECDSA_HASHES } from '../../formats/types.ts';
 import type { SuppliedShare } from '../keys/supplied-share.ts';
 import type { Content } from '../policy/request.ts';
 import { reasonSchema } from '../sessions/approver.ts';

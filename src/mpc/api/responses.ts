@@ -10,8 +10,8 @@
 
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
+import { ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
-import { ECDSA_HASHES, REQUEST_FORMS } from '../formats/types.ts';
 import { CA_BYTES } from '../key-config.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';

@@ -2,7 +2,7 @@
  * The formats in which each suite's public keys can be exported. The web UI bundles this file too.
  * @module
  */
-import { STANDARD_SUITES } from '../formats/types.ts';
+import { STANDARD_SUITES } from '../../formats/types.ts';
 import {
   FROST_SUITES,
   KEY_EXPORT_FORMATS,

@@ -4,7 +4,7 @@
  * @module
  */
 import { counted, joinNames } from '../../base/counted.ts';
-import type { MessageFormat } from '../formats/types.ts';
+import type { MessageFormat } from '../../formats/types.ts';
 import { verbOf } from '../types.ts';
 
 /** Such as `ed25519 signing key`. */

@@ -7,11 +7,11 @@
 import { createHash, createPublicKey } from 'node:crypto';
 import { base58btc } from 'multiformats/bases/base58';
 import { sha256 } from '../../base/bytes.ts';
-import { uncompressedPoint } from '../formats/ecdsa-public-key.ts';
-import { checksumAddress } from '../formats/ethereum/address.ts';
-import { publicJwk } from '../formats/jwks.ts';
-import { sshKeyBlob, sshKeyType } from '../formats/ssh-key.ts';
-import type { StandardSuite } from '../formats/types.ts';
+import { uncompressedPoint } from '../../formats/ecdsa-public-key.ts';
+import { checksumAddress } from '../../formats/ethereum/address.ts';
+import { publicJwk } from '../../formats/jwks.ts';
+import { sshKeyBlob, sshKeyType } from '../../formats/ssh-key.ts';
+import type { StandardSuite } from '../../formats/types.ts';
 import { deriveKey } from '../suites/bip32.ts';
 import { type DerivationPath, messageDigest } from '../suites/ecdsa-encoding.ts';
 import type { KeyInfo } from '../types.ts';

@@ -4,9 +4,9 @@
  * @module
  */
 import { assert, BzzzError } from '../../base/errors.ts';
+import { findNearMiss } from '../../formats/ethereum/near-miss.ts';
+import type { EcdsaHash, ParsedMessage } from '../../formats/types.ts';
 import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
-import { findNearMiss } from '../formats/ethereum/near-miss.ts';
-import type { EcdsaHash, ParsedMessage } from '../formats/types.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import { deriveKey } from '../suites/bip32.ts';
 import { verifyDigest, verifyEcdsa } from '../suites/ecdsa.ts';

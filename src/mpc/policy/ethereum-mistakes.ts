@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { findNearMiss } from '../formats/ethereum/near-miss.ts';
+import { findNearMiss } from '../../formats/ethereum/near-miss.ts';
 import type { SigningRequest } from './request.ts';
 
 /**

@@ -27,7 +27,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { parseAgeIdentity } from '../formats/age-key.ts';
+import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { refusalHint } from '../request-errors.ts';
 import type { KeyInfo } from '../types.ts';
 import { isUnattended } from './authority.ts';

@@ -3,7 +3,7 @@
  * revoke or trace what a compromised requester has obtained. None of them may be secret.
  * @module
  */
-import type { MessageFormat } from '../formats/types.ts';
+import type { MessageFormat } from '../../formats/types.ts';
 
 interface IdentifyingFields {
   /** The short fields by which the message is known. */

@@ -15,7 +15,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
-import type { EcdsaHash, RequestSummary } from '../formats/types.ts';
+import type { EcdsaHash, RequestSummary } from '../../formats/types.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import { ecdsaFields } from './ecdsa-request.ts';
 import type { SigningRequest } from './request.ts';

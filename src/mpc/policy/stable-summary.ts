@@ -1,12 +1,12 @@
 /**
  * Keeps the message summary that policy programs receive in the wording of version 0.2. A program
  * may deny requests by searching the summary for a phrase. If the phrase changed, the program would
- * silently allow them. When you reword a summary in src/mpc/formats, add the phrase here.
+ * silently allow them. When you reword a summary in src/formats, add the phrase here.
  * @module
  */
 
-import { plainSummary } from '../formats/ethereum/summary.ts';
-import type { ParsedMessage } from '../formats/types.ts';
+import { plainSummary } from '../../formats/ethereum/summary.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 
 type Phrases = readonly (readonly [current: string | RegExp, released: string])[];
 

@@ -7,9 +7,9 @@
 import { fromHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText, quoteIfOdd } from '../../base/escape.ts';
+import { fullName } from '../../formats/full-name.ts';
+import { nameText, readName } from '../../formats/x509-parts.ts';
 import type { KeyChangeView } from '../api/responses.ts';
-import { fullName } from '../formats/full-name.ts';
-import { nameText, readName } from '../formats/x509-parts.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
 import { configWarnings } from '../policy/formats/warnings.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import type { RequestSummary } from '../formats/types.ts';
+import type { RequestSummary } from '../../formats/types.ts';
 
 /** @param label null for age files. The caller must validate or escape it. */
 export function decryptionSummary(count: number, label: string | null): RequestSummary {

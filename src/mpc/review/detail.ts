@@ -12,7 +12,7 @@
 import { isUtf8 } from 'node:buffer';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
-import { timeField } from '../formats/display-text.ts';
+import { timeField } from '../../formats/display-text.ts';
 
 /** One row. The name never comes from the request, and each value is a single escaped line. */
 export interface Detail {

@@ -5,23 +5,23 @@
  */
 import { toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
-import { checksumAddress } from '../formats/ethereum/address.ts';
-import { formatAmount } from '../formats/ethereum/amounts.ts';
-import { decodePersonalMessage } from '../formats/ethereum/personal-message.ts';
+import { checksumAddress } from '../../formats/ethereum/address.ts';
+import { formatAmount } from '../../formats/ethereum/amounts.ts';
+import { decodePersonalMessage } from '../../formats/ethereum/personal-message.ts';
 import {
   decodeTokenCall,
   SELECTOR_BYTES,
   selectorOf,
   type TokenCall,
-} from '../formats/ethereum/token-call.ts';
+} from '../../formats/ethereum/token-call.ts';
 import {
   decodeTokenPermit,
   type TokenPermit,
   UNLIMITED,
-} from '../formats/ethereum/token-permit.ts';
-import { decodeTransaction } from '../formats/ethereum/transaction.ts';
-import { decodeTypedData, type Values } from '../formats/ethereum/typed-data.ts';
-import type { MessageInput } from '../formats/types.ts';
+} from '../../formats/ethereum/token-permit.ts';
+import { decodeTransaction } from '../../formats/ethereum/transaction.ts';
+import { decodeTypedData, type Values } from '../../formats/ethereum/typed-data.ts';
+import type { MessageInput } from '../../formats/types.ts';
 import { contentRows, type Detail, listRow, row } from './detail.ts';
 
 const TYPE_NAMES = ['legacy (EIP-155)', 'EIP-2930', 'EIP-1559'] as const;

@@ -3,8 +3,8 @@
  * @module
  */
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import { membersOf } from '../formats/jws.ts';
-import type { MessageInput } from '../formats/types.ts';
+import { membersOf } from '../../formats/jws.ts';
+import type { MessageInput } from '../../formats/types.ts';
 import { contentRows, type Detail, listRow, timeText } from './detail.ts';
 
 const TIME_CLAIMS: ReadonlySet<string> = new Set(['exp', 'nbf', 'iat']);

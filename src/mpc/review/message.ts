@@ -10,7 +10,7 @@ import {
   type MessageFormat,
   type MessageInput,
   type ParsedMessage,
-} from '../formats/types.ts';
+} from '../../formats/types.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';

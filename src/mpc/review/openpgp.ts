@@ -8,9 +8,9 @@ import { toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { quoted } from '../../base/escape.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
-import { decode, OPENPGP_TYPE } from '../formats/openpgp.ts';
-import { SUBPACKET } from '../formats/openpgp-numbers.ts';
-import type { MessageInput, ParsedMessage } from '../formats/types.ts';
+import { decode, OPENPGP_TYPE } from '../../formats/openpgp.ts';
+import { SUBPACKET } from '../../formats/openpgp-numbers.ts';
+import type { MessageInput, ParsedMessage } from '../../formats/types.ts';
 import { contentRows, type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 const CRITICAL = 0x80;

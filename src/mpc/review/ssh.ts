@@ -5,11 +5,11 @@
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
-import { decode as decodeCertificate } from '../formats/ssh-cert.ts';
-import { isSshKeyOf, sshFingerprint } from '../formats/ssh-key.ts';
-import { decode as decodeLogin } from '../formats/ssh-login.ts';
-import { decode as decodeSignature } from '../formats/ssh-sig.ts';
-import type { MessageInput, ParsedMessage } from '../formats/types.ts';
+import { decode as decodeCertificate } from '../../formats/ssh-cert.ts';
+import { isSshKeyOf, sshFingerprint } from '../../formats/ssh-key.ts';
+import { decode as decodeLogin } from '../../formats/ssh-login.ts';
+import { decode as decodeSignature } from '../../formats/ssh-sig.ts';
+import type { MessageInput, ParsedMessage } from '../../formats/types.ts';
 import { type Detail, hexText, listRow, preimageRows, row, timeText } from './detail.ts';
 
 const keyText = (blob: Uint8Array, groupKey: Uint8Array): string =>

@@ -6,14 +6,14 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import { context, DerReader, type DerValue, oidText, TAG } from '../formats/der.ts';
-import type { MessageInput, ParsedMessage } from '../formats/types.ts';
-import { decode as decodeCertificate, EXTENSION } from '../formats/x509-cert.ts';
-import { decode as decodeRevocationList } from '../formats/x509-crl.ts';
-import { publicKeyInfo } from '../formats/x509-key.ts';
-import { type Extension, readName, readTime } from '../formats/x509-parts.ts';
-import { decode as decodeRequest } from '../formats/x509-request.ts';
-import { KEY_USAGES } from '../formats/x509-rights.ts';
+import { context, DerReader, type DerValue, oidText, TAG } from '../../formats/der.ts';
+import type { MessageInput, ParsedMessage } from '../../formats/types.ts';
+import { decode as decodeCertificate, EXTENSION } from '../../formats/x509-cert.ts';
+import { decode as decodeRevocationList } from '../../formats/x509-crl.ts';
+import { publicKeyInfo } from '../../formats/x509-key.ts';
+import { type Extension, readName, readTime } from '../../formats/x509-parts.ts';
+import { decode as decodeRequest } from '../../formats/x509-request.ts';
+import { KEY_USAGES } from '../../formats/x509-rights.ts';
 import { type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 const CONSTRUCTED = 0x20;

@@ -6,7 +6,7 @@
  */
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
 import type { Cancel } from '../../base/ports.ts';
-import type { ParsedMessage } from '../formats/types.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { Failure, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';

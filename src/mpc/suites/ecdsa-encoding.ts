@@ -9,7 +9,7 @@
 import { keccak_256 } from '@noble/hashes/sha3.js';
 import { scalarBytes, sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { EcdsaHash } from '../formats/types.ts';
+import type { EcdsaHash } from '../../formats/types.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS, SIGNATURE_BYTES } from '../suite-sizes.ts';
 import type { EcdsaSuiteName, SuiteName } from '../types.ts';
 import { bigEndian } from './verifier-field.ts';

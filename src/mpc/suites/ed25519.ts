@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { sha512 } from '../../base/bytes.ts';
-import { verifyDigest, verifyWithOpenssl } from '../formats/ed25519-verifier.ts';
+import { verifyDigest, verifyWithOpenssl } from '../../formats/ed25519-verifier.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group, taggedSha512 } from './group.ts';

@@ -29,7 +29,7 @@ import {
   urlHostOf,
   type X509Key,
 } from '../../ca/x509/templates.ts';
-import { readCertificate } from '../../mpc/formats/x509-cert.ts';
+import { readCertificate } from '../../formats/x509-cert.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 
 interface Deps extends Env {

@@ -21,8 +21,8 @@ import {
   type ProbePort,
 } from '../../ca/acme/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { der, readSequence, TAG } from '../../mpc/formats/der.ts';
-import { readCertificate } from '../../mpc/formats/x509-cert.ts';
+import { der, readSequence, TAG } from '../../formats/der.ts';
+import { readCertificate } from '../../formats/x509-cert.ts';
 import { ProbeTls } from './probe-tls.ts';
 
 type Settings = Pick<Config, 'acme' | 'acmeDnsServers' | 'acmeAllowedAddresses'>;

@@ -18,7 +18,7 @@ import {
   type SwitchChange,
   type SwitchCommand,
 } from '../../base/switch.ts';
-import type { BackendView } from '../schemas/schemas.ts';
+import type { BackendView } from '../../schemas/schemas.ts';
 
 export interface SwitchedComponent {
   readonly choice: Switch;

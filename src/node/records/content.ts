@@ -15,12 +15,12 @@ import { blockSampler, type SampleBlocks } from '../../dht/blocks/sample.ts';
 import { blockFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/kad/providers.ts';
 import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
+import type { ContentResponse, RemoveContentResponse } from '../../schemas/schemas.ts';
 import type { Address } from '../../ucxl/address.ts';
 import { pathOfAddress } from '../../ucxl/file-paths.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import type { ContentResponse, RemoveContentResponse } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   /** Opens a temporary file for a large message that is being signed. */

@@ -6,6 +6,7 @@
  */
 import { toBzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
+import type { LinksResponse } from '../../schemas/record-link-schemas.ts';
 import { nextTurn } from '../../system/system.ts';
 import { series } from '../../ucxl/address.ts';
 import { type LinkQuery, LinkWalks } from '../../ucxl/decisions/follow-links.ts';
@@ -15,7 +16,6 @@ import type { Resolver } from '../../ucxl/resolver.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import type { LinksResponse } from '../schemas/record-link-schemas.ts';
 
 export interface DecisionLinksDeps {
   /** A storage namespace that nothing else uses. */

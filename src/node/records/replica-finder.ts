@@ -15,12 +15,12 @@ import type { PeerRequests } from '../../dht/kad/peer-requests.ts';
 import { nearest } from '../../dht/replica-set.ts';
 import type { Rules } from '../../dht/rules.ts';
 import type { RecordStore } from '../../dht/store.ts';
+import type { ReplicaPart, ReplicasResponse } from '../../schemas/dht-schemas.ts';
 import { type ConcreteAddress, format } from '../../ucxl/address.ts';
 import { contentLocation, type RecordLocation, recordLocation } from '../../ucxl/locations.ts';
 import { findKind, type RecordRules } from '../../ucxl/records.ts';
 import { gone } from '../../ucxl/select.ts';
 import type { VersionReader } from '../../ucxl/version-reader.ts';
-import type { ReplicaPart, ReplicasResponse } from '../schemas/dht-schemas.ts';
 
 export interface ReplicaFinderDeps {
   readonly self: PeerId;

@@ -2,9 +2,10 @@
  * Lists the large content on this host that has too few replicas, with the files that use it.
  * @module
  */
+
+import type { UnderReplicatedResponse } from '../../schemas/schemas.ts';
 import { nextTurn } from '../../system/system.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
-import type { UnderReplicatedResponse } from '../schemas/schemas.ts';
 import type { Records } from './records.ts';
 
 /** Versions scanned before yielding to the event loop. */

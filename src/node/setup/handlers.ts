@@ -9,10 +9,10 @@ import type { EffectiveConfig } from '../../config/config.ts';
 import { checkAgainstRoster } from '../../config/rules.ts';
 import { parseInvitation } from '../../roster/invitation.ts';
 import type { Role } from '../../roster/types.ts';
+import type { SetupServices } from '../../schemas/services.ts';
 import { dropInvitation } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { initNode, joinNode } from '../../storage/setup.ts';
-import type { SetupServices } from '../schemas/services.ts';
 
 /**
  * Creates the `init` and `join` handlers. If the cluster conflicts with this daemon's settings,

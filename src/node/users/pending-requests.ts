@@ -23,13 +23,13 @@ import type { DecisionView } from '../../mpc/api/responses.ts';
 import { approverOf } from '../../mpc/policy/guard.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { CollectApprovals } from '../../mpc/runtime/users.ts';
-import type { EventLog } from '../../system/log/events.ts';
 import {
   notPending,
   PENDING_LIMITS,
   type PendingView,
   pendingId,
-} from '../schemas/approval-schemas.ts';
+} from '../../schemas/approval-schemas.ts';
+import type { EventLog } from '../../system/log/events.ts';
 
 interface Deps {
   readonly clock: Clock;

@@ -12,6 +12,7 @@
 import type { User } from '../../access/types.ts';
 import { dueTokens } from '../../auth/token-lifecycle.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
+import { BACKUP_GRACE_MS } from '../../backup/last-backup.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -22,7 +23,6 @@ import type { CaProblem } from '../../ca/health.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { NotifyState } from '../../net/announcement.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import { BACKUP_GRACE_MS } from '../../node/backup/last-backup.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { Node } from '../../node/node.ts';
 import { accessNotes, accessRisks, dueUsers, EXPIRY_STATES } from '../access-risks.ts';

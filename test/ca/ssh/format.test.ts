@@ -4,7 +4,7 @@ import { allowedSshMessage, type SshRequest } from '../../../src/ca/ssh/template
 import { nextList, readList } from '../../../src/ca/state/revocations.ts';
 import { timeField } from '../../../src/ca/state/rows.ts';
 import { CA_LIMITS, HOUR_MS } from '../../../src/ca/types.ts';
-import { decode, encodeSshCertificate } from '../../../src/mpc/formats/ssh-cert.ts';
+import { decode, encodeSshCertificate } from '../../../src/formats/ssh-cert.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { listOf, localCa, requestOf } from './support.ts';
 

@@ -20,7 +20,7 @@ import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
 import { listText } from '../../../src/ca/ssh/list.ts';
 import { CA_LIMITS, DAY_MS } from '../../../src/ca/types.ts';
-import { sshSignatureText } from '../../../src/mpc/formats/files/ssh.ts';
+import { sshSignatureText } from '../../../src/formats/files/ssh.ts';
 import { run } from '../../support/cluster.ts';
 import { lacksSsh } from '../../support/sshd.ts';
 import { lineOf, listOf, localCa, scratch } from './support.ts';

@@ -9,8 +9,8 @@ import { SshReader } from '../../../src/base/ssh-wire.ts';
 import { sshFormat } from '../../../src/ca/ssh/format.ts';
 import { type SshRequest, sshMessage } from '../../../src/ca/ssh/template.ts';
 import { CA_LIMITS, type ListContent } from '../../../src/ca/types.ts';
-import { compressedPoint } from '../../../src/mpc/formats/ecdsa-public-key.ts';
-import { sshKeyBlob } from '../../../src/mpc/formats/ssh-key.ts';
+import { compressedPoint } from '../../../src/formats/ecdsa-public-key.ts';
+import { sshKeyBlob } from '../../../src/formats/ssh-key.ts';
 
 export const lineOf = (blob: Uint8Array): string =>
   `${new SshReader(blob).text()} ${Buffer.from(blob).toString('base64')}\n`;

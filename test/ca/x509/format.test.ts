@@ -25,17 +25,17 @@ import {
   requestMessage,
   rootMessage,
 } from '../../../src/ca/x509/templates.ts';
-import { contextConstructed, der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
-import { encodeCertificate, readCertificate } from '../../../src/mpc/formats/x509-cert.ts';
-import { encodeRevocationList, readRevocationList } from '../../../src/mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../../../src/mpc/formats/x509-ids.ts';
-import { signatureAlgorithm } from '../../../src/mpc/formats/x509-key.ts';
+import { contextConstructed, der, derInteger, TAG } from '../../../src/formats/der.ts';
+import { encodeCertificate, readCertificate } from '../../../src/formats/x509-cert.ts';
+import { encodeRevocationList, readRevocationList } from '../../../src/formats/x509-crl.ts';
+import { EXTENSION } from '../../../src/formats/x509-ids.ts';
+import { signatureAlgorithm } from '../../../src/formats/x509-key.ts';
 import {
   type Certificate,
   type Extension,
   encodeTime,
   type RevocationList,
-} from '../../../src/mpc/formats/x509-parts.ts';
+} from '../../../src/formats/x509-parts.ts';
 import { type TestKey, testCa, testKey } from '../support.ts';
 
 const NOW = Math.floor(Date.now() / 1_000) * 1_000;

@@ -30,8 +30,8 @@ import { authorize } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { PendingApproval } from '../../../src/mpc/runtime/decisions.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
-import { pendingId } from '../../../src/node/schemas/approval-schemas.ts';
 import { PendingRequests } from '../../../src/node/users/pending-requests.ts';
+import { pendingId } from '../../../src/schemas/approval-schemas.ts';
 import { approvalNotification } from '../../../src/status/notify/messages.ts';
 import { admin, CLUSTER, firstList, keyOf, loginKeyOf, user } from '../../access/support.ts';
 

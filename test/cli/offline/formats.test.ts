@@ -20,8 +20,8 @@ import { decodeKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { encrypt, isValidHeader } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { systemRandom } from '../../../src/system/system.ts';
+import { all, sourceOf, stream } from '../../backup/contents.ts';
 import { makeKey } from '../../mpc/suites/keys.ts';
-import { all, sourceOf, stream } from '../../node/backup/contents.ts';
 
 const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
   unchanged: (text) => Buffer.from(text),

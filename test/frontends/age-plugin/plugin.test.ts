@@ -6,13 +6,13 @@ import { PassThrough } from 'node:stream';
 import { expect, it, vi } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { TokenFailover } from '../../../src/cli/terminal/failover.ts';
+import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { Channel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
 import {
   runPlugin,
   STATE_MACHINES,
   type Unwrap,
 } from '../../../src/frontends/age-plugin/plugin.ts';
-import { ageIdentity } from '../../../src/mpc/formats/age-key.ts';
 import { projectRoot } from '../../support/cluster.ts';
 
 const FIELD = unpaddedBase64(new Uint8Array(32).fill(7));
@@ -149,7 +149,7 @@ it('imports no package but the Bech32 codec, and nothing of the daemon', () => {
   expect([...packages]).toEqual(['@scure/base']);
   const names = [...files].map((file) => relative(projectRoot, file));
   expect(names.filter((name) => !/^src\/(?:base|frontends\/age-plugin)\//.test(name))).toEqual([
-    'src/mpc/formats/age-key.ts',
+    'src/formats/age-key.ts',
     'src/mpc/protocols/decrypt/aead.ts',
   ]);
 });

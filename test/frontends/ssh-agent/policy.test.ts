@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
+import { sshFingerprint } from '../../../src/formats/ssh-key.ts';
 import {
   mayBeOffered,
   type OfferedKey,
@@ -15,7 +16,6 @@ import {
   encodeSignature,
 } from '../../../src/frontends/ssh-agent/protocol.ts';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
-import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-node.ts';
 import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';

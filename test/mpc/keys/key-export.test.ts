@@ -12,7 +12,7 @@ import { compactVerify, importJWK } from 'jose';
 import { privateKeyToAddress } from 'viem/accounts';
 import { afterAll, describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
-import { parseAgeIdentity } from '../../../src/mpc/formats/age-key.ts';
+import { parseAgeIdentity } from '../../../src/formats/age-key.ts';
 import { exportKey } from '../../../src/mpc/keys/key-export.ts';
 import { deriveKey } from '../../../src/mpc/suites/bip32.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';

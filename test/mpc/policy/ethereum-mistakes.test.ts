@@ -2,9 +2,9 @@
 import { concat, type Hex, keccak256, toHex, toPrefixedMessage, toRlp } from 'viem';
 import { expect, it } from 'vitest';
 import { toBzzzError } from '../../../src/base/errors.ts';
+import { findNearMiss } from '../../../src/formats/ethereum/near-miss.ts';
+import type { EcdsaHash } from '../../../src/formats/types.ts';
 import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
-import { findNearMiss } from '../../../src/mpc/formats/ethereum/near-miss.ts';
-import type { EcdsaHash } from '../../../src/mpc/formats/types.ts';
 import { explainRefusal } from '../../../src/mpc/policy/ethereum-mistakes.ts';
 import { checkMessage } from '../../../src/mpc/policy/policy.ts';
 import {
@@ -14,7 +14,7 @@ import {
   suite,
   transfer,
   typedMessage,
-} from '../formats/ethereum-requests.ts';
+} from '../../formats/ethereum-requests.ts';
 
 const tx = transfer();
 const typed = {

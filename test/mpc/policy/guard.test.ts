@@ -5,11 +5,13 @@ import type { User } from '../../../src/access/types.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
-import { ageIdentity } from '../../../src/mpc/formats/age-key.ts';
+import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { authorize, type KeyRequest, type Operation } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
+import { key as wallet } from '../../formats/ethereum-requests.ts';
+import { SIGNED } from '../../formats/vectors/vectors.ts';
 import { testSigner } from '../../support/world.ts';
 import {
   altNames,
@@ -17,8 +19,6 @@ import {
   encodeRevocationList,
   leafCertificate,
 } from '../../support/x509-bytes.ts';
-import { key as wallet } from '../formats/ethereum-requests.ts';
-import { SIGNED } from '../formats/vectors/vectors.ts';
 import { type EvidenceOptions, evidenceFor } from './evidence.ts';
 
 const MINUTE = 60_000;

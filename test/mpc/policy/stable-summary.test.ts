@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
+import { parseMessage } from '../../../src/formats/parse-message.ts';
 import { checkProgram, type PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { stableSummary } from '../../../src/mpc/policy/stable-summary.ts';
-import { SIGNED, type Signed, signed } from '../formats/vectors/vectors.ts';
+import { SIGNED, type Signed, signed } from '../../formats/vectors/vectors.ts';
 
 /** Returns the summary that a policy program receives for a message. */
 async function summaryOf(vector: Signed): Promise<string> {

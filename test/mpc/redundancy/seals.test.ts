@@ -1,5 +1,6 @@
 /** Tests seal sets, host seals and restored hosts, with real party services in one process. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { keysWithoutBackup } from '../../../src/backup/last-backup.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
@@ -14,7 +15,6 @@ import {
   verifySealSet,
 } from '../../../src/mpc/redundancy/seal-set.ts';
 import { hostSealRpc } from '../../../src/mpc/redundancy/seal-wire.ts';
-import { keysWithoutBackup } from '../../../src/node/backup/last-backup.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
 import { clusterId, forever, restoreDisk, type TestNode, until } from '../service/cluster.ts';
 import { converged, entryAt, idsOf, KeyFixture, key, sign } from '../service/key-fixture.ts';

@@ -5,21 +5,17 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
-import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
-import { encodeJws } from '../../../src/mpc/formats/jws.ts';
-import { encodeOpenPgpPreimage } from '../../../src/mpc/formats/openpgp.ts';
-import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
-import type { MessageInput } from '../../../src/mpc/formats/types.ts';
-import {
-  EXTENSION,
-  ed25519PublicKey,
-  encodeCertificate,
-} from '../../../src/mpc/formats/x509-cert.ts';
+import { context, der, derOid, TAG } from '../../../src/formats/der.ts';
+import { encodeJws } from '../../../src/formats/jws.ts';
+import { encodeOpenPgpPreimage } from '../../../src/formats/openpgp.ts';
+import { parseMessage } from '../../../src/formats/parse-message.ts';
+import type { MessageInput } from '../../../src/formats/types.ts';
+import { EXTENSION, ed25519PublicKey, encodeCertificate } from '../../../src/formats/x509-cert.ts';
 import { SHORT_TEXT_BYTES } from '../../../src/mpc/review/detail.ts';
 import { messageDetails } from '../../../src/mpc/review/message.ts';
+import { SIGNED, signed } from '../../formats/vectors/vectors.ts';
 import { userCertificate } from '../../support/ssh-bytes.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
-import { SIGNED, signed } from '../formats/vectors/vectors.ts';
 
 const groupKey = new Uint8Array(32).fill(1);
 

@@ -1,7 +1,7 @@
 /** Tests that a signer reports its share for the audit log even if it never sees a result. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { encodeJws } from '../../../src/mpc/formats/jws.ts';
+import { encodeJws } from '../../../src/formats/jws.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;

@@ -8,7 +8,7 @@ import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { TagSupport } from '../../../src/base/tags.ts';
-import { encodeJws } from '../../../src/mpc/formats/jws.ts';
+import { encodeJws } from '../../../src/formats/jws.ts';
 import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';

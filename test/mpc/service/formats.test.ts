@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
-import { openPgpKey, userIdOf } from '../../../src/mpc/formats/files/openpgp-write.ts';
+import { openPgpKey, userIdOf } from '../../../src/formats/files/openpgp-write.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 describe('a request that includes the preimage of its message', () => {

@@ -4,6 +4,8 @@
  */
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { expect, it } from 'vitest';
+import type { SnapshotKey } from '../../../src/backup/snapshot/contents.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/backup/snapshot/restore-keys.ts';
 import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { advance, currentLink, firstLink } from '../../../src/mpc/certificate/history.ts';
 import {
@@ -19,9 +21,7 @@ import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import type { DkgProposal } from '../../../src/mpc/types.ts';
-import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
-import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
-import { all } from '../../node/backup/contents.ts';
+import { all } from '../../backup/contents.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
 import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key } from './key-fixture.ts';

@@ -1,10 +1,10 @@
 /** Tests what party services do by themselves after a restore from a snapshot. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import type { SnapshotKey } from '../../../src/backup/snapshot/contents.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/backup/snapshot/restore-keys.ts';
 import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import { planKey } from '../../../src/mpc/replacement/plan.ts';
-import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
-import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';

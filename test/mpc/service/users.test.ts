@@ -6,7 +6,7 @@ import type { SessionId } from '../../../src/base/brands.ts';
 import { TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
 import { sha256 } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { ageIdentity } from '../../../src/mpc/formats/age-key.ts';
+import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { toMontgomery } from '../../../src/mpc/protocols/decrypt/age.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
 import { signMessage, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';

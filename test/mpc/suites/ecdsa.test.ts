@@ -6,7 +6,7 @@ import { HDKey } from '@scure/bip32';
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { scalarBytes, toHex } from '../../../src/base/bytes.ts';
-import { ECDSA_HASHES } from '../../../src/mpc/formats/types.ts';
+import { ECDSA_HASHES } from '../../../src/formats/types.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
 import { deriveKey } from '../../../src/mpc/suites/bip32.ts';
 import { verifyEcdsa } from '../../../src/mpc/suites/ecdsa.ts';

@@ -13,9 +13,9 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ChallengeType } from '../../../src/ca/acme/ports.ts';
-import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
-import { EXTENSION, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
-import { ED25519 } from '../../../src/mpc/formats/x509-parts.ts';
+import { context, der, derOid, TAG } from '../../../src/formats/der.ts';
+import { EXTENSION, encodeCertificate } from '../../../src/formats/x509-cert.ts';
+import { ED25519 } from '../../../src/formats/x509-parts.ts';
 import { ProbeTls } from '../../../src/node/ca/probe-tls.ts';
 import { createProbes } from '../../../src/node/ca/probes.ts';
 import { type DnsRecords, startDnsServer } from '../../support/dns-server.ts';

@@ -5,7 +5,7 @@ import type {
   PutResponse,
   StatusResponse,
   UnderReplicatedResponse,
-} from '../../../src/node/schemas/schemas.ts';
+} from '../../../src/schemas/schemas.ts';
 import { streamOf } from '../../../src/ucxl/content.ts';
 import type { VersionPutOptions } from '../../../src/ucxl/versions/versions.ts';
 import { type Host, World } from '../../budget/world.ts';

@@ -3,19 +3,15 @@
  * keeps only the newest backup.
  */
 
+import { type CollectDeps, collect } from '../../../src/backup/collect.ts';
+import type { BackupHead, BackupItem } from '../../../src/backup/contents.ts';
+import { type BackupRecord, backupOfKey, lastBackup } from '../../../src/backup/last-backup.ts';
+import { readBackupKeys } from '../../../src/backup/read-keys.ts';
+import { BackupRecorder } from '../../../src/backup/recorder.ts';
+import { fillStore } from '../../../src/backup/restore.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
 import type { RecoverKeyRequest } from '../../../src/mpc/api/requests.ts';
 import type { BackupFacts } from '../../../src/mpc/redundancy/types.ts';
-import { type CollectDeps, collect } from '../../../src/node/backup/collect.ts';
-import type { BackupHead, BackupItem } from '../../../src/node/backup/contents.ts';
-import {
-  type BackupRecord,
-  backupOfKey,
-  lastBackup,
-} from '../../../src/node/backup/last-backup.ts';
-import { readBackupKeys } from '../../../src/node/backup/read-keys.ts';
-import { BackupRecorder } from '../../../src/node/backup/recorder.ts';
-import { fillStore } from '../../../src/node/backup/restore.ts';
 import { testKey, testRandom } from '../../support/world.ts';
 import { Disk, STEADY_USER } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';

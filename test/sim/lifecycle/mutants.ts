@@ -295,7 +295,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'backups omit the seal sets',
-    edits: [edit('node/backup/collect.ts', "[SEALS_TABLE, ''],", '')],
+    edits: [edit('backup/collect.ts', "[SEALS_TABLE, ''],", '')],
     expects: 'RECOVERABLE',
     seed: 373,
   },

@@ -2,12 +2,13 @@
  * Snapshots and restores from them, with the real code for the key but without the archive. The
  * operators keep only the newest snapshot. A host seal contains only the recovery list.
  */
+
+import type { SnapshotKey } from '../../../src/backup/snapshot/contents.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/backup/snapshot/restore-keys.ts';
 import { RECOVERY_TABLE, readRecoveryList } from '../../../src/mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { restoreHostSeal } from '../../../src/mpc/redundancy/seal-rows.ts';
 import { type HostSeal, verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
-import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
-import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
 import { quietLogger, testRandom } from '../../support/world.ts';
 import { Disk, STEADY_USER } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';

@@ -4,7 +4,7 @@ import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import type { KeySummary } from '../../../src/mpc/service/key-summaries.ts';
-import type { PeerResponse, RosterResponse } from '../../../src/node/schemas/schemas.ts';
+import type { PeerResponse, RosterResponse } from '../../../src/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
 import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';
 

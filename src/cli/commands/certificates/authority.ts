@@ -15,10 +15,10 @@ import {
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
 import { requestMessage, rootFields } from '../../../ca/x509/templates.ts';
-import { encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
-import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { serialText } from '../../../mpc/formats/x509-parts.ts';
-import { encodeRequest } from '../../../mpc/formats/x509-request.ts';
+import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
+import { signatureAlgorithm } from '../../../formats/x509-key.ts';
+import { serialText } from '../../../formats/x509-parts.ts';
+import { encodeRequest } from '../../../formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
 import { findCaKey, randomSerial, validFor } from './ca-key.ts';
 import {

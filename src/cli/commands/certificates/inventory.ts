@@ -12,7 +12,7 @@ import {
   type CertificateEntry,
   certificateEntry,
   certificatePage,
-} from '../../../node/schemas/ca-schemas.ts';
+} from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { readFromWitnesses } from '../../terminal/quorum-read.ts';
 

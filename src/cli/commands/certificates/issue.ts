@@ -18,8 +18,8 @@ import {
 import { type Draft, draftLeaf, fullChain, leafSummary } from '../../../ca/x509/issuance.ts';
 import { ignoredParts } from '../../../ca/x509/request-contents.ts';
 import { crlUrlOf } from '../../../ca/x509/templates.ts';
-import { encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
-import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
+import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
+import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
 import { type CaKey, findCaKey, randomSerial, validFor } from './ca-key.ts';

@@ -6,7 +6,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { Filter } from '../../../ca/service/messages.ts';
 import { isSshSerial } from '../../../ca/ssh/list.ts';
 import { isX509Serial } from '../../../ca/x509/crl.ts';
-import type { AuthorityView, CertificateEntry } from '../../../node/schemas/ca-schemas.ts';
+import type { AuthorityView, CertificateEntry } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';

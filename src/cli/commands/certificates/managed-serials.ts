@@ -7,7 +7,7 @@ import type { Serial } from '../../../ca/types.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
 import { decodeCertificates } from '../../../ca/x509/pem.ts';
 import { caPublicKey, isX509Key } from '../../../ca/x509/templates.ts';
-import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
+import { pastedText } from '../../../formats/files/pasted-text.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { ManagedCa } from './managed.ts';
 import type { Target } from './revoker.ts';

@@ -13,7 +13,7 @@ import { verifiedPath } from '../../../ca/x509/profile.ts';
 import { isX509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson } from '../../../mpc/ca-json.ts';
 import { parseRules } from '../../../mpc/policy/formats/rule-text.ts';
-import type { AuthorityView } from '../../../node/schemas/ca-schemas.ts';
+import type { AuthorityView } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';

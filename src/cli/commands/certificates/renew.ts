@@ -17,7 +17,7 @@ import {
   renewalTime,
 } from '../../../ca/x509/renewal.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
-import { publicKeyInfo } from '../../../mpc/formats/x509-key.ts';
+import { publicKeyInfo } from '../../../formats/x509-key.ts';
 import { allHosts } from '../../terminal/all-hosts.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';

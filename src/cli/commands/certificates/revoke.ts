@@ -29,11 +29,11 @@ import {
   type SignedCertificate,
   signatureProblem,
 } from '../../../ca/x509/pem.ts';
-import { DerReader, der, readSequence, TAG } from '../../../mpc/formats/der.ts';
-import { decode, encodeRevocationList } from '../../../mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
-import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { encodeTime, type RevocationList } from '../../../mpc/formats/x509-parts.ts';
+import { DerReader, der, readSequence, TAG } from '../../../formats/der.ts';
+import { decode, encodeRevocationList } from '../../../formats/x509-crl.ts';
+import { EXTENSION } from '../../../formats/x509-ids.ts';
+import { signatureAlgorithm } from '../../../formats/x509-key.ts';
+import { encodeTime, type RevocationList } from '../../../formats/x509-parts.ts';
 import type { Context } from '../../terminal/context.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { type CaKey, validFor } from './ca-key.ts';

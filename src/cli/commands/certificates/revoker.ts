@@ -13,7 +13,7 @@ import { isFromFuture, readList, type SignedList } from '../../../ca/state/revoc
 import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
 import { stateFolder } from '../../../client/node/home.ts';
 import { makeDirs } from '../../../client/node/make-dirs.ts';
-import type { CertificateEntry } from '../../../node/schemas/ca-schemas.ts';
+import type { CertificateEntry } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames } from '../../terminal/host-names.ts';

@@ -9,7 +9,7 @@ import { isCa, isLegacyRoot } from '../../../ca/x509/chain.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
 import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
-import { DerReader, derInteger, TAG } from '../../../mpc/formats/der.ts';
+import { DerReader, derInteger, TAG } from '../../../formats/der.ts';
 import type { CaKey } from './ca-key.ts';
 
 export interface Serials {

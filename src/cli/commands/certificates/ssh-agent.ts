@@ -9,7 +9,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { SshReader, SshWriter } from '../../../base/ssh-wire.ts';
 import { sshFormat } from '../../../ca/ssh/format.ts';
 import { RANDOM_BYTES, sshMessage } from '../../../ca/ssh/template.ts';
-import { sshKeyBlob } from '../../../mpc/formats/ssh-key.ts';
+import { sshKeyBlob } from '../../../formats/ssh-key.ts';
 
 const TYPE = { success: 6, remove: 18, addConstrained: 25 } as const;
 const CONSTRAIN_LIFETIME = 1;

@@ -15,8 +15,8 @@ import {
   readSigned,
   type SignedCertificate,
 } from '../../../ca/x509/pem.ts';
-import { type Block, readArmour } from '../../../mpc/formats/files/armour.ts';
-import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
+import { type Block, readArmour } from '../../../formats/files/armour.ts';
+import { pastedText } from '../../../formats/files/pasted-text.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';

@@ -7,7 +7,7 @@
 import { BzzzError, type ErrorCode, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
-import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
+import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import {
   addressBelow,
   FILE_ROOT,

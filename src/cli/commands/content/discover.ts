@@ -5,7 +5,7 @@
  */
 
 import { BzzzError } from '../../../base/errors.ts';
-import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
+import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import { hasLiteralStar, isPlainPath, patternBelow } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';

@@ -10,7 +10,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
-import type { HistoryEntryView, PutResponse } from '../../../node/schemas/schemas.ts';
+import type { HistoryEntryView, PutResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import { isPlainPath } from '../../../ucxl/file-paths.ts';
 import type { ControlClient } from '../../terminal/client.ts';

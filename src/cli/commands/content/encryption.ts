@@ -11,7 +11,7 @@ import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { sizeText } from '../../../base/size-text.ts';
-import type { RecordResponse } from '../../../node/schemas/schemas.ts';
+import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';

@@ -6,7 +6,7 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
-import type { HistoryEntryView } from '../../../node/schemas/schemas.ts';
+import type { HistoryEntryView } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { withSelector } from '../../terminal/file-arguments.ts';
 import { parseTime } from '../../terminal/input.ts';

@@ -9,7 +9,7 @@ import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import { describeRefusals } from '../../../dht/refusal.ts';
-import type { PutResponse } from '../../../node/schemas/schemas.ts';
+import type { PutResponse } from '../../../schemas/schemas.ts';
 import { checkDecision } from '../../../ucxl/decisions/decision.ts';
 import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';

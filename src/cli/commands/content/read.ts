@@ -9,7 +9,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { pinSelector } from '../../../base/pinned-address.ts';
 import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
-import type { RecordResponse } from '../../../node/schemas/schemas.ts';
+import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { withSelector } from '../../terminal/file-arguments.ts';

@@ -5,7 +5,7 @@
 import { counted } from '../../../base/counted.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import { describeRefusals } from '../../../dht/refusal.ts';
-import type { UnderReplicatedResponse } from '../../../node/schemas/schemas.ts';
+import type { UnderReplicatedResponse } from '../../../schemas/schemas.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName, withPath } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';

@@ -3,7 +3,7 @@
  * merge. Versions are numbered, and concurrent versions with the same number are siblings.
  * @module
  */
-import type { HistoryEntryView } from '../../../node/schemas/schemas.ts';
+import type { HistoryEntryView } from '../../../schemas/schemas.ts';
 
 /** The fields of a version that a merge needs. */
 export interface VersionRef {

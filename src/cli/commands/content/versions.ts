@@ -6,8 +6,8 @@
 
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
-import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
-import type { VersionResponse } from '../../../node/schemas/schemas.ts';
+import { requestIdOf } from '../../../schemas/idempotency-key.ts';
+import type { VersionResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';

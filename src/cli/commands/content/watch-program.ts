@@ -6,7 +6,7 @@
  */
 
 import { errorText, toBzzzError } from '../../../base/errors.ts';
-import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
+import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import { pathOfAddress } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';

@@ -8,9 +8,9 @@ import { toBase64 } from '../../../base/base64.ts';
 import { counted } from '../../../base/counted.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { KEY_NAME_HEADER } from '../../../client/key-selection.ts';
+import { ageIdentity } from '../../../formats/age-key.ts';
 import { APPROVAL_MS } from '../../../frontends/age-plugin/plugin.ts';
 import type { DecisionView, KeyView } from '../../../mpc/api/responses.ts';
-import { ageIdentity } from '../../../mpc/formats/age-key.ts';
 import {
   checkJsonOutput,
   type DecryptionKey,

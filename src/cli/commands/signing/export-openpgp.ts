@@ -7,8 +7,8 @@
 
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.ts';
-import type { StatusResponse } from '../../../node/schemas/schemas.ts';
+import { openPgpKey, userIdOf } from '../../../formats/files/openpgp-write.ts';
+import type { StatusResponse } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { confirmedKey, quorumRead } from '../../terminal/quorum-read.ts';

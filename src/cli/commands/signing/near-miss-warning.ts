@@ -3,7 +3,7 @@
  * bytes, so nothing else would reveal that a transaction was signed as text or with the wrong hash.
  * @module
  */
-import type { EcdsaHash } from '../../../mpc/formats/types.ts';
+import type { EcdsaHash } from '../../../formats/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { warningLines } from '../../terminal/text.ts';
 
@@ -19,7 +19,7 @@ export async function warnOfNearMiss(
 ): Promise<{ readonly warnings?: readonly string[] }> {
   if (suite !== 'ecdsa-secp256k1') return {};
   // Import lazily, so that other commands start faster.
-  const { findNearMiss } = await import('../../../mpc/formats/ethereum/near-miss.ts');
+  const { findNearMiss } = await import('../../../formats/ethereum/near-miss.ts');
   const miss = findNearMiss({ message, preimage }, hash);
   if (miss === undefined) return {};
   const warnings = [`signed as given, but ${miss.problem}; ${miss.hint}`];

@@ -11,7 +11,7 @@ import type { Subject } from '../../../access/statements.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { DecisionView, SessionResponse, SignResponse } from '../../../mpc/api/responses.ts';
-import type { StatusResponse } from '../../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup, nameLookup } from '../../terminal/host-names.ts';

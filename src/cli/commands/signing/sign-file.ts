@@ -12,23 +12,19 @@ import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
 import { encodeSshSig } from '../../../base/ssh-signature.ts';
-import type { SignResponse } from '../../../mpc/api/responses.ts';
-import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
-import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
+import { CanonicalText, inlineSigned } from '../../../formats/files/canonical-text.ts';
+import { fileKind } from '../../../formats/files/file-kind.ts';
 import {
   encodeMinisignComment,
   minisignText,
   signifyText,
-} from '../../../mpc/formats/files/minisign.ts';
-import {
-  documentSignature,
-  openPgpText,
-  trailerOf,
-} from '../../../mpc/formats/files/openpgp-write.ts';
-import { verifyEd25519 } from '../../../mpc/formats/files/plain-check.ts';
-import { NAMESPACE, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
-import type { FileFormat } from '../../../mpc/formats/files/types.ts';
-import { isSshSuite } from '../../../mpc/formats/types.ts';
+} from '../../../formats/files/minisign.ts';
+import { documentSignature, openPgpText, trailerOf } from '../../../formats/files/openpgp-write.ts';
+import { verifyEd25519 } from '../../../formats/files/plain-check.ts';
+import { NAMESPACE, sshSignatureText } from '../../../formats/files/ssh.ts';
+import type { FileFormat } from '../../../formats/files/types.ts';
+import { isSshSuite } from '../../../formats/types.ts';
+import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { SHORT_TEXT_BYTES } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import { forEachChunk, type MessageOptions } from '../../terminal/input.ts';

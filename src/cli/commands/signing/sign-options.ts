@@ -3,8 +3,8 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import type { FileFormat } from '../../../formats/files/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import type { FileFormat } from '../../../mpc/formats/files/types.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
 import { isEcdsaSuite } from '../../../mpc/types.ts';
 

@@ -6,11 +6,11 @@
 
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { pastedText } from '../../../formats/files/pasted-text.ts';
+import { FILE_FORMATS } from '../../../formats/files/types.ts';
+import { ECDSA_HASHES } from '../../../formats/types.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import type { KeyView, VerifyResponse } from '../../../mpc/api/responses.ts';
-import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
-import { FILE_FORMATS } from '../../../mpc/formats/files/types.ts';
-import { ECDSA_HASHES } from '../../../mpc/formats/types.ts';
 import { SIGNATURE_BYTES } from '../../../mpc/suite-sizes.ts';
 import { isDecryptionSuite, isEcdsaSuite } from '../../../mpc/types.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -175,7 +175,7 @@ async function signatureOf(options: VerifyOptions): Promise<Uint8Array> {
   const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
   if (isToolFormat(bytes)) return bytes;
   // Imported here, because its libraries would slow down the start of every command.
-  const { readBareValue } = await import('../../../mpc/formats/files/bare-value.ts');
+  const { readBareValue } = await import('../../../formats/files/bare-value.ts');
   const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
   const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
   if (signature.length > 512) throw tooLarge(path);
@@ -248,7 +248,7 @@ async function verifyLarge(
   signature: Uint8Array,
 ): Promise<VerifyResponse> {
   if (suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
-  const { verifyEd25519: signs } = await import('../../../mpc/formats/files/plain-check.ts');
+  const { verifyEd25519: signs } = await import('../../../formats/files/plain-check.ts');
   return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
 }
 

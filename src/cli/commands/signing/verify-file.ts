@@ -5,16 +5,16 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { checkFile } from '../../../formats/files/check.ts';
+import { readEcdsaKeys } from '../../../formats/files/ecdsa-key.ts';
+import { minisignKey } from '../../../formats/files/minisign.ts';
+import { exportedKey } from '../../../formats/files/openpgp-key.ts';
+import { readKeyFile } from '../../../formats/files/read-key.ts';
+import { readSignatureFile } from '../../../formats/files/read-signature.ts';
+import { NAMESPACE } from '../../../formats/files/ssh.ts';
+import type { KeyFile, SignatureFile, VerifyResult } from '../../../formats/files/types.ts';
+import { isSshSuite } from '../../../formats/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { checkFile } from '../../../mpc/formats/files/check.ts';
-import { readEcdsaKeys } from '../../../mpc/formats/files/ecdsa-key.ts';
-import { minisignKey } from '../../../mpc/formats/files/minisign.ts';
-import { exportedKey } from '../../../mpc/formats/files/openpgp-key.ts';
-import { readKeyFile } from '../../../mpc/formats/files/read-key.ts';
-import { readSignatureFile } from '../../../mpc/formats/files/read-signature.ts';
-import { NAMESPACE } from '../../../mpc/formats/files/ssh.ts';
-import type { KeyFile, SignatureFile, VerifyResult } from '../../../mpc/formats/files/types.ts';
-import { isSshSuite } from '../../../mpc/formats/types.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
 import type { Context } from '../../terminal/context.ts';
 import { warnIgnored } from '../../terminal/ignored-options.ts';

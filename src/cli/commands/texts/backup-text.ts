@@ -5,7 +5,7 @@
 import { compareText } from '../../../base/bytes.ts';
 import { counted, truncatedList } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { BackupReport } from '../../../node/schemas/schemas.ts';
+import type { BackupReport } from '../../../schemas/schemas.ts';
 
 const MAX_LISTED = 10;
 

@@ -7,7 +7,7 @@
 
 import type { KeyView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
-import type { StatusResponse } from '../../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';

@@ -6,7 +6,7 @@ import { toBzzzError } from '../../../base/errors.ts';
 import { escapeText } from '../../../base/escape.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { type Detail, row } from '../../../mpc/review/detail.ts';
-import type { KeyUsageResponse } from '../../../node/schemas/key-usage-schemas.ts';
+import type { KeyUsageResponse } from '../../../schemas/key-usage-schemas.ts';
 import { dataLossRows } from '../../../status/key-usage-details.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { visible, WIDTH } from '../../terminal/text.ts';

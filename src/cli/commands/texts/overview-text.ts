@@ -14,7 +14,7 @@ import {
   rulesSummary,
 } from '../../../mpc/keys/key-labels.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
-import type { OverviewResponse } from '../../../node/schemas/overview-schemas.ts';
+import type { OverviewResponse } from '../../../schemas/overview-schemas.ts';
 import { type NameLookup, nameLookup, userVia } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';

@@ -3,11 +3,12 @@
  * holders and rules are grouped, so that an unusual key stands out among hundreds.
  * @module
  */
+
+import type { Snapshot } from '../../../backup/snapshot/read.ts';
+import { planKeyRecovery } from '../../../backup/snapshot/restore-keys.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { configToJson } from '../../../mpc/ca-json.ts';
 import type { RecoveryEntry } from '../../../mpc/protection/recovery-list.ts';
-import type { Snapshot } from '../../../node/snapshot/read.ts';
-import { planKeyRecovery } from '../../../node/snapshot/restore-keys.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';

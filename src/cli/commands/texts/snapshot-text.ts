@@ -3,9 +3,9 @@
  * @module
  */
 
+import type { Manifest } from '../../../backup/snapshot/format.ts';
 import { counted } from '../../../base/counted.ts';
 import { sizeText } from '../../../base/size-text.ts';
-import type { Manifest } from '../../../node/snapshot/format.ts';
 
 export const COMPLETE_IT =
   'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is permanently lost, retire or delete it';

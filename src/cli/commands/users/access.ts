@@ -9,7 +9,7 @@ import type { SignedList } from '../../../access/list.ts';
 import { findUser } from '../../../access/permissions.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
-import type { AccessResponse } from '../../../node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';

@@ -12,7 +12,7 @@ import { joinNames } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { isoTime } from '../../../base/iso-time.ts';
 import { MAX_NOTICE_MS } from '../../../base/token-text.ts';
-import type { AccessResponse } from '../../../node/schemas/access-schemas.ts';
+import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { connectAll, connectOne, listRequest, noList } from './connect.ts';

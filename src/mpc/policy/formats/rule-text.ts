@@ -5,8 +5,8 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
-import { quote, sanitizeText } from '../../formats/display-text.ts';
-import { MESSAGE_FORMATS, type MessageFormat } from '../../formats/types.ts';
+import { quote, sanitizeText } from '../../../formats/display-text.ts';
+import { MESSAGE_FORMATS, type MessageFormat } from '../../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
 import { FORMAT_LIMITS, limitOf, opaqueFormats } from './limits.ts';
 

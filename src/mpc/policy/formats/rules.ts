@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { ParsedMessage } from '../../formats/types.ts';
+import type { ParsedMessage } from '../../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
 import { textsOf, valuesOf } from './limit.ts';
 import { covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';

@@ -2,7 +2,7 @@
  * The limits of the rules for SSH logins, certificates and signatures.
  * @module
  */
-import type { ParsedMessage } from '../../formats/types.ts';
+import type { ParsedMessage } from '../../../formats/types.ts';
 import {
   allowList,
   expiryWarnings,

@@ -4,7 +4,7 @@
  * `dns:wiki.lab`, `email:ada@lab` or `O=Lab`.
  * @module
  */
-import { isHostName } from '../../formats/host-name.ts';
+import { isHostName } from '../../../formats/host-name.ts';
 
 /** Lowercases only ASCII. `toLowerCase` would also turn the Kelvin sign into `k`. */
 const lower = (text: string): string => text.replaceAll(/[A-Z]+/g, (part) => part.toLowerCase());

@@ -7,8 +7,8 @@ import type { ClusterId, KeyId, PeerId, RequestId } from '../../../base/brands.t
 import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { encode } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { RequestSummary } from '../../../formats/types.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import type { RequestSummary } from '../../formats/types.ts';
 import {
   type Attribution,
   type KeyRequest,

@@ -16,9 +16,9 @@
 import type { KeyId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { ageRecipient } from '../../../formats/age-key.ts';
+import { sshFingerprint, sshKeyBlob } from '../../../formats/ssh-key.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
-import { ageRecipient } from '../../formats/age-key.ts';
-import { sshFingerprint, sshKeyBlob } from '../../formats/ssh-key.ts';
 import { dkgPeers } from '../../proposal.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
 import type { Secret } from '../../secret.ts';

@@ -5,8 +5,8 @@
  */
 import { equalBytes, sha256 } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { listOrCount } from '../../formats/display-text.ts';
-import type { ParsedMessage } from '../../formats/types.ts';
+import { listOrCount } from '../../../formats/display-text.ts';
+import type { ParsedMessage } from '../../../formats/types.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { type AuthorityRequest, CLAIM_BYTES, type Clearance } from '../../policy/authority.ts';
 import { caUrlOf } from '../../policy/ca-config.ts';

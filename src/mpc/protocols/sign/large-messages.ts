@@ -17,7 +17,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import { decodeMessageList } from '../../../dht/blocks/list.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
-import { HEAD_BYTES } from '../../formats/sniffing.ts';
+import { HEAD_BYTES } from '../../../formats/sniffing.ts';
 import { checkSize } from '../../policy/policy.ts';
 import { frostSuiteOf } from '../../suites/index.ts';
 import type {

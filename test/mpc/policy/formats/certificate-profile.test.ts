@@ -3,21 +3,21 @@ import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { ED448_TORSION_SUBGROUP } from '@noble/curves/ed448.js';
 import { ED25519_TORSION_SUBGROUP } from '@noble/curves/ed25519.js';
 import { describe, expect, it } from 'vitest';
-import { der, derInteger, derOid, TAG } from '../../../../src/mpc/formats/der.ts';
-import { parseMessage } from '../../../../src/mpc/formats/parse-message.ts';
+import { der, derInteger, derOid, TAG } from '../../../../src/formats/der.ts';
+import { parseMessage } from '../../../../src/formats/parse-message.ts';
 import {
   type Certificate,
   EXTENSION,
   ed25519PublicKey,
-} from '../../../../src/mpc/formats/x509-cert.ts';
-import { encodeRevocationList, type RevocationList } from '../../../../src/mpc/formats/x509-crl.ts';
-import { NAME_TAGS } from '../../../../src/mpc/formats/x509-names.ts';
+} from '../../../../src/formats/x509-cert.ts';
+import { encodeRevocationList, type RevocationList } from '../../../../src/formats/x509-crl.ts';
+import { NAME_TAGS } from '../../../../src/formats/x509-names.ts';
 import {
   ED25519,
   type Extension,
   encodeExtensions,
   encodeTime,
-} from '../../../../src/mpc/formats/x509-parts.ts';
+} from '../../../../src/formats/x509-parts.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
 import { messageDetails } from '../../../../src/mpc/review/message.ts';

@@ -1,17 +1,17 @@
 /** Tests which messages a key's rules allow, and the syntax of rules. */
 import { describe, expect, it } from 'vitest';
-import { der, TAG } from '../../../../src/mpc/formats/der.ts';
-import { parseMessage } from '../../../../src/mpc/formats/parse-message.ts';
-import type { ParsedMessage } from '../../../../src/mpc/formats/types.ts';
+import { der, TAG } from '../../../../src/formats/der.ts';
+import { parseMessage } from '../../../../src/formats/parse-message.ts';
+import type { ParsedMessage } from '../../../../src/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
-} from '../../../../src/mpc/formats/x509-cert.ts';
+} from '../../../../src/formats/x509-cert.ts';
 import { parseRule, parseRules, ruleText } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
+import { signed } from '../../../formats/vectors/vectors.ts';
 import { encodeName } from '../../../support/x509-bytes.ts';
-import { signed } from '../../formats/vectors/vectors.ts';
 
 const MINUTE = 60_000;
 /** The time at which the test vectors were generated. */

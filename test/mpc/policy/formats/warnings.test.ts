@@ -1,7 +1,7 @@
 /** Tests the warnings about risky signing rules, and what approvers are told. */
 import { expect, it } from 'vitest';
-import { encodeJws } from '../../../../src/mpc/formats/jws.ts';
-import { parseMessage } from '../../../../src/mpc/formats/parse-message.ts';
+import { encodeJws } from '../../../../src/formats/jws.ts';
+import { parseMessage } from '../../../../src/formats/parse-message.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
 import { ruleWarnings } from '../../../../src/mpc/policy/formats/warnings.ts';

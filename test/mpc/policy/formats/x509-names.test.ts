@@ -1,9 +1,9 @@
 /** Tests how the limits `dns` and `wildcard` compare each kind of name in a certificate. */
 import { describe, expect, it } from 'vitest';
-import { der, derOid, TAG } from '../../../../src/mpc/formats/der.ts';
-import { parseMessage } from '../../../../src/mpc/formats/parse-message.ts';
-import { EXTENSION } from '../../../../src/mpc/formats/x509-ids.ts';
-import { NAME_TAGS } from '../../../../src/mpc/formats/x509-names.ts';
+import { der, derOid, TAG } from '../../../../src/formats/der.ts';
+import { parseMessage } from '../../../../src/formats/parse-message.ts';
+import { EXTENSION } from '../../../../src/formats/x509-ids.ts';
+import { NAME_TAGS } from '../../../../src/formats/x509-names.ts';
 import { newLimits } from '../../../../src/mpc/policy/formats/limits.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';

@@ -1,7 +1,7 @@
 /** Invalid points, and age stanzas that the `age-encryption` library wrote. */
 import { ED25519_TORSION_SUBGROUP, ed25519 } from '@noble/curves/ed25519.js';
 import { Encrypter } from 'age-encryption';
-import { ageRecipient } from '../../../../src/mpc/formats/age-key.ts';
+import { ageRecipient } from '../../../../src/formats/age-key.ts';
 import type { Stanza } from '../../../../src/mpc/protocols/decrypt/age.ts';
 
 const { Point } = ed25519;

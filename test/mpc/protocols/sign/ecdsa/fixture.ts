@@ -5,8 +5,8 @@ import { expect } from 'vitest';
 import type { PeerId } from '../../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import { encode } from '../../../../../src/base/codec.ts';
+import { ecdsaSpki } from '../../../../../src/formats/ecdsa-public-key.ts';
 import type { SignResponse } from '../../../../../src/mpc/api/responses.ts';
-import { ecdsaSpki } from '../../../../../src/mpc/formats/ecdsa-public-key.ts';
 import {
   type MessageOf,
   type SigningMessage,

@@ -1,0 +1,349 @@
+/**
+ * What a restore needs besides keys and the roster: the host's identity, its recovery list, and the
+ * TLS key, tokens and access list on which its API clients depend. The CA certificate and the pin
+ * derive from the TLS key.
+ *
+ * A host seal contains this state as one DAG-CBOR value. A backup contains it as extra rows, because
+ * older releases accept unknown tables but no other additions.
+ * @module
+ */
+
+import { hkdfSync, type KeyObject } from 'node:crypto';
+import { privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
+import type { Ed25519PrivateKey } from '@libp2p/interface';
+import { z } from 'zod';
+import { encodeSignedList } from '../access/list.ts';
+import { ACCESS_TABLE } from '../access/replication/store.ts';
+import { ACCESS_LIMITS } from '../access/types.ts';
+import { decodeToken, SUSPENDED_TOKENS, type TokenStore } from '../auth/token-store.ts';
+import type { PeerId } from '../base/brands.ts';
+import { decode, encode, field } from '../base/codec.ts';
+import { counted } from '../base/counted.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Env, KeyValue } from '../base/ports.ts';
+import { shellQuote } from '../base/shell-quote.ts';
+import type { Config } from '../config/config.ts';
+import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
+import { RECOVERY_TABLE, readRecoveryList } from '../mpc/protection/protection.ts';
+import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
+import { ageSealer } from '../mpc/protection/seal.ts';
+import type { NodeFiles } from '../storage/cluster.ts';
+import { installIdentity } from '../storage/creation.ts';
+import { type DataDirPaths, writePrivateFile } from '../storage/datadir.ts';
+import { encodeFormatRow, formatFile, raiseFormat } from '../storage/format.ts';
+import {
+  type Encryption,
+  encodeHostKey,
+  HOST_KEY_BYTES,
+  readHostKey,
+} from '../storage/host-keys.ts';
+import { peerIdOf } from '../storage/identity.ts';
+import { type ListSource, recentLists, suspendedRows } from './access-lists.ts';
+import {
+  type BackupItem,
+  type DecryptedBackup,
+  decodePart,
+  headFields,
+  rowSchema,
+  unsupportedVersion,
+} from './contents.ts';
+
+/** The backup row that holds the fields of {@link listenerSchema}. */
+const LISTENER = { table: 'node', key: 'listener' } as const;
+const NO_DATA = new Uint8Array(0);
+
+const pem: z.ZodType<Uint8Array> = field.bytesUpTo(HOST_KEY_BYTES);
+const listenerSchema = z.object({
+  /** `http.key` in PEM, or null if the host has none. An operator's own key is not included. */
+  tlsKey: pem.nullable(),
+  /** The listener's settings. A restore only reports them, because the new machine may differ. */
+  settings: z.record(z.string(), z.string()),
+});
+
+const signedList: z.ZodType<Uint8Array> = field.bytesUpTo(ACCESS_LIMITS.signedListBytes);
+const stateSchema = z.object({
+  v: z.literal(1),
+  identity: headFields.identity,
+  ...listenerSchema.shape,
+  recoveryList: z.array(rowSchema),
+  tokens: z.array(rowSchema),
+  /** The number of tokens that did not fit. */
+  omittedTokens: field.uint,
+  /** The whole list and not just its hash, so that the writer of a snapshot cannot withhold it. */
+  accessList: signedList.exactOptional(),
+});
+
+type Row = z.infer<typeof rowSchema>;
+type ListenerConfig = Pick<Config, 'httpListen' | 'httpNames' | 'httpCertificate'>;
+
+/** The owner wipes it with {@link wipeHostState}. */
+export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v'>> {
+  /** Derived from `identity`. */
+  readonly peerId: PeerId;
+  /** Set for a backup from 0.3 or earlier, which has no tokens and no TLS key. */
+  readonly isLegacy?: boolean;
+  /** Set for a backup with access lists. They are among its rows, and `accessList` is absent. */
+  readonly hasListRows?: boolean;
+}
+
+export const wipeHostState = ({ identity, tlsKey }: HostState): void =>
+  wipe(identity, tlsKey ?? NO_DATA);
+
+/** Drops everything that the forger of a host seal could have chosen. It shares `identity`. */
+export const identityOnly = ({ peerId, identity }: HostState): HostState => ({
+  peerId,
+  identity,
+  tlsKey: null,
+  settings: {},
+  recoveryList: [],
+  tokens: [],
+  omittedTokens: 0,
+});
+
+const settingsOf = ({
+  httpListen,
+  httpNames,
+  httpCertificate,
+}: ListenerConfig): Record<string, string> =>
+  httpListen === 'off'
+    ? {}
+    : {
+        BZZZ_HTTP_LISTEN: httpListen,
+        ...(httpNames.length === 0 ? {} : { BZZZ_HTTP_NAMES: httpNames.join(',') }),
+        ...(httpCertificate === undefined ? {} : { BZZZ_HTTP_CERT: httpCertificate }),
+      };
+
+/**
+ * Encrypts a backup's listener row. A restore copies every row to the database, where the TLS key
+ * must be no easier to read than the identity key.
+ */
+const listenerKey = (identity: Uint8Array): KeyObject =>
+  takeKey(new Uint8Array(hkdfSync('sha256', identity, NO_DATA, 'bzzz/backup/listener', KEY_BYTES)));
+
+export interface HostStateDeps extends Pick<Env, 'random' | 'log'> {
+  /** The root of the embedded store. */
+  readonly store: KeyValue;
+  readonly files: Pick<NodeFiles, 'paths' | 'key' | 'source'>;
+  readonly tokens: Pick<TokenStore, 'export'>;
+  readonly accessLists: ListSource;
+  readonly config: ListenerConfig;
+}
+
+/** Reads the state of a running host. */
+export class HostStateReader {
+  readonly #deps: HostStateDeps;
+  #omittedTokens = 0;
+
+  constructor(deps: HostStateDeps) {
+    this.#deps = deps;
+  }
+
+  /** The number of tokens that the last call of {@link encoded} left out. */
+  get omittedTokens(): number {
+    return this.#omittedTokens;
+  }
+
+  /** Returns the plaintext of the host seal, which the caller wipes. Equal states give equal bytes. */
+  async encoded(): Promise<Uint8Array> {
+    const recoveryList = await this.#recoveryRows();
+    const listener = await this.#listener();
+    const identity = new Uint8Array(privateKeyToProtobuf(this.#deps.files.key));
+    const { current } = this.#deps.accessLists.replica;
+    const access = current && { accessList: encodeSignedList(current) };
+    const state = { v: 1, identity, ...listener, recoveryList, ...access };
+    const bare = encode({ ...state, tokens: [], omittedTokens: 0 });
+    // The array's length and the count each take up to four more bytes.
+    let room = LIMITS.hostStateBytes - bare.length - 8;
+    const all = this.#deps.tokens.export();
+    const tokens: Row[] = [];
+    // Smallest first, so that a few tokens with very long permissions cannot displace the rest.
+    for (const row of all.toSorted(([, a], [, b]) => a.length - b.length)) {
+      room -= encode(row).length;
+      if (room < 0) break;
+      tokens.push(row);
+    }
+    this.#omittedTokens = all.length - tokens.length;
+    const bytes = encode({ ...state, tokens, omittedTokens: this.#omittedTokens });
+    wipe(bare, identity, listener.tlsKey ?? NO_DATA);
+    return bytes;
+  }
+
+  /** Yields the rows that a backup adds for the listener, the access lists and all tokens. */
+  async *backupItems(hasCa = false): AsyncGenerator<BackupItem> {
+    const { files, tokens, accessLists, random } = this.#deps;
+    const listener = await this.#listener();
+    const [plain, identity] = [encode(listener), privateKeyToProtobuf(files.key)];
+    const value = encrypt(listenerKey(identity), plain, NO_DATA, random);
+    wipe(plain, identity, listener.tlsKey ?? NO_DATA);
+    yield { table: LISTENER.table, row: [LISTENER.key, value] };
+    const lists = await recentLists(accessLists);
+    for (const row of suspendedRows(lists)) yield { table: ACCESS_TABLE, row };
+    for (const row of tokens.export()) yield { table: SUSPENDED_TOKENS, row };
+    // Releases 0.2 and 0.3 would ignore these features. This row keeps their daemons from starting.
+    const features = hasList(await this.#recoveryRows()) ? ['recovery'] : [];
+    if (lists.length > 0) features.push('access');
+    if (hasCa) features.push('ca');
+    if (features.length > 0) yield { table: 'node', row: ['format', encodeFormatRow(0, features)] };
+  }
+
+  async #recoveryRows(): Promise<Row[]> {
+    const rows: Row[] = [];
+    for await (const [key, value] of this.#deps.store.sub(RECOVERY_TABLE).entries()) {
+      rows.push([key, new Uint8Array(value)]);
+    }
+    return rows;
+  }
+
+  /** An unreadable TLS key must not prevent a backup of the shares. */
+  async #listener(): Promise<z.infer<typeof listenerSchema>> {
+    const { files, config, log } = this.#deps;
+    const tlsKey = await readHostKey(files.paths, 'httpKey', files.source).catch(
+      (error: unknown) => {
+        const hint =
+          'repair http.key in the data directory, or delete it if no API client uses this host';
+        log.warn(
+          { error: errorText(error), hint },
+          'the TLS key is left out of backups and snapshots',
+        );
+        return undefined;
+      },
+    );
+    return { tlsKey: tlsKey ?? null, settings: settingsOf(config) };
+  }
+}
+
+const hasList = (rows: readonly Row[]): boolean => readRecoveryList(rows).length > 0;
+
+const hasUsers = (state: HostState): boolean =>
+  state.accessList !== undefined || state.hasListRows === true;
+
+function parseIdentity(identity: Uint8Array): Ed25519PrivateKey {
+  try {
+    const key = privateKeyFromProtobuf(identity);
+    if (key.type === 'Ed25519') return key;
+  } catch {
+    // Omit the cause, because the parser's message may contain key bytes.
+  }
+  throw new BzzzError('BAD_MESSAGE', 'the saved identity is not a valid Ed25519 key');
+}
+
+/**
+ * Decodes the plaintext of a host seal. Anyone can create a seal, so the caller must authenticate it.
+ * @throws BAD_MESSAGE.
+ */
+export function decodeHostState(bytes: Uint8Array): HostState {
+  const { v: _, ...state } = decode('host seal', stateSchema, bytes, LIMITS.hostStateBytes);
+  // A malformed token would keep the restored daemon from starting.
+  for (const [, token] of state.tokens) decodeToken(token);
+  return { ...state, peerId: peerIdOf(parseIdentity(state.identity)) };
+}
+
+/**
+ * Decrypts a host seal. Like {@link decodeHostState}, it does not authenticate the result.
+ * @throws NOT_DECRYPTABLE, BAD_MESSAGE.
+ */
+export async function openHostState(key: RecoveryKey, seal: Uint8Array): Promise<HostState> {
+  const plaintext = await ageSealer.open(key, seal);
+  try {
+    return decodeHostState(plaintext);
+  } finally {
+    wipe(plaintext);
+  }
+}
+
+/** @throws BAD_MESSAGE. */
+export async function hostStateOfBackup({
+  head,
+  items,
+}: Pick<DecryptedBackup, 'head' | 'items'>): Promise<HostState> {
+  const recoveryList: Row[] = [];
+  const tokens: Row[] = [];
+  let hasListRows = false;
+  let listener: z.infer<typeof listenerSchema> | undefined;
+  for await (const item of items()) {
+    if ('share' in item) continue;
+    const [key, value] = item.row;
+    if (item.table === RECOVERY_TABLE) recoveryList.push([key, value]);
+    else if (item.table === SUSPENDED_TOKENS) tokens.push([key, value]);
+    else if (item.table === ACCESS_TABLE) hasListRows = true;
+    else if (item.table === LISTENER.table && key === LISTENER.key) {
+      const plain = decrypt(listenerKey(head.identity), value, NO_DATA);
+      if (plain === undefined) throw unsupportedVersion();
+      listener = decodePart(listenerSchema, plain, plain.length);
+      wipe(plain);
+    }
+  }
+  return {
+    peerId: head.self,
+    identity: new Uint8Array(head.identity),
+    recoveryList,
+    tokens,
+    omittedTokens: 0,
+    hasListRows,
+    ...(listener ?? { tlsKey: null, settings: {}, isLegacy: true }),
+  };
+}
+
+/**
+ * Writes the state to a data directory, with the tokens suspended. It must be the last step of a
+ * restore, because a daemon can start once the identity exists. An existing `http.key` is kept only
+ * if the state has no TLS key.
+ * @throws CONFLICT if the directory has an identity; KEYSTORE_LOCKED, DISK_FAILED.
+ */
+export async function restoreHostState(
+  paths: DataDirPaths,
+  root: KeyValue,
+  state: HostState,
+  { source, random }: Pick<Encryption, 'source' | 'random'>,
+): Promise<void> {
+  const key = parseIdentity(state.identity);
+  if (hasList(state.recoveryList)) await raiseFormat(root, formatFile(paths.db), 'recovery');
+  if (hasUsers(state)) await raiseFormat(root, formatFile(paths.db), 'access');
+  for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
+  for (const row of state.tokens) await root.sub(SUSPENDED_TOKENS).put(...row);
+  // This synced write also makes the earlier rows durable.
+  await root.sub(LISTENER.table).del(LISTENER.key, { sync: true });
+  const encryption = { source, random, peerId: peerIdOf(key) };
+  if (state.tlsKey !== null) {
+    const file = await encodeHostKey('httpKey', state.tlsKey, encryption);
+    await writePrivateFile(paths.httpKey, file, 'replace');
+  }
+  await installIdentity(paths, root, key, encryption);
+}
+
+/** Tells the owner what API clients need before they work again. */
+export function restoreWarnings(state: HostState, config: ListenerConfig): string[] {
+  if (state.isLegacy === true) {
+    return [
+      'this backup was created by bzzz 0.3 or earlier, so the API tokens are lost, and so is the TLS key unless you still have http.key; give each API client a new token (`bzzz token create`) and certificate (`bzzz token certificate`)',
+    ];
+  }
+  const out: string[] = [];
+  if (hasUsers(state)) {
+    out.push(
+      'users cannot log in until most of the other hosts confirm the access list, or you run `bzzz resume`',
+    );
+  }
+  const unexpired = state.tokens.filter(([, token]) => decodeToken(token).expiresMs > Date.now());
+  if (unexpired.length > 0) {
+    out.push(
+      `${counted(unexpired.length, 'API token is', 'API tokens are')} suspended; start the daemon, then run \`bzzz resume\``,
+    );
+  }
+  if (state.omittedTokens > 0) {
+    out.push(
+      `${counted(state.omittedTokens, 'API token')} did not fit into the snapshot and must be created again`,
+    );
+  }
+  const current = settingsOf(config);
+  const changed = Object.entries(state.settings)
+    .filter(([name, value]) => current[name] !== value)
+    .map(([name, value]) => `${name}=${shellQuote(value)}`);
+  if (changed.length > 0) {
+    out.push(
+      `settings are not restored; to serve its API clients, this host ran with ${changed.join(' ')}`,
+    );
+  }
+  return out;
+}

@@ -1,0 +1,164 @@
+/**
+ * Creates snapshots on a running node. The archive is produced only as fast as it is read. A
+ * snapshot is recorded once its reader has stored all of it.
+ * @module
+ */
+
+import { BoundedMap } from '../../base/bounded-map.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
+import type { Authorities } from '../../ca/service/authorities.ts';
+import { CA_TABLE } from '../../ca/state/rows.ts';
+import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
+import type { Party } from '../../mpc/service/party.ts';
+import type { RosterService } from '../../roster/service.ts';
+import { loadRoster } from '../../roster/store.ts';
+import { type ListSource, recentLists } from '../access-lists.ts';
+import { scratchStore } from '../scratch-store.ts';
+import { caEntries } from './authorities.ts';
+import {
+  accessEntries,
+  Completeness,
+  hostEntries,
+  isOwnRow,
+  keyEntries,
+  rowEntries,
+} from './contents.ts';
+import { type ExportedRecords, exportFiles } from './files-export.ts';
+import { ArchiveWriter, type Entry } from './format.ts';
+import { type SavedSnapshot, storeSnapshot } from './save.ts';
+
+export interface SnapshotDeps {
+  /** The root of the embedded store. */
+  readonly store: KeyValue;
+  readonly roster: Pick<RosterService, 'view' | 'exclusive'>;
+  readonly party: Pick<Party, 'protection' | 'sealSets' | 'redundancy'>;
+  readonly accessLists: ListSource;
+  readonly authorities: Pick<Authorities, 'list'>;
+  readonly records: ExportedRecords;
+  readonly signer: Signer;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** How many recent snapshots a client can still confirm. */
+const MAX_UNCONFIRMED = 8;
+
+export class SnapshotMaker {
+  readonly #deps: SnapshotDeps;
+  /** Complete snapshots by digest. */
+  readonly #made = new BoundedMap<string, { createdAtMs: number; coverage: string[] }>(
+    MAX_UNCONFIRMED,
+  );
+
+  constructor(deps: SnapshotDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Streams a new snapshot.
+   * @throws CONFLICT before the first byte if this host has no recovery list.
+   */
+  async *stream(signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    if (this.#deps.party.protection.list.length === 0) {
+      throw new BzzzError('CONFLICT', 'cannot save a snapshot without recovery keys', {
+        why: "a snapshot contains each host's shares, encrypted to that host's recovery key",
+        hint: 'run `bzzz recovery keygen HOST --out HOST.key >> hosts.txt` for each host, then `bzzz recovery set hosts.txt` on every host',
+      });
+    }
+    try {
+      for await (const part of this.#archive(signal)) {
+        signal?.throwIfAborted();
+        yield part;
+      }
+    } catch (thrown) {
+      // An HTTP client sees only a closed connection.
+      const fields = { error: errorText(thrown), hint: 'fix the cause, then save a new snapshot' };
+      if (!signal?.aborted) this.#deps.log.warn(fields, 'failed to create a snapshot');
+      throw thrown;
+    }
+  }
+
+  /** Writes a new snapshot to a file, as {@link storeSnapshot} does, and records it if complete. */
+  async save(path: string, signal?: AbortSignal): Promise<SavedSnapshot> {
+    const { clusterId } = this.#deps.roster.view;
+    const saved = await storeSnapshot(path, this.stream(signal), { clusterId, signal });
+    if (saved.isComplete) await this.confirm(saved.digest);
+    return saved;
+  }
+
+  /**
+   * Records that a snapshot is stored. Its digest is known only to a client that read all of it.
+   * @throws NOT_FOUND unless this process recently created it, and it is complete.
+   */
+  async confirm(digest: string): Promise<void> {
+    const made = this.#made.get(digest);
+    if (made === undefined) {
+      throw new BzzzError('NOT_FOUND', 'this daemon has no record of that snapshot', {
+        why: 'the snapshot is incomplete, or the daemon has restarted since',
+        hint: 'save a new snapshot',
+      });
+    }
+    await this.#deps.party.redundancy.snapshotSaved(made);
+  }
+
+  async *#archive(signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
+    const { roster, party, records, signer, clock } = this.#deps;
+    const createdAtMs = clock.wallMs();
+    // This fixes the set of versions first, so that the roster knows all their authors.
+    const files = exportFiles(records, signal);
+    // Without the lock, a rollback during the scan would mix two forks.
+    const rosterRows = await roster.exclusive(() => this.#rows('roster'));
+    // Verify the roster and the sets as a reader will, so that damage cannot replace a good file.
+    const { view } = (await loadRoster(scratchStore(new Map(rosterRows)), {})).chain;
+    const { clusterId, clusterName } = view;
+    const writer = new ArchiveWriter({
+      clusterId,
+      clusterName,
+      savedBy: signer.peerId,
+      createdAtMs,
+    });
+    const pack = (entries: readonly Entry[]): Uint8Array =>
+      Buffer.concat(entries.map((entry) => writer.add(entry)));
+    const authorities = this.#deps.authorities.list();
+    yield writer.start(authorities.length > 0);
+    const addresses = await this.#rows('network');
+    yield pack([...rowEntries('roster', rosterRows), ...rowEntries('network', addresses)]);
+
+    const completeness = new Completeness(view);
+    const coverage: string[] = [];
+    const deps = { clusterId };
+    const { keys, hostSeals } = await party.sealSets.collect(signal);
+    for await (const found of keys) {
+      const key = { entry: found.entry, sets: found.sets.map((set) => verifySealSet(set, deps)) };
+      completeness.addKey(key);
+      if (found.coverage !== undefined) coverage.push(found.coverage);
+      yield pack(keyEntries(key));
+    }
+    for (const hostSeal of hostSeals) {
+      completeness.addHost(hostSeal);
+      yield pack(hostEntries(hostSeal));
+    }
+    yield pack(accessEntries(await recentLists(this.#deps.accessLists)));
+    for (const { state } of authorities) {
+      for await (const entry of caEntries(this.#deps.store.sub(CA_TABLE), state))
+        yield writer.add(entry);
+    }
+
+    await using _closed = files;
+    let next = await files.next();
+    for (; !next.done; next = await files.next()) yield writer.add(next.value);
+    const outcome = completeness.finish(next.value);
+    const { bytes, digest } = writer.finish(outcome, signer);
+    if (outcome.problems.length === 0) this.#made.set(digest, { createdAtMs, coverage });
+    yield bytes;
+  }
+
+  async #rows(table: string): Promise<KeyValueRow[]> {
+    const rows: KeyValueRow[] = [];
+    for await (const [key, value] of this.#deps.store.sub(table).entries('')) {
+      if (!isOwnRow(table, key)) rows.push([key, new Uint8Array(value)]);
+    }
+    return rows;
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * The API schema of the cluster overview, which the web UI and `bzzz top` display. In its JSON,
+ * `questions` are the requests that await an operator's approval, and `asker` is the requester.
+ * @module
+ */
+import { z } from 'zod';
+import { count, hex, peerId, text, time, type ViewOf } from '../base/api-schemas.ts';
+import { backendMetrics } from '../base/backend-metrics.ts';
+import { healthStatus } from '../dht/health.ts';
+import { REQUEST_FORMS } from '../formats/types.ts';
+import { details } from '../mpc/api/responses.ts';
+
+export const overviewQuery = z.strictObject({ find: text(128).optional() });
+
+const host = z.strictObject({
+  peerId,
+  name: z.string(),
+  self: z.boolean(),
+  role: z.string(),
+  voter: z.boolean(),
+  state: z.enum(['ready', 'not ready', 'away']),
+  address: z.string().nullable().meta({ description: 'IP address or DNS name, if known' }),
+  version: z.string().nullable(),
+  rttMs: z.number().nullable(),
+  lastSeen: time.nullable().meta({
+    description:
+      'Time of the last contact, or null if there has been none since this daemon started',
+  }),
+  neededFor: z
+    .strictObject({ count, names: z.array(z.string()) })
+    .meta({ description: 'Keys that cannot sign without this host' }),
+});
+
+const keyRow = z.strictObject({
+  name: z.string(),
+  keyId: hex,
+  decrypts: z
+    .literal(true)
+    .optional()
+    .meta({ description: 'Set if the key decrypts instead of signing' }),
+  suite: z.string().optional(),
+  policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
+  guard: z.strictObject({ approvals: count }).optional(),
+  formats: z.array(z.string()).optional().meta({
+    description: "Message formats that the key's rules allow. Absent if the key has no rules.",
+  }),
+  threshold: count,
+  spare: z.int().meta({
+    description:
+      'Number of additional holders that can go offline before the key cannot sign. A negative value is the number of missing holders.',
+  }),
+  holders: z.array(
+    z.strictObject({ peerId, state: z.enum(['signs', 'not ready', 'away', 'no share']) }),
+  ),
+  own: z.enum(['lost', 'stale', 'pending', 'stopped']).nullable(),
+  overdue: z.boolean().optional().meta({
+    description: "Whether this host's share is overdue for a refresh and cannot be used to sign",
+  }),
+});
+
+const pendingApproval = z.strictObject({
+  sessionId: hex,
+  key: z.string(),
+  asker: peerId,
+  requestedBy: z.string().optional().meta({ description: 'Client on the requesting host' }),
+  purpose: z.string(),
+  since: time,
+  until: time,
+  /** The message to be signed, or the decryption. Null if the request is to change a key. */
+  message: z
+    .strictObject({
+      hash: hex,
+      size: count,
+      text: z.string().optional(),
+      form: z.enum(REQUEST_FORMS).optional(),
+    })
+    .nullable(),
+  meta: z.string().optional().meta({ description: 'Unverified note from the requester' }),
+  /**
+   * For a key change, the command that approves it. Only the user that owns the daemon may run it,
+   * and only on the host itself.
+   */
+  command: z.string().nullable(),
+  details: details
+    .optional()
+    .meta({ description: 'For a key change, the full list of differences' }),
+  needs: count.nullable().meta({ description: 'Number of approvals still required' }),
+});
+
+const signatureRow = z.strictObject({
+  time,
+  key: z.string(),
+  asker: z.string(),
+  user: z.string().optional().meta({ description: 'User who made the request' }),
+  purpose: z.string(),
+  what: z
+    .string()
+    .nullable()
+    .meta({ description: 'Human-readable description of the message to sign' }),
+  outcome: z.enum(['ok', 'refused', 'failed']),
+  reason: z.string().nullable(),
+});
+
+const change = z.strictObject({ time, component: z.string(), from: z.string(), to: z.string() });
+
+export const overview = z.strictObject({
+  at: time,
+  cluster: z.string(),
+  self: peerId,
+  version: z.string(),
+  ready: z.boolean(),
+  startedAt: time,
+  caller: z
+    .strictObject({
+      name: z
+        .string()
+        .meta({ description: '`login NAME`, `token NAME`, `user NAME`, `owner` or `group`' }),
+      isOwner: z
+        .boolean()
+        .meta({ description: "Whether the request came through the owner's socket" }),
+    })
+    .optional()
+    .meta({ description: 'The client that made this request' }),
+  keys: z.strictObject({
+    total: count,
+    decrypting: count.optional().meta({ description: 'Number of decryption keys' }),
+    cannot: count.meta({ description: 'Number of keys with too few available holders' }),
+    found: count,
+    rows: z.array(keyRow),
+  }),
+  questions: z.array(pendingApproval),
+  hosts: z.array(host),
+  /** Former members, which keys and signatures may still mention. */
+  removedHosts: z.array(z.strictObject({ peerId, name: z.string() })).optional(),
+  leader: z.strictObject({ peerId, term: count, since: time }).nullable(),
+  warnings: z.array(z.strictObject({ text: z.string(), command: z.string().nullable() })),
+  signatures: z.array(signatureRow),
+  components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),
+  changes: z.array(change),
+});
+export type OverviewResponse = ViewOf<typeof overview>;

@@ -1,0 +1,182 @@
+/** The identity, TLS key, recovery list and tokens survive a host seal and a backup. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { encodeSignedList } from '../../src/access/list.ts';
+import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
+import type { Permission } from '../../src/auth/scope.ts';
+import { SUSPENDED_TOKENS, TokenStore } from '../../src/auth/token-store.ts';
+import {
+  decodeHostState,
+  type HostState,
+  HostStateReader,
+  hostStateOfBackup,
+  restoreHostState,
+  restoreWarnings,
+} from '../../src/backup/host-state.ts';
+import { encode } from '../../src/base/codec.ts';
+import { LIMITS } from '../../src/base/limits.ts';
+import type { KeyValue } from '../../src/base/ports.ts';
+import { bearerOf } from '../../src/base/token-text.ts';
+import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
+import { prepareDataDir } from '../../src/storage/datadir.ts';
+import { encodeFormatRow, formatFile, readFormat } from '../../src/storage/format.ts';
+import { loadPeerId } from '../../src/storage/identity.ts';
+import { keySource } from '../../src/storage/shares.ts';
+import { systemRandom as random } from '../../src/system/system.ts';
+import { admin, firstList } from '../access/support.ts';
+import { quietLogger as log, memoryKeyValue, testClock } from '../support/world.ts';
+import { all, head, identity, items, keyId, stream } from './contents.ts';
+import { openLists } from './lists.ts';
+
+const config = { httpListen: ':8750', httpNames: [], httpCertificate: undefined };
+const READ: readonly Permission[] = [{ scope: 'read' }];
+const DECRYPT: Permission = { scope: 'decrypt', key: keyId, name: 'vault-unseal' };
+
+let home: string;
+let host: Awaited<ReturnType<typeof openHost>>;
+beforeEach(async () => {
+  home = await mkdtemp(join(tmpdir(), 'bzzz-host-state-'));
+  host = await openHost();
+});
+afterEach(() => rm(home, { recursive: true }));
+
+const openTokens = (store: KeyValue, suspendedKv = store.sub(SUSPENDED_TOKENS)) =>
+  TokenStore.open({
+    kv: store.sub('tokens'),
+    decryptKv: store.sub('decrypt-tokens'),
+    suspendedKv,
+    rotatedKv: store.sub('rotated-tokens'),
+    clock: testClock(Date.now()),
+    random,
+    log,
+  });
+
+async function openHost(restored?: HostState) {
+  const paths = await prepareDataDir(await mkdtemp(join(home, 'data-')));
+  const [store, source] = [memoryKeyValue(), keySource(paths, undefined, random)];
+  if (restored) await restoreHostState(paths, store, restored, { source, random });
+  const { pin } = await loadTlsIdentity({ dataDir: paths.dir });
+  const tokens = await openTokens(store);
+  const files = { paths, key: identity, source };
+  const accessLists = await openLists(store);
+  const reader = new HostStateReader({ store, files, tokens, accessLists, config, random, log });
+  const create = async (name: string, may = READ) =>
+    bearerOf(await tokens.create({ name, may, ttlMs: 86_400_000 }));
+  return { paths, store, pin, tokens, accessLists, reader, create };
+}
+
+const sealed = async () => decodeHostState(await host.reader.encoded());
+const backedUp = () => hostStateOfBackup({ head: head(), items: () => host.reader.backupItems() });
+
+it.each([
+  ['a host seal', sealed],
+  ['a backup', backedUp],
+])('%s restores the keys, and suspends the tokens', async (_, save) => {
+  const [ci, vault] = [await host.create('ci'), await host.create('vault', [DECRYPT])];
+  const state = await save();
+  expect(restoreWarnings(state, { ...config, httpListen: 'off' })).toEqual([
+    expect.stringContaining('2 API tokens are suspended'),
+    expect.stringContaining('BZZZ_HTTP_LISTEN=:8750'),
+  ]);
+  const { paths, pin, tokens, store, reader } = await openHost(state);
+  expect([await loadPeerId(paths), pin]).toEqual([head().self, host.pin]);
+  expect(await reader.encoded()).toEqual(await host.reader.encoded());
+  expect(() => tokens.check(vault)).toThrow('vault is suspended');
+  expect(tokens.check(`${vault.split('.')[0]}.${ci.split('.')[1]}`)).toBeUndefined();
+  await tokens.resume('vault');
+  await tokens.stop();
+  const restarted = await openTokens(store);
+  expect(restarted.check(vault)?.may).toEqual([DECRYPT]);
+  expect(() => restarted.check(ci)).toThrow('ci is suspended');
+});
+
+it('deletes a suspended token that is revoked, even during its resumption, or replaced', async () => {
+  const bearers = [await host.create('a'), await host.create('b'), await host.create('c')];
+  const { tokens, store, create } = await openHost(await sealed());
+  await Promise.all([tokens.revoke('a'), tokens.resume('b'), tokens.revoke('b'), create('c')]);
+  for (const one of [tokens, await openTokens(store)]) {
+    expect(bearers.flatMap((bearer) => one.check(bearer) ?? [])).toEqual([]);
+    expect(one.list()).toMatchObject([{ name: 'c', isSuspended: false }]);
+  }
+});
+
+it('can use and revoke a token after an interrupted resumption', async () => {
+  const bearer = await host.create('ci');
+  const { store } = await openHost(await sealed());
+  const failing = { ...store.sub(SUSPENDED_TOKENS), del: () => Promise.reject(new Error('disk')) };
+  await expect((await openTokens(store, failing)).resume('ci')).rejects.toThrow('disk');
+  const tokens = await openTokens(store);
+  expect(tokens.check(bearer)?.token).toBe('ci');
+  await tokens.revoke('ci');
+  expect((await openTokens(store)).list()).toEqual([]);
+});
+
+it('changes when a token is created or revoked, but not when it is used', async () => {
+  let changes = 0;
+  host.tokens.onChange(() => changes++);
+  const bearer = await host.create('ci');
+  const before = await host.reader.encoded();
+  expect(host.tokens.check(bearer)).toBeDefined();
+  expect([await host.reader.encoded(), changes]).toEqual([before, 1]);
+  await host.tokens.revoke('ci');
+  expect([(await sealed()).tokens, changes]).toEqual([[], 2]);
+});
+
+it('fits a full table of tokens with three key scopes', async () => {
+  for (let n = 0; n < LIMITS.tokens; n++)
+    await host.create(`${n}`.padEnd(64, 'x'), Array(3).fill(DECRYPT));
+  expect((await sealed()).tokens).toHaveLength(LIMITS.tokens);
+});
+
+it('leaves the largest tokens out of a full host seal, but not out of a backup', async () => {
+  const may = Array(32).fill({ scope: 'write', address: 'x'.repeat(LIMITS.addressBytes) });
+  for (let n = 1; n < LIMITS.tokens; n++) await host.create(`large-${n}`, may);
+  const [id] = (await host.create('small')).split('.');
+  const state = await sealed();
+  expect(state.tokens.map(([key]) => key)).toContain(id);
+  expect(host.reader.omittedTokens).toBe(LIMITS.tokens - state.tokens.length);
+  expect(restoreWarnings(state, config).join()).toContain('did not fit');
+  expect((await backedUp()).tokens).toHaveLength(LIMITS.tokens);
+});
+
+it('restores the recovery list in data format 3', async () => {
+  const list = encode([{ peerId: head().self, recipient: 'age1', passKey: 'bzzzpass1' }]);
+  await host.store.sub(RECOVERY_TABLE).put('list', list);
+  const { store, paths } = await openHost(await sealed());
+  expect(await store.sub(RECOVERY_TABLE).get('list')).toEqual(list);
+  expect(await readFormat(formatFile(paths.db))).toBe(3);
+  const row = ['format', encode({ v: 3, boot: 0, features: ['recovery'] })];
+  expect(await all(host.reader.backupItems())).toContainEqual({ table: 'node', row });
+});
+
+it('rejects a host seal with a malformed identity or token', async () => {
+  const state = { v: 1, ...(await sealed()) };
+  const junk = Uint8Array.of(1);
+  expect(() => decodeHostState(encode({ ...state, identity: junk }))).toThrow('Ed25519');
+  expect(() => decodeHostState(encode({ ...state, tokens: [['a', junk]] }))).toThrow('token');
+});
+
+it('says what an old backup lacks', async () => {
+  const state = await hostStateOfBackup({ head: head(), items: () => stream(items()) });
+  expect(restoreWarnings(state, config).join()).toMatch(/tokens are lost.*TLS key/);
+});
+
+it('saves the access list, in a form that release 0.3 refuses to run', async () => {
+  const list = firstList([admin('lead')]);
+  await host.accessLists.install(list);
+  expect((await sealed()).accessList).toEqual(encodeSignedList(list));
+  // Every release restores a backup by copying its rows.
+  const copy = memoryKeyValue();
+  for await (const item of host.reader.backupItems())
+    if ('row' in item) await copy.sub(item.table).put(...item.row);
+  expect(await copy.sub('node').get('format')).toEqual(encodeFormatRow(0, ['access']));
+  expect(await openLists(copy)).toMatchObject({ mode: 'suspended', current: { hash: list.hash } });
+  for (const state of [await sealed(), await backedUp()]) {
+    expect(restoreWarnings(state, config)).toEqual([
+      expect.stringContaining('users cannot log in'),
+    ]);
+    expect(await readFormat(formatFile((await openHost(state)).paths.db))).toBe(3);
+  }
+});

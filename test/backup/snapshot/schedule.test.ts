@@ -1,0 +1,176 @@
+/** Automatic snapshots and their retention, in virtual time and a real directory. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { SnapshotSchedule } from '../../../src/backup/snapshot/schedule.ts';
+import { systemRandom } from '../../../src/system/system.ts';
+import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+
+class Host {
+  readonly dir = mkdtempSync(join(tmpdir(), 'bzzz-schedule-'));
+  readonly clock = testClock();
+  readonly kv = memoryKeyValue();
+  readonly settings = { snapshotDir: this.dir as string | undefined, snapshotKeep: 2 };
+  readonly fingerprint = { state: '', uncovered: '' };
+  outcome: 'complete' | 'incomplete' | 'crash' = 'complete';
+  saves = 0;
+  /** When the schedule's only timer is due. */
+  dueAt: number | undefined;
+  wake = (): void => {};
+  schedule!: SnapshotSchedule;
+
+  constructor() {
+    onTestFinished(async () => {
+      await this.schedule.stop();
+      rmSync(this.dir, { recursive: true });
+    });
+  }
+
+  async restart(): Promise<this> {
+    await this.schedule?.stop();
+    const after = (ms: number, fn: () => void) => {
+      this.dueAt = this.clock.now() + ms;
+      const cancel = this.clock.after(ms, fn);
+      return () => {
+        this.dueAt = undefined;
+        cancel();
+      };
+    };
+    this.schedule = new SnapshotSchedule({
+      clock: { ...this.clock, after },
+      random: systemRandom,
+      log: quietLogger,
+      kv: this.kv,
+      clusterName: 'lab',
+      settings: () => this.settings,
+      fingerprint: () => ({ ...this.fingerprint }),
+      subscribe: (listener) => {
+        this.wake = listener;
+        return [];
+      },
+      save: async (path) => {
+        const suffix = { complete: '', incomplete: '.incomplete', crash: '.0a1b.part' };
+        writeFileSync(path + suffix[this.outcome], `${++this.saves}`);
+        if (this.outcome === 'crash') throw new Error('crashed');
+        return { problems: this.outcome === 'complete' ? [] : ['key ca is missing'] };
+      },
+    });
+    this.schedule.start();
+    return this;
+  }
+
+  /** Advances the clock, and returns the number of saves so far. */
+  async run(ms: number): Promise<number> {
+    const end = this.clock.now() + ms;
+    for (;;) {
+      while (this.dueAt === undefined) await new Promise(setImmediate);
+      const { dueAt } = this;
+      this.clock.advance(Math.min(dueAt, end) - this.clock.now());
+      if (dueAt > end) return this.saves;
+    }
+  }
+
+  change(): void {
+    this.fingerprint.state += '+';
+    this.wake();
+  }
+
+  /** The contents of the files, which are the numbers of their saves. */
+  files(): string[] {
+    return readdirSync(this.dir)
+      .map((name) => readFileSync(join(this.dir, name), 'utf8'))
+      .sort();
+  }
+}
+
+async function started(): Promise<Host> {
+  const host = await new Host().restart();
+  expect(await host.run(MINUTE)).toBe(1);
+  return host;
+}
+
+it('sets no timer until a directory is configured', async () => {
+  const host = new Host();
+  host.settings.snapshotDir = undefined;
+  (await host.restart()).change();
+  await new Promise(setImmediate);
+  expect(host.dueAt).toBeUndefined();
+  host.settings.snapshotDir = join(host.dir, 'new');
+  host.wake();
+  expect(await host.run(MINUTE)).toBe(1);
+});
+
+it('saves daily, and remembers the time and pending changes across restarts', async () => {
+  const host = await started();
+  expect(await host.run(20 * HOUR)).toBe(1);
+  await host.restart();
+  expect(await host.run(3.9 * HOUR)).toBe(1);
+  expect(await host.run(0.2 * HOUR)).toBe(2);
+  host.change();
+  await host.restart();
+  expect(await host.run(MINUTE)).toBe(3);
+});
+
+it('saves once a minute during constant changes, and not for other events', async () => {
+  const host = await started();
+  for (let second = 0; second < 90; second++) {
+    host.change();
+    await host.run(1_000);
+  }
+  expect([host.saves, await host.run(MINUTE)]).toEqual([2, 3]);
+  host.wake();
+  expect(await host.run(MINUTE)).toBe(3);
+  host.fingerprint.uncovered = 'ca';
+  expect(await host.run(5 * HOUR)).toBe(4);
+});
+
+it('keeps the last snapshots that it wrote and all other files, whatever the clock says', async () => {
+  const host = await started();
+  const [first] = readdirSync(host.dir);
+  const other = 'lab-20200101T000000Z-00000000.snap';
+  for (const name of [other, `${other}.00.part`, `${other}.incomplete`, `${first}.copy`])
+    writeFileSync(join(host.dir, name), 'x');
+  for (const days of [1_000, -1_500, -500]) {
+    host.clock.skew(days * 24 * HOUR);
+    await host.run(2 * HOUR);
+  }
+  expect(host.files()).toEqual(['3', '4', 'x', 'x', 'x', 'x']);
+});
+
+it('keeps the snapshots of earlier days during a burst of changes', async () => {
+  const host = await started();
+  host.settings.snapshotKeep = 3;
+  expect(await host.run(48.1 * HOUR)).toBe(3);
+  for (let i = 0; i < 5; i++) {
+    host.change();
+    await host.run(MINUTE);
+  }
+  expect(host.files()).toEqual(['1', '2', '8']);
+});
+
+it.each([
+  ['incomplete', ['1', '2', '8'], 'key ca is missing'],
+  ['crash', ['1', '8'], 'crashed'],
+] as const)('backs off, and keeps the complete snapshot: %s', async (outcome, files, text) => {
+  const host = await started();
+  host.settings.snapshotKeep = 1;
+  host.outcome = outcome;
+  host.change();
+  expect(await host.run(HOUR)).toBe(8);
+  expect(host.files()).toEqual(files);
+  expect(host.schedule.failure?.text).toContain(text);
+  host.outcome = 'complete';
+  await host.run(HOUR);
+  expect([host.files(), host.schedule.failure]).toEqual([['9'], undefined]);
+});
+
+it('explains how to let the systemd service use a directory', async () => {
+  const host = new Host();
+  host.settings.snapshotDir = join(host.dir, 'unmounted/snapshots');
+  expect(await (await host.restart()).run(MINUTE)).toBe(0);
+  expect(host.schedule.failure?.remedy).toContain(`ReadWritePaths=-${host.settings.snapshotDir}`);
+});

@@ -1,0 +1,215 @@
+/**
+ * Reads a stored snapshot of format version 1, which every later release must open. Two daemons
+ * saved it, with three keys and two versions of one file. Never regenerate it after a release.
+ */
+import { execFileSync } from 'node:child_process';
+import { verify } from 'node:crypto';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { privateKeyFromProtobuf } from '@libp2p/crypto/keys';
+import type { Ed25519PrivateKey } from '@libp2p/interface';
+import { bech32 } from '@scure/base';
+import { Encrypter } from 'age-encryption';
+import { unpackTar } from 'modern-tar';
+import { afterAll, describe, expect, it } from 'vitest';
+import { decodeHostState } from '../../../src/backup/host-state.ts';
+import { hostEntries } from '../../../src/backup/snapshot/contents.ts';
+import { ArchiveReader, ArchiveWriter, type Entry } from '../../../src/backup/snapshot/format.ts';
+import { openSnapshot } from '../../../src/backup/snapshot/read.ts';
+import { createSigner } from '../../../src/base/envelope.ts';
+import { assert } from '../../../src/base/errors.ts';
+import { run } from '../../../src/cli/run.ts';
+import { readRecoveryKeyFile } from '../../../src/cli/terminal/recovery-key-file.ts';
+import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
+import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
+import { ageSealer } from '../../../src/mpc/protection/seal.ts';
+import { x25519Suite } from '../../../src/mpc/suites/decryption.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { systemRandom } from '../../../src/system/system.ts';
+import { inProcess, type Ran } from '../../cli/harness.ts';
+import { lacks } from '../../support/programs.ts';
+import { testSigner } from '../../support/world.ts';
+import { all } from '../contents.ts';
+
+const home = mkdtempSync(join(tmpdir(), 'bzzz-snapshot-'));
+afterAll(() => rmSync(home, { recursive: true }));
+cpSync(join(import.meta.dirname, 'vectors'), home, { recursive: true });
+const at = (name: string): string => join(home, name);
+writeFileSync(at('wrong.key'), RecoveryKey.generate(systemRandom).toFile('n1'));
+
+/** `@name` is a file in the test's directory. */
+const bzzz = (line: string, input: Uint8Array | string = ''): Promise<Ran> =>
+  inProcess(line.replaceAll('@', `${home}/`).split(' '), { home, input });
+
+const original = readFileSync(at('lab.snap'));
+const snapshot = await openSnapshot(at('lab.snap'));
+const reader = new ArchiveReader(Readable.from([original]), 'lab.snap');
+const head = await reader.head();
+const entries = await all(reader.entries());
+const manifest = (await unpackTar(new Uint8Array(original))).at(-2);
+const outcome = JSON.parse(new TextDecoder().decode(manifest?.data));
+const hostSeal = snapshot.hostSeals.get(head.savedBy);
+assert(hostSeal !== undefined, 'n1 has a host seal');
+const { identity } = decodeHostState(
+  await ageSealer.open(await readRecoveryKeyFile(at('n1.key')), hostSeal.seal),
+);
+const saver = createSigner(privateKeyFromProtobuf(identity) as Ed25519PrivateKey);
+
+/** Signs other entries as a complete snapshot, as a faulty host could. */
+function signed(contents: readonly Entry[], signer = saver): Buffer {
+  const writer = new ArchiveWriter({ ...head, savedBy: signer.peerId });
+  const parts = [writer.start(), ...contents.map((entry) => writer.add(entry))];
+  return Buffer.concat([...parts, writer.finish(outcome, signer).bytes]);
+}
+const without = (pattern: RegExp): Entry[] => entries.filter(({ name }) => !pattern.test(name));
+
+function keyOf(name: string): KeyInfo {
+  const found = [...snapshot.keys.values()].find(({ entry }) => entry.key.name === name);
+  assert(found !== undefined, `the vector has key ${name}`);
+  return found.entry.key;
+}
+
+describe('the stored snapshot', () => {
+  it('is reproduced byte for byte from its entries', () => {
+    expect(signed(entries).equals(original)).toBe(true);
+  });
+
+  it.skipIf(lacks('age') || lacks('tar'))('can be read with tar and age', () => {
+    const listed = execFileSync('tar', ['-tf', at('lab.snap')], { encoding: 'utf8' });
+    expect(listed.split('\n').slice(1, -3)).toEqual(entries.map(({ name }) => name));
+    const { keyId } = keyOf('release');
+    const input = execFileSync('tar', ['-xOf', at('lab.snap'), `keys/${keyId}/set-0/1.age`]);
+    const json = execFileSync('age', ['-d', '-i', at('n1.key'), '-i', at('n2.key')], { input });
+    expect(JSON.parse(json.toString())).toMatchObject({ keyId, index: 1 });
+  });
+
+  it('yields its files again, unless it was replaced', async () => {
+    writeFileSync(at('copy.snap'), original);
+    const copy = await openSnapshot(at('copy.snap'));
+    expect(
+      Buffer.concat((await all(copy.files())).map(({ bytes }) => bytes)).includes('first draft'),
+    ).toBe(true);
+    writeFileSync(at('copy.snap'), signed(without(/^network/)));
+    await expect(all(copy.files())).rejects.toThrow('was replaced');
+  });
+});
+
+describe('snapshot restore', () => {
+  it.each([
+    ['-i @n1.key --recovery-list -', 'standard input lists no hosts'],
+    ['-i - --recovery-list -', 'only one input can come from stdin'],
+  ])('refuses %s with an empty list', async (options, message) => {
+    const ran = await bzzz(`snapshot restore @lab.snap --data-dir @new ${options}`, '# none\n');
+    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
+  });
+});
+
+describe('snapshot verify', () => {
+  it('lists the cluster, hosts, keys, files and recovery keys', async () => {
+    const { code, stdout, stderr } = await bzzz('snapshot verify - -i @n2.key', original);
+    expect([code, stderr]).toEqual([0, '']);
+    for (const line of [
+      head.clusterId,
+      /files +1 \(2 versions/,
+      '2 shares and the host seal of n2',
+      new RegExp(`n1 .* proven +${hostSeal.recipient}`),
+      /release .* ok +2 of n1, n2/,
+      /old .* retired/,
+    ]) {
+      expect(stdout).toMatch(line);
+    }
+  });
+
+  it('reports a modified byte in any block', async () => {
+    for (let block = 1; block < original.length / 512; block++) {
+      const offset = block * 512 + block;
+      const { code, stderr } = await bzzz(
+        'snapshot verify -',
+        original.with(offset, ~original.readUInt8(offset)),
+      );
+      expect([code, stderr]).toEqual([2, expect.stringContaining('is damaged or was modified')]);
+    }
+  });
+
+  const empty = new Uint8Array();
+  it.each([
+    ['too few seals', 5, without(/set-0/)],
+    ['too few holders have a host seal', 5, without(/^hosts/)],
+    ['expected 2 versions', 2, without(/^files/)],
+    ['unexpected entry keys/', 2, without(/state/)],
+    ['duplicate entry', 2, [...entries, ...entries]],
+    [
+      'differs from the original seal',
+      2,
+      entries.map((one) => (one.name.endsWith('/1.age') ? { ...one, bytes: empty } : one)),
+    ],
+  ])('reports "%s" despite a valid signature', async (text, code, contents) => {
+    const ran = await bzzz('snapshot verify -', signed(contents));
+    expect(ran).toMatchObject({ code, stderr: expect.stringContaining(text) });
+  });
+
+  it('rejects a signer that is not in the roster', async () => {
+    const { stderr } = await bzzz('snapshot verify -', signed(entries, await testSigner('other')));
+    expect(stderr).toContain('signer is not in its roster');
+  });
+
+  it('finds a wrong host seal by the receipts, or else by opening it', async () => {
+    const { host, recipient } = hostSeal;
+    const wrong = hostEntries({ host, recipient, seal: await ageSealer.seal(recipient, empty) });
+    const disputed = signed([...without(new RegExp(host)), ...wrong]);
+    expect((await bzzz('snapshot verify -', disputed)).stderr).toContain('not match the receipts');
+    const unproven = signed([...without(/^keys|^hosts/), ...wrong]);
+    expect((await bzzz('snapshot verify -', unproven)).code).toBe(0);
+    expect((await bzzz('snapshot verify - -i @n1.key', unproven)).stderr).toContain(
+      '1 invalid seal from n1',
+    );
+  });
+});
+
+describe('offline', () => {
+  const from = '--from @lab.snap -i @n1.key -i @n2.key -';
+
+  it('signs with a snapshot', async () => {
+    const { bytes, stderr } = await bzzz(`offline sign release ${from} --out -`, 'hello');
+    const pem = publicPem('ed25519', keyOf('release').groupKey);
+    expect(verify(null, Buffer.from('hello'), pem, bytes), stderr).toBe(true);
+  });
+
+  it('decrypts with a snapshot', async () => {
+    const age = new Encrypter();
+    age.addRecipient(
+      bech32.encodeFromBytes('age', x25519Suite.publicKeyBytes(keyOf('box').groupKey)),
+    );
+    expect((await bzzz(`offline decrypt box ${from}`, await age.encrypt('hello'))).stdout).toBe(
+      'hello',
+    );
+  });
+});
+
+const SIGN = 'offline sign release - --from @lab.snap';
+it.each([
+  ['snapshot verify @lab.snap -i @wrong.key', 2, 'wrong.key does not open'],
+  ['snapshot verify @n1.key', 2, 'not a bzzz snapshot'],
+  ['snapshot verify @absent', 4, 'cannot read snapshot'],
+  ['snapshot verify - -i -', 2, 'only one input'],
+  ['snapshot save - --json', 2, 'both the snapshot and JSON'],
+  [SIGN, 2, 'needs recovery keys'],
+  [`${SIGN} -i -`, 2, 'only one input'],
+  [`${SIGN} -i @n1.key -i @wrong.key`, 2, 'wrong.key does not open'],
+  [`${SIGN} -i @n1.key -i @n1.key`, 5, 'add the recovery key (-i) or a backup of n2'],
+  [`${SIGN} -i @n1.key -i @n2.key --out @lab.snap`, 8, 'the file is a snapshot'],
+  [`${SIGN} -i @n1.key -i @n2.key --out @n2.key`, 8, 'reads this file'],
+])('rejects `%s`', async (line, expected, text) => {
+  const { code, stdout, stderr } = await bzzz(line, 'hello');
+  expect([code, stdout + stderr]).toEqual([expected, expect.stringContaining(text)]);
+});
+
+it('refuses to write a snapshot to a terminal', async () => {
+  let text = '';
+  const out = { isTTY: true, write: (part: string | Uint8Array) => (text += part) };
+  const env = { HOME: home, BZZZ_GROUP_SOCKET: 'off' };
+  await run(['snapshot', 'save', '-'], { out, err: out, stdin: Readable.from([]), env });
+  expect(text).toContain('refusing to write a snapshot to a terminal');
+});
