@@ -1,0 +1,82 @@
+/**
+ * Opens the components that save backups of this host and snapshots of the cluster.
+ * @module
+ */
+import { HostStateReader } from '../backup/host-state.ts';
+import { BackupMaker } from '../backup/maker.ts';
+import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
+import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
+import { SnapshotMaker } from '../backup/snapshot/write.ts';
+import type { Core } from './core.ts';
+import type { Cas } from './open-cas.ts';
+import type { Users } from './open-users.ts';
+
+export interface Backups {
+  readonly hostState: HostStateReader;
+  readonly backups: BackupMaker;
+  readonly snapshots: SnapshotMaker;
+  readonly snapshotSchedule: SnapshotSchedule;
+}
+
+/** The party service must exist already. */
+export async function openBackups(
+  core: Core,
+  { accessLists }: Users,
+  { authorities }: Cas,
+): Promise<Backups> {
+  const { store, files, signer, roster, records, keystore, keyring, tokens } = core;
+  const { config, settings, boot, clock, random, log, emit } = core;
+  const party = core.party();
+  const hostState = new HostStateReader({
+    store: store.root,
+    files,
+    tokens,
+    accessLists,
+    config,
+    random,
+    log,
+  });
+  const backups = await BackupMaker.open({
+    authorities,
+    store: store.root,
+    keyring,
+    keystore,
+    roster,
+    files,
+    hostState,
+    boot,
+    clock,
+    random,
+    log,
+    onCreated: ({ peerId, shares }) => {
+      log.info({ peerId, shares }, 'created backup');
+      emit('node.backup', { shares });
+    },
+  });
+  backups.onConfirmed(() => party.redundancy.backupChanged());
+  const snapshots = new SnapshotMaker({
+    authorities,
+    accessLists,
+    store: store.root,
+    roster,
+    party,
+    records,
+    signer,
+    clock,
+    log,
+  });
+  const snapshotSchedule = new SnapshotSchedule({
+    ...snapshotTriggers({ roster, keyring, party, authorities, settings }),
+    kv: store.root.sub('node'),
+    clusterName: roster.view.clusterName,
+    save: (path, signal) => snapshots.save(path, signal),
+    clock,
+    random,
+    log,
+  });
+  tokens.onChange(() => party.redundancy.hostStateChanged());
+  accessLists.onChange(({ adopted }) => {
+    if (adopted.length > 0) party.redundancy.hostStateChanged();
+  });
+  return { hostState, backups, snapshots, snapshotSchedule };
+}
