@@ -125,7 +125,7 @@ export function addBackupVerify(
       if (last === undefined || options.key !== undefined) {
         throw new BzzzError('BAD_USAGE', "missing required argument 'files'");
       }
-      context.io.err.write('warning: no files to verify; creating a backup named "verify"\n');
+      context.warnAlways(['no files to verify; creating a backup named "verify"']);
       return create(context, 'verify', { passphraseFile: last });
     }),
   );

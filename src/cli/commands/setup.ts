@@ -143,7 +143,7 @@ async function join(context: Context, given: string): Promise<void> {
   let isAdmitted = isMember;
   if (daemon !== undefined && running === null) {
     isAdmitted = await waitForAdmission(daemon, context.signal, (text) =>
-      context.io.err.write(`warning: ${visible(text)}\n`),
+      context.warnAlways([text]),
     );
     const { cluster } = joined;
     const later = `no host in cluster ${cluster} has admitted this host yet; the daemon will keep trying`;

@@ -7,7 +7,6 @@ import { BzzzError } from '../../base/errors.ts';
 import { verbOf } from '../../mpc/types.ts';
 import { systemRandom } from '../../system/system.ts';
 import type { Context } from '../terminal/context.ts';
-import { warningLines } from '../terminal/text.ts';
 import { type Quorum, selectQuorum } from './quorum.ts';
 import { findKey } from './share-set.ts';
 import { readSources, type SourceOptions } from './sources.ts';
@@ -38,6 +37,6 @@ export async function openKey(
     "the key's rules and approvals are not applied, and no audit log records this use",
     ...(found.isRetired ? [`key ${name} is retired`] : []),
   ];
-  context.io.err.write(warningLines(warnings));
+  context.warnAlways(warnings);
   return quorum;
 }

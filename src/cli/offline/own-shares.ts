@@ -9,7 +9,6 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
-import { visible } from '../terminal/text.ts';
 import { readSources, type SourceOptions } from './sources.ts';
 
 /**
@@ -39,7 +38,7 @@ export async function readOwnShares(
     }
   }
   for (const file of context.json ? [] : unused) {
-    context.io.err.write(`warning: ${visible(file)} has no share of the keys to recover\n`);
+    context.warnAlways([`${file} has no share of the keys to recover`]);
   }
   return new Map([...found].map(([keyId, shares]) => [keyId, [...shares]]));
 }

@@ -14,7 +14,6 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { sealIn, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Context } from '../terminal/context.ts';
-import { visible } from '../terminal/text.ts';
 import { checkBackupFile, openBackupFile, pairPassphrases } from './backup-files.ts';
 import { type Identity, openSeals, readIdentities } from './sealed-shares.ts';
 import { checkSameCluster, ShareSet, type ShareSource } from './share-set.ts';
@@ -181,7 +180,7 @@ async function addSeals(
     const saved = await openSeals(keys, host, key);
     set.add({ ...origin, host, saved, isSealed: true });
     for (const fault of saved.faults) {
-      context.io.err.write(`warning: ${visible(`${origin.file} with ${keyFile}: ${fault}`)}\n`);
+      context.warnAlways([`${origin.file} with ${keyFile}: ${fault}`]);
     }
   }
 }

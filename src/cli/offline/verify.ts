@@ -11,7 +11,7 @@ import { suiteOf } from '../../mpc/suites/index.ts';
 import type { SuiteName } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import { failureLines } from '../terminal/failure-text.ts';
-import { table, warningLines } from '../terminal/text.ts';
+import { table } from '../terminal/text.ts';
 import { findKey, type KeyShares, type ShareSet, usableLink } from './share-set.ts';
 import { closestLink, missingHolders, tooFewShares } from './shortfall.ts';
 import { readSources } from './sources.ts';
@@ -180,7 +180,7 @@ export async function verifyBackups(
     ].join('\n');
   const shapes = errors.map((error) => error.toShape());
   context.result({ valid, cluster, clusterId, files, keys, warnings, errors: shapes }, text);
-  context.io.err.write(warningLines(warnings));
+  context.warnAlways(warnings);
   for (const error of errors) context.io.err.write(failureLines(error, false));
   return errors[0]?.exit ?? 0;
 }

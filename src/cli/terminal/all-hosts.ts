@@ -5,7 +5,6 @@
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
-import { visible } from './text.ts';
 
 /** How long a host that does not respond can delay a command. */
 const PROBE_MS = 10_000;
@@ -32,7 +31,7 @@ export async function askEach<T>(
 }
 
 export function warnSkipped(context: Context, host: string, error: unknown): void {
-  context.io.err.write(`warning: skipped ${visible(`${host}: ${errorText(error)}`)}\n`);
+  context.warnAlways([`skipped ${host}: ${errorText(error)}`]);
 }
 
 /**

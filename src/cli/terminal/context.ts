@@ -272,7 +272,7 @@ export class Context {
     const isNew = !isGiven(effective, 'controlSocket') && !(await hasIdentity(dataDir));
     // A machine with only the client package has no daemon that could be starting.
     const mayStart = options.waitForStart && !(isNew && isClientPackage());
-    const onWarning = (text: string): void => void this.io.err.write(`warning: ${visible(text)}\n`);
+    const onWarning = (text: string): void => this.warnAlways([text]);
     const onRemoteHeaders =
       tokenObservers.get(this.io.err) ?? tokenWarnings(({ message }) => onWarning(message));
     tokenObservers.set(this.io.err, onRemoteHeaders);
@@ -362,7 +362,7 @@ export class Context {
       login: login ?? false,
       tokens: login ? [] : await this.tokens(),
       endpoints: await this.endpoints(),
-      onTokenWarning: ({ message }) => void this.io.err.write(`warning: ${visible(message)}\n`),
+      onTokenWarning: ({ message }) => this.warnAlways([message]),
     };
   }
 
@@ -465,7 +465,12 @@ export class Context {
 
   /** Prints warnings to stderr. With `--json`, the caller must put them in the result instead. */
   warn(warnings: readonly string[]): void {
-    if (!this.json && warnings.length > 0) this.io.err.write(warningLines(warnings));
+    if (!this.json) this.warnAlways(warnings);
+  }
+
+  /** Prints warnings to stderr even with `--json`. Use it if they cannot wait for the result. */
+  warnAlways(warnings: readonly string[]): void {
+    if (warnings.length > 0) this.io.err.write(warningLines(warnings));
   }
 
   /** Prints progress or advice to stderr, but only for an interactive user. */

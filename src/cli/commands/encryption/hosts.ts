@@ -10,7 +10,6 @@ import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { confirmedKey } from '../../terminal/quorum-read.ts';
-import { warningLines } from '../../terminal/text.ts';
 
 /**
  * Returns a key, and a client that fails over.
@@ -23,8 +22,7 @@ export async function findDecryptionKey(
 ): Promise<{ readonly key: KeyView; readonly client: ControlClient }> {
   const client = await context.client({
     waitForStart: true,
-    onTokenFailover: (error) =>
-      context.io.err.write(warningLines([`trying the next host: ${errorLine(error)}`])),
+    onTokenFailover: (error) => context.warnAlways([`trying the next host: ${errorLine(error)}`]),
   });
   const key = await (verb === 'encrypt'
     ? confirmedKey(client, name)

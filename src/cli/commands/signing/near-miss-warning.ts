@@ -5,7 +5,6 @@
  */
 import type { EcdsaHash } from '../../../formats/types.ts';
 import type { Context } from '../../terminal/context.ts';
-import { warningLines } from '../../terminal/text.ts';
 
 /**
  * Prints the warning even with `--json`, because the caller may read only the signature.
@@ -23,6 +22,6 @@ export async function warnOfNearMiss(
   const miss = findNearMiss({ message, preimage }, hash);
   if (miss === undefined) return {};
   const warnings = [`signed as given, but ${miss.problem}; ${miss.hint}`];
-  context.io.err.write(warningLines(warnings));
+  context.warnAlways(warnings);
   return { warnings };
 }
