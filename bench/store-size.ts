@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { LIMITS } from '../src/base/limits.ts';
 import { Journal } from '../src/dht/storage/journal.ts';
 import { openResult } from '../src/mpc/protocols/sign/machine/result.ts';
-import { Outbox } from '../src/mpc/protocols/sign/outbox.ts';
+import { ResultOutbox } from '../src/mpc/protocols/sign/outbox.ts';
 import { SignatureStore } from '../src/mpc/protocols/sign/signature-store.ts';
 import { recordStoreWarnings } from '../src/status/warnings.ts';
 import { openStore, type Store } from '../src/storage/store.ts';
@@ -51,7 +51,7 @@ async function open(store: Store) {
     hasCapacity: () => guard.space.hasCapacity,
   });
   guard.beforeEviction((dropped) => journal.drop(dropped));
-  const outbox = await Outbox.open({ kv: root.sub('results'), log: quietLogger });
+  const outbox = await ResultOutbox.open({ kv: root.sub('results'), log: quietLogger });
   const answers = new SignatureStore({ kv: root.sub('answers'), log: quietLogger });
   await guard.usedBytes();
   return { guard, rules, counters, journal, outbox, answers };

@@ -21,7 +21,7 @@ import type { Call, Operation } from './core/operation.ts';
 import { operationIdOf } from './core/operation-id.ts';
 import { LoadShedder } from './load-shedder.ts';
 import { ownerReason } from './owner-reasons.ts';
-import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
+import { ApiRateLimiter, type MeteredRequest } from './rate-limiter.ts';
 
 /** A request body in one of three forms. `value` is structured data that is not validated yet. */
 export interface RequestBody {
@@ -76,12 +76,12 @@ interface Progress {
 /** A daemon has one instance, so all front ends share its limits. */
 export class Api {
   readonly #deps: ApiDeps;
-  readonly #limiter: RateLimiter;
+  readonly #limiter: ApiRateLimiter;
   readonly #shedder: LoadShedder;
 
   constructor(deps: ApiDeps) {
     this.#deps = deps;
-    this.#limiter = new RateLimiter(deps.clock);
+    this.#limiter = new ApiRateLimiter(deps.clock);
     this.#shedder = new LoadShedder({ clock: deps.clock, nextTurn: () => setImmediate() });
   }
 

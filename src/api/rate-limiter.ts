@@ -34,7 +34,7 @@ export interface MeteredRequest {
   onTransferred?(listener: (bytes: number) => void): void;
 }
 
-export class RateLimiter {
+export class ApiRateLimiter {
   readonly #clock: Clock;
   readonly #meter: Meter;
 

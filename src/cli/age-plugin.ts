@@ -7,7 +7,7 @@
 import * as nodeModule from 'node:module';
 import { errorLine } from '../base/error-line.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import { Channel } from '../frontends/age-plugin/channel.ts';
+import { PluginChannel } from '../frontends/age-plugin/channel.ts';
 import { APPROVAL_MS, runPlugin, STATE_MACHINES } from '../frontends/age-plugin/plugin.ts';
 import { Context } from './terminal/context.ts';
 import { failureLines } from './terminal/failure-text.ts';
@@ -32,7 +32,7 @@ async function serve(argument: string): Promise<void> {
     });
   }
   const { stdin, stdout: out, stderr: err, env } = process;
-  const channel = new Channel(stdin, send);
+  const channel = new PluginChannel(stdin, send);
   const io = { stdin, out, err, env, startupMs: performance.now() };
   const context = new Context({}, new Map(), channel.closed, io);
   await runPlugin(machine, channel, {

@@ -20,7 +20,7 @@ import type { RosterService } from '../roster/service.ts';
 import type { LeaderWatch } from './leader-watch.ts';
 import { LEADER_TOPICS, leaderWire, MAX_WAIT_MS } from './leader-wire.ts';
 import type { Leadership } from './machine/types.ts';
-import type { PendingRequests } from './pending-requests.ts';
+import type { PendingElectionRequests } from './pending-requests.ts';
 import { noLeader, retryUntilDone } from './retry-request.ts';
 
 export interface RequestsDeps extends Pick<Env, 'clock' | 'log'> {
@@ -29,7 +29,7 @@ export interface RequestsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly watch: LeaderWatch;
   /** Requests to the local machine, used while this node is the leader. */
-  readonly requests: PendingRequests;
+  readonly requests: PendingElectionRequests;
   readonly exchange: (peer: PeerId) => Promise<void>;
   /** Timeout for a roster change, in ms. */
   readonly changeTimeoutMs: number;

@@ -9,7 +9,7 @@ import type { Clock } from '../base/ports.ts';
 import type { ElectionInput } from './machine/types.ts';
 
 type MachineRequest = Extract<ElectionInput, { type: 'propose' | 'transfer' | 'step-down' }>;
-/** A request without its id, which `PendingRequests` assigns. */
+/** A request without its id, which `PendingElectionRequests` assigns. */
 export type RequestWithoutId<T = MachineRequest> = T extends MachineRequest ? Omit<T, 'id'> : never;
 
 interface Pending {
@@ -17,7 +17,7 @@ interface Pending {
   readonly reject: (error: BzzzError) => void;
 }
 
-export class PendingRequests {
+export class PendingElectionRequests {
   readonly #clock: Clock;
   readonly #feed: (input: ElectionInput) => boolean;
   readonly #pending = new Map<string, Pending>();

@@ -1,7 +1,7 @@
 /** The API enforces the budget of every route. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
-import { RateLimiter } from '../../src/api/rate-limiter.ts';
+import { ApiRateLimiter } from '../../src/api/rate-limiter.ts';
 import { ROUTES } from '../../src/api/routes.ts';
 import { API_BUDGETS, BYTES_PER_TOKEN } from '../../src/base/budgets.ts';
 import { currentSender } from '../../src/system/limits/sender.ts';
@@ -15,7 +15,7 @@ describe('the rate limiter', () => {
     ALL_ROUTES.find((route) => route.name === name)?.operation.budget ?? expect.fail(name);
 
   /** Makes one call whose response has `bytes` bytes. */
-  async function call(limiter: RateLimiter, sender: string, name: string, bytes = 0) {
+  async function call(limiter: ApiRateLimiter, sender: string, name: string, bytes = 0) {
     const { signal } = new AbortController();
     await limiter.admit(budgetOf(name), {
       sender,
@@ -27,7 +27,7 @@ describe('the rate limiter', () => {
 
   it.each(ALL_ROUTES.map(({ name }) => name))('limits the rate of %s', async (name) => {
     const clock = testClock();
-    const limiter = new RateLimiter(clock);
+    const limiter = new ApiRateLimiter(clock);
     const { burst, everyMs } = budgetOf(name).rate;
     const almostAll = (burst - 2) * BYTES_PER_TOKEN;
     for (const sender of ['token ci', 'owner']) {
@@ -43,7 +43,7 @@ describe('the rate limiter', () => {
 
   it('refuses administrative calls above their shared rate, on every such route', async () => {
     const clock = testClock();
-    const limiter = new RateLimiter(clock);
+    const limiter = new ApiRateLimiter(clock);
     for (const name of ['start', 'stop', 'refresh', 'repair'] as const) {
       for (let i = 0; i < 2_048; i++) await call(limiter, 'group', `POST /v1/keys/:name/${name}`);
     }

@@ -22,7 +22,7 @@ import {
 } from '../../src/base/budgets.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
-import { encodeFrame, FrameDecoder } from '../../src/frontends/ssh-agent/frames.ts';
+import { AgentFrameDecoder, encodeFrame } from '../../src/frontends/ssh-agent/frames.ts';
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
@@ -214,7 +214,7 @@ describe('a client of the ssh-agent', () => {
         const socket = connect(join(world.target.dir, 'agent.sock'));
         await once(socket, 'connect');
         socket.write(all);
-        const frames = new FrameDecoder();
+        const frames = new AgentFrameDecoder();
         let answered = 0;
         for await (const chunk of socket) {
           frames.push(chunk);

@@ -7,7 +7,7 @@ import { decodeField } from '../../src/api/core/input.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Line, MAX_LINE_BYTES, readLines } from '../../src/cli/mcp/lines.ts';
 import { McpServer } from '../../src/cli/mcp/protocol.ts';
-import { MAX_PENDING, SignRequests } from '../../src/cli/mcp/sign-requests.ts';
+import { MAX_PENDING, McpSignRequests } from '../../src/cli/mcp/sign-requests.ts';
 import { TOOLS } from '../../src/cli/mcp/tools.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { readLine } from '../../src/cli/terminal/input.ts';
@@ -26,7 +26,7 @@ const info = { version: '0.2.0', tools: TOOLS, notify: () => {} };
 const server = new McpServer({
   ...info,
   call: (tool, input, signal) =>
-    tool.call(client, input, { signing: new SignRequests(client, systemClock, 0), signal }),
+    tool.call(client, input, { signing: new McpSignRequests(client, systemClock, 0), signal }),
 });
 
 async function ask(method: string, params?: object, id: number | null = 1) {
@@ -258,7 +258,7 @@ describe('a slow signature', () => {
         },
       }),
     } as unknown as ControlClient;
-    return { requests, signing: new SignRequests(fake, systemClock, waitMs) };
+    return { requests, signing: new McpSignRequests(fake, systemClock, waitMs) };
   }
 
   it('is requested once, and its result is kept until a call collects it', async () => {

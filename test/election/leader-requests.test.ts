@@ -11,7 +11,7 @@ import { LeaderRequests } from '../../src/election/leader-requests.ts';
 import { LeaderWatch } from '../../src/election/leader-watch.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
 import type { ElectionInput } from '../../src/election/machine/types.ts';
-import { PendingRequests } from '../../src/election/pending-requests.ts';
+import { PendingElectionRequests } from '../../src/election/pending-requests.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import {
@@ -51,7 +51,7 @@ async function setUp(leader: Signer | undefined) {
   if (leader !== undefined) elect(leader, 1);
   /** The inputs of the local machine, which completes no request unless the test does. */
   const inputs: ElectionInput[] = [];
-  const pending = new PendingRequests(clock, (input) => inputs.push(input) > 0);
+  const pending = new PendingElectionRequests(clock, (input) => inputs.push(input) > 0);
   const request = vi.fn<Direct['request']>(async () => new Uint8Array());
   const exchange = vi.fn<(peer: PeerId) => Promise<void>>(async () => {});
   const requests = new LeaderRequests({

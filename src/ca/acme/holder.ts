@@ -39,7 +39,7 @@ export interface HolderDeps extends Pick<CaDeps, 'self' | 'clock'> {
 export const isSameChallenge = (a: Result, b: Result): boolean =>
   a.index === b.index && a.type === b.type;
 
-export class Holder {
+export class AcmeHolder {
   readonly #authority: Authority;
   readonly #deps: HolderDeps;
   /** Clients withdraw their responses before they finalize, so the results must be kept. */

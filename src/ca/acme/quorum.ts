@@ -14,7 +14,7 @@ import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 import type { CaDeps } from '../service/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
 import type { Serial } from '../types.ts';
-import { type Holder, isSameChallenge, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from './holder.ts';
+import { type AcmeHolder, isSameChallenge, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from './holder.ts';
 import type { SignedRequest } from './jws.ts';
 import { caAcme, DETAIL_LENGTH, type HolderRequest, type Report, type Result } from './messages.ts';
 import type { Order } from './order.ts';
@@ -46,12 +46,12 @@ const newSurvey = (): Survey => ({ results: new Map(), errors: new Map() });
 
 export class Quorum {
   readonly #state: CaState;
-  readonly #holder: Holder;
+  readonly #holder: AcmeHolder;
   readonly #deps: QuorumDeps;
   /** Only a cache, which saves polls a round trip. */
   readonly #verdicts = new BoundedMap<`${Serial}/${number}`, Verdict>(REMEMBERED_ORDERS);
 
-  constructor(state: CaState, holder: Holder, deps: QuorumDeps) {
+  constructor(state: CaState, holder: AcmeHolder, deps: QuorumDeps) {
     this.#state = state;
     this.#holder = holder;
     this.#deps = deps;

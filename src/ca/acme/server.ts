@@ -18,7 +18,7 @@ import type { Authority } from '../service/authority.ts';
 import { MINUTE_MS } from '../types.ts';
 import { baseUrlOf, servesAcme } from './certificate.ts';
 import { FairLimit } from './fair-limit.ts';
-import { Holder, type HolderDeps, REMEMBERED_ORDERS } from './holder.ts';
+import { AcmeHolder, type HolderDeps, REMEMBERED_ORDERS } from './holder.ts';
 import { verifyRequest } from './jws.ts';
 import { caAcme } from './messages.ts';
 import { Nonces } from './nonces.ts';
@@ -80,7 +80,7 @@ export class AcmeServer {
   readonly #nonces: Nonces;
   readonly #requests: FairLimit;
   readonly #buckets = new TokenBuckets(2);
-  readonly #rolesIn: (authority: Authority) => { holder: Holder; quorum: Quorum };
+  readonly #rolesIn: (authority: Authority) => { holder: AcmeHolder; quorum: Quorum };
 
   constructor(deps: AcmeDeps) {
     const { clock, direct, authorities } = deps;
@@ -94,7 +94,7 @@ export class AcmeServer {
       const { creator } = authority.state.key;
       const signLimit = signLimits.get(creator) ?? new FairLimit(SIGNATURES, clock);
       signLimits.set(creator, signLimit);
-      const holder = new Holder(authority, { ...deps, failed, probeLimit, signLimit });
+      const holder = new AcmeHolder(authority, { ...deps, failed, probeLimit, signLimit });
       return { holder, quorum: new Quorum(authority.state, holder, deps) };
     });
     caAcme.handle(direct, async (from, request) =>

@@ -10,7 +10,7 @@ import { Listeners } from '../../base/listeners.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { CaFormat, Chain, ManagedKey } from '../types.ts';
-import { Inventory } from './inventory.ts';
+import { CertificateInventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
 import { RevocationTotals, UnknownSerials } from './revocation-quota.ts';
 import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
@@ -27,7 +27,7 @@ const isBetter = (chain: Chain, than: Chain): boolean =>
 const savedAtSchema = timeField.optional().catch(undefined);
 
 export class CaState {
-  readonly inventory: Inventory;
+  readonly inventory: CertificateInventory;
   readonly lists: ListStore;
   readonly revocationTotals: RevocationTotals;
   readonly unknownSerials: UnknownSerials;
@@ -51,7 +51,9 @@ export class CaState {
       format: () => this.#format,
       onChange: (change) => this.#listeners.emit(change),
     };
-    this.inventory = new Inventory(shared, (serial) => this.lists.state.entries.has(serial));
+    this.inventory = new CertificateInventory(shared, (serial) =>
+      this.lists.state.entries.has(serial),
+    );
     this.lists = new ListStore(shared);
     this.revocationTotals = new RevocationTotals(shared, () => this.lists.state);
     this.unknownSerials = new UnknownSerials(shared);

@@ -59,7 +59,7 @@ const overheadOf = ({ entry }: IndexedRow): number => 1_024 + 32 * entry.names.l
 /** What a row counts against the quotas. Its memory is at most twice this. */
 const costOf = (row: IndexedRow): number => Math.max(row.size, overheadOf(row));
 
-export class Inventory {
+export class CertificateInventory {
   readonly #deps: StateDeps;
   readonly #isRevoked: (serial: Serial) => boolean;
   readonly #queue = new SerialQueue();

@@ -35,14 +35,14 @@ async function serve(context: Context, given: readonly string[] | undefined): Pr
     );
   }
   // Import lazily, because no other command needs the schemas.
-  const [{ McpServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
+  const [{ McpServer }, { TOOLS }, { SIGN_WAIT_MS, McpSignRequests }] = await Promise.all([
     import('../mcp/protocol.ts'),
     import('../mcp/tools.ts'),
     import('../mcp/sign-requests.ts'),
   ]);
   const { systemClock } = await import('../../system/system.ts');
   const client = await context.client({ waitForStart: true, program: 'mcp' });
-  const signing = new SignRequests(
+  const signing = new McpSignRequests(
     client,
     systemClock,
     context.timeoutMs ?? SIGN_WAIT_MS,

@@ -67,7 +67,7 @@ const tooMany = (): BzzzError =>
 /** Finds a request that waits for approval by users, and so has no session on a host yet. */
 type FindPending = (key: string, messageHash: string) => Promise<SessionResponse | undefined>;
 
-export class SignRequests {
+export class McpSignRequests {
   readonly #findPending: FindPending | undefined;
   readonly #client: ControlClient;
   readonly #clock: Clock;

@@ -8,14 +8,14 @@ import { isPlainPath } from '../../ucxl/file-paths.ts';
 import { newFileArgument, withFileArgument } from '../commands/content/directories.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { patternArgument, withPath } from '../terminal/file-arguments.ts';
-import type { SignRequests } from './sign-requests.ts';
+import type { McpSignRequests } from './sign-requests.ts';
 
 /** The groups of tools that `--may` selects. */
 export type ToolKind = 'read' | 'sign' | 'write';
 
 /** Further dependencies of a tool call. */
 interface ToolContext {
-  readonly signing: Pick<SignRequests, 'sign'>;
+  readonly signing: Pick<McpSignRequests, 'sign'>;
   /** Aborts when the client cancels the call. */
   readonly signal: AbortSignal;
 }

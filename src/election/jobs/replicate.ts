@@ -45,7 +45,7 @@ interface VoterProgress {
 const MAX_ROUNDS = 1_024;
 
 /** The leader creates one replicator per term. */
-export class Replicator {
+export class JobReplicator {
   readonly #deps: ReplicatorDeps;
   readonly #progress = new Map<PeerId, VoterProgress>();
   #waiters: Waiter[] = [];

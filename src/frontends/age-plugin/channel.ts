@@ -37,7 +37,7 @@ async function* linesOf(input: AsyncIterable<string | Buffer>): AsyncGenerator<s
   }
 }
 
-export class Channel {
+export class PluginChannel {
   readonly #lines: AsyncGenerator<string, undefined>;
   readonly #write: (text: string) => void;
   readonly #closed = new AbortController();

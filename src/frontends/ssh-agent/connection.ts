@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
-import { encodeFrame, FrameDecoder } from './frames.ts';
+import { AgentFrameDecoder, encodeFrame } from './frames.ts';
 
 /** Returns the response to one frame. Never rejects. `signal` aborts if the client disconnects. */
 export type FrameHandler = (frame: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
@@ -17,7 +17,7 @@ const FRAME_TIMEOUT_MS = 5_000;
 
 /** Serves the connection until the client closes it or violates the protocol. */
 export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler): void {
-  const frames = new FrameDecoder();
+  const frames = new AgentFrameDecoder();
   const disconnected = new AbortController();
   let isBusy = false;
   /** Runs while a frame is incomplete. */

@@ -9,7 +9,7 @@ export const FRAME_BYTES = 262_144;
 const HEAD_BYTES = 4;
 
 /** Buffers the input of one connection and splits it into frames. */
-export class FrameDecoder {
+export class AgentFrameDecoder {
   #buffer = Buffer.alloc(0);
   #size = 0;
 

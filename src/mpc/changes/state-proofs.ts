@@ -47,7 +47,7 @@ import {
 import { elements } from '../certificate/statement.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
-import type { KeyGuard } from '../keys/keyring.ts';
+import type { ProtectionChecks } from '../keys/keyring.ts';
 import { unlessCorrupt } from '../keys/keystore.ts';
 import type { ShareStore } from '../keys/share-store.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
@@ -89,7 +89,7 @@ const isInitial = ({ key, changeCount }: KeyEntry): boolean => key.epoch === 0 &
 export const isProvable = ({ number, terms }: DecodedChange, { changeCount }: KeyEntry): boolean =>
   terms === null || number <= changeCount + 1;
 
-export class StateProofs implements KeyGuard {
+export class StateProofs implements ProtectionChecks {
   readonly protection: PartyDeps['protection'];
   readonly #deps: ProofDeps;
   readonly #queue = new KeyQueue();

@@ -21,7 +21,7 @@ const OBSERVER_GRACE_MS = 2_000;
 
 type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'log' | 'emit'>;
 
-export class Watchdog {
+export class SessionWatchdog {
   readonly #deps: WatchdogDeps;
   readonly #stallMs: number;
   readonly #sessions: () => readonly ActiveSession[];

@@ -19,7 +19,7 @@ import { ContentStore } from '../../ucxl/versions/content-store.ts';
 import { Eraser, type OtherCopies } from '../../ucxl/versions/eraser.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
 import { Purges } from '../../ucxl/versions/purges.ts';
-import { Retention, type RetentionRule } from '../../ucxl/versions/retention.ts';
+import { type RetentionRule, VersionRetention } from '../../ucxl/versions/retention.ts';
 import { VersionStore } from '../../ucxl/versions/store.ts';
 import { verifyVersions } from '../../ucxl/versions/version.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
@@ -163,7 +163,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     nextTurn,
   });
   const { own } = deps.blocks;
-  const retention = new Retention({
+  const retention = new VersionRetention({
     ...storage,
     clock,
     log,

@@ -17,7 +17,7 @@ import type { Cancel } from '../../base/ports.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
 import type { ContentStore } from './content-store.ts';
 import type { Purges } from './purges.ts';
-import { SyncClient, type SyncDeps } from './sync-client.ts';
+import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
 import type { Want, WantList } from './want-list.ts';
 import { MAX_WANTS } from './wire.ts';
 
@@ -42,7 +42,7 @@ const READ_TIMEOUT_MS = 5_000;
 const READ_CONCURRENCY = 3;
 
 /** Fetches missing contents in the background between `start` and `stop`. */
-export class ContentFetcher {
+export class SmallContentFetcher {
   readonly #deps: ContentFetcherDeps;
   readonly #stop = new AbortController();
   #work: Promise<void> | undefined;
@@ -76,7 +76,7 @@ export class ContentFetcher {
    * Requests the most urgent wants from the peer just synced with, then starts the background
    * fetch.
    */
-  async afterSync(client: SyncClient): Promise<void> {
+  async afterSync(client: VersionSyncClient): Promise<void> {
     const { wantList, log } = this.#deps;
     try {
       await wantList.scan();
@@ -164,7 +164,7 @@ export class ContentFetcher {
   async #fetchWithTimeout(peer: PeerId, wants: readonly Want[]): Promise<readonly Want[]> {
     const limit = deadline(this.#deps.clock, PEER_TIMEOUT_MS, this.#stop.signal);
     try {
-      return await this.#fetchFrom(new SyncClient(this.#deps, peer, limit.signal), wants);
+      return await this.#fetchFrom(new VersionSyncClient(this.#deps, peer, limit.signal), wants);
     } finally {
       limit.end();
     }
@@ -173,7 +173,7 @@ export class ContentFetcher {
   /**
    * @returns the wants that the peer does not have, or that exceed their author's storage quota.
    */
-  async #fetchFrom(client: SyncClient, wants: readonly Want[]): Promise<readonly Want[]> {
+  async #fetchFrom(client: VersionSyncClient, wants: readonly Want[]): Promise<readonly Want[]> {
     const { contents } = this.#deps;
     const wanted = wants.filter(({ by }) => contents.hasCapacity(by));
     const authors = new Map(wanted.map(({ pin, by }) => [pin, by]));
@@ -206,7 +206,7 @@ export class ContentFetcher {
       if (wanted.length === 0 || failed.has(peer)) continue;
       const limit = deadline(clock, PEER_TIMEOUT_MS, signal);
       try {
-        const client = new SyncClient(this.#deps, peer, limit.signal);
+        const client = new VersionSyncClient(this.#deps, peer, limit.signal);
         for (let at = 0; at < wanted.length; ) {
           const response = await client.get({ ids: [], pins: wanted.slice(at) });
           for (const bytes of response.contents) {
@@ -239,7 +239,7 @@ export class ContentFetcher {
       stragglers: 'abort',
       onError: () => {},
       request: async (peer, signal) => {
-        const response = await new SyncClient(this.#deps, peer, signal).get({
+        const response = await new VersionSyncClient(this.#deps, peer, signal).get({
           ids: [],
           pins: [pin],
         });

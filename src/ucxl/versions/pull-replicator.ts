@@ -23,17 +23,17 @@ import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { differingRanges } from '../../base/reconciliation.ts';
 import type { Admission } from './admission.ts';
-import type { ContentFetcher } from './content-fetcher.ts';
+import type { SmallContentFetcher } from './content-fetcher.ts';
 import type { Cursor } from './incarnations.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
-import { SyncClient, type SyncDeps } from './sync-client.ts';
+import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
 import type { Version } from './version.ts';
 import { MAX_IDS, MAX_WANTS } from './wire.ts';
 
 export interface PullReplicatorDeps extends SyncDeps {
   readonly store: VersionStore;
-  readonly fetcher: Pick<ContentFetcher, 'afterSync'>;
+  readonly fetcher: Pick<SmallContentFetcher, 'afterSync'>;
   readonly buffers: ReceiveBuffers;
   /** Verifies envelopes, and skips invalid ones. */
   readonly verify: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
@@ -63,7 +63,7 @@ const MAX_REJECTED = 16_384;
  * whenever the peer starts. The key needs the peer id, because a member can claim another member's
  * incarnation id.
  */
-const feedOf = ({ peer, incarnation: life }: SyncClient): string => `${peer}/${life}`;
+const feedOf = ({ peer, incarnation: life }: VersionSyncClient): string => `${peer}/${life}`;
 
 /** Pulls versions from one peer at a time. */
 export class PullReplicator {
@@ -102,7 +102,7 @@ export class PullReplicator {
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE, DISK_FAILED; BUSY if replication is off.
    */
   async run(peer: PeerId, signal: AbortSignal): Promise<boolean> {
-    const client = new SyncClient(this.#deps, peer, signal);
+    const client = new VersionSyncClient(this.#deps, peer, signal);
     try {
       return await this.#pull(client);
     } finally {
@@ -110,7 +110,7 @@ export class PullReplicator {
     }
   }
 
-  async #pull(client: SyncClient): Promise<boolean> {
+  async #pull(client: VersionSyncClient): Promise<boolean> {
     const { store } = this.#deps;
     const { peer } = client;
     for (;;) {
@@ -136,7 +136,7 @@ export class PullReplicator {
   }
 
   /** After a peer has restarted, checks once that its feed still has everything that it pushed. */
-  async #checkPushed(client: SyncClient, hash: Uint8Array): Promise<void> {
+  async #checkPushed(client: VersionSyncClient, hash: Uint8Array): Promise<void> {
     const { peer, incarnation } = client;
     for (const end of this.#pushed.get(peer) ?? []) {
       if (end.life === incarnation) continue;
@@ -157,7 +157,7 @@ export class PullReplicator {
    * Fetches and stores versions.
    * @returns false if a parent is missing.
    */
-  async #fetch(client: SyncClient, ids: readonly VersionId[]): Promise<boolean> {
+  async #fetch(client: VersionSyncClient, ids: readonly VersionId[]): Promise<boolean> {
     let isComplete = true;
     for await (const batch of this.#get(client, ids)) {
       isComplete = (await this.#ingest(client, batch)) && isComplete;
@@ -166,7 +166,7 @@ export class PullReplicator {
   }
 
   /** Yields the versions that the peer has, in the order of `ids`. */
-  async *#get(client: SyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
+  async *#get(client: VersionSyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
     for (let at = 0; at < ids.length; ) {
       const batch = ids.slice(at, at + MAX_WANTS);
       const { done, versions } = await client.get({ ids: batch, pins: [] });
@@ -181,7 +181,7 @@ export class PullReplicator {
    * Stores a batch.
    * @returns false if a parent is missing.
    */
-  async #ingest(client: SyncClient, { ids, versions }: Batch): Promise<boolean> {
+  async #ingest(client: VersionSyncClient, { ids, versions }: Batch): Promise<boolean> {
     const arrivals = await this.#deps.add(versions, client.peer);
     return this.#recordRejections(feedOf(client), ids, arrivals);
   }
@@ -218,7 +218,7 @@ export class PullReplicator {
    * Compares range digests, and fetches versions that the feed did not deliver.
    * @returns false if a parent is missing.
    */
-  async #reconcile(client: SyncClient, hash: Uint8Array): Promise<boolean> {
+  async #reconcile(client: VersionSyncClient, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
     const feed = feedOf(client);
     const hashes = `${toHex(hash)}/${toHex(store.hash)}`;
@@ -242,7 +242,7 @@ export class PullReplicator {
    * Like `#fetch`, for ids that are not in feed order. Versions are buffered until all have
    * arrived. Returns false if the buffer fills up; the feed then delivers the rest in order.
    */
-  #fetchInOrder(client: SyncClient, ids: readonly VersionId[]): Promise<boolean> {
+  #fetchInOrder(client: VersionSyncClient, ids: readonly VersionId[]): Promise<boolean> {
     return this.#deps.buffers.use(client.peer, async (buffer) => {
       const covered: VersionId[] = [];
       let hasFit = true;

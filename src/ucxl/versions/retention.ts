@@ -97,7 +97,7 @@ interface AgeLimit {
 }
 
 /** Prunes contents periodically between `start` and `stop`. */
-export class Retention {
+export class VersionRetention {
   readonly #deps: RetentionDeps;
   readonly #task: Task;
   #run: Promise<void> | undefined;

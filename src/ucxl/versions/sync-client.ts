@@ -49,7 +49,7 @@ export const syncDisabled = (): BzzzError =>
 /**
  * All methods throw the signal's reason after an abort, and BAD_MESSAGE for an invalid response.
  */
-export class SyncClient {
+export class VersionSyncClient {
   readonly peer: PeerId;
   readonly #deps: SyncDeps;
   readonly #signal: AbortSignal;

@@ -7,7 +7,7 @@ import { expect, it, vi } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { TokenFailover } from '../../../src/cli/terminal/failover.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
-import { Channel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
+import { PluginChannel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
 import {
   runPlugin,
   STATE_MACHINES,
@@ -36,7 +36,7 @@ function start(machine: string, commands: string, ...unwraps: readonly Unwrap[])
 function startWith(machine: string, commands: string, unwrap: Unwrap) {
   const input = new PassThrough();
   let sent = '';
-  const channel = new Channel(input, (text) => {
+  const channel = new PluginChannel(input, (text) => {
     sent += text;
     if (!input.writableEnded) input.write('-> ok\n\n');
   });

@@ -10,7 +10,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Service } from '../../../src/base/ports.ts';
 import { createAgent } from '../../../src/frontends/ssh-agent/agent.ts';
-import { encodeFrame, FrameDecoder } from '../../../src/frontends/ssh-agent/frames.ts';
+import { AgentFrameDecoder, encodeFrame } from '../../../src/frontends/ssh-agent/frames.ts';
 import { encodeIdentities, encodeSignature } from '../../../src/frontends/ssh-agent/protocol.ts';
 import { agentPath } from '../../../src/frontends/ssh-agent/sockets.ts';
 import type { SignRequest } from '../../../src/mpc/api/requests.ts';
@@ -72,7 +72,7 @@ afterEach(async () => {
 class Client {
   readonly socket: Socket;
   readonly closed: Promise<void>;
-  readonly #frames = new FrameDecoder();
+  readonly #frames = new AgentFrameDecoder();
 
   constructor() {
     this.socket = connect(join(dir, 'agent.sock'));

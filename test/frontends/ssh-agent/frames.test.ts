@@ -1,13 +1,17 @@
 /** Length-prefixed framing of the ssh-agent protocol. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeFrame, FRAME_BYTES, FrameDecoder } from '../../../src/frontends/ssh-agent/frames.ts';
+import {
+  AgentFrameDecoder,
+  encodeFrame,
+  FRAME_BYTES,
+} from '../../../src/frontends/ssh-agent/frames.ts';
 
 const SEED = 27;
 
 /** Splits the bytes at `cuts`, feeds the chunks to the decoder, and returns the frames. */
 function read(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
-  const frames = new FrameDecoder();
+  const frames = new AgentFrameDecoder();
   const out: Uint8Array[] = [];
   const ends = [...cuts.map((cut) => cut % (bytes.length + 1)), bytes.length].sort((a, b) => a - b);
   let from = 0;
@@ -34,7 +38,7 @@ describe('frames', () => {
   it('never throw on arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 20 }), (chunks) => {
-        const frames = new FrameDecoder();
+        const frames = new AgentFrameDecoder();
         for (const chunk of chunks) {
           frames.push(chunk);
           if (frames.isBroken) break;
@@ -50,7 +54,7 @@ describe('frames', () => {
     ['one byte more than a frame may have', [0, 4, 0, 1]],
     ['HTTP', [...Buffer.from('GET / HTTP/1.1\r\n')]],
   ])('are rejected as soon as the length is read: %s', (_, bytes) => {
-    const frames = new FrameDecoder();
+    const frames = new AgentFrameDecoder();
     frames.push(Uint8Array.from(bytes.slice(0, 3)));
     expect(frames.isBroken).toBe(false);
     frames.push(Uint8Array.from(bytes.slice(3)));
@@ -60,7 +64,7 @@ describe('frames', () => {
 
   it("may have OpenSSH's maximum length, and at most one may be buffered", () => {
     const longest = encodeFrame(new Uint8Array(FRAME_BYTES));
-    const frames = new FrameDecoder();
+    const frames = new AgentFrameDecoder();
     frames.push(longest);
     expect(frames.isBroken).toBe(false);
     frames.push(Uint8Array.of(0));

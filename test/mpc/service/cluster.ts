@@ -14,7 +14,7 @@ import { type AnnouncedParty, createPool } from '../../../src/mpc/pool.ts';
 import { Protection } from '../../../src/mpc/protection/protection.ts';
 import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
-import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import { ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import type { SessionKind } from '../../../src/mpc/runtime/kind.ts';
 import type { PartyOptions, RecordsPort } from '../../../src/mpc/runtime/ports.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
@@ -319,7 +319,7 @@ export class TestCluster {
         clock,
         log: logger,
       }),
-      outbox: await Outbox.open({ kv: kv.sub('results'), log: logger }),
+      outbox: await ResultOutbox.open({ kv: kv.sub('results'), log: logger }),
       answers: kv.sub('answers'),
       spool: this.spools.join(peerId, this.#setup.spoolBytes),
       records: this.records.port(name),

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { refused } from '../../../src/dht/rules.ts';
-import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import { ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import { seriesId } from '../../../src/ucxl/address.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
@@ -14,11 +14,11 @@ describe('the outbox', () => {
   it('restores all remaining results after a restart', async () => {
     const disk = new Map<string, Uint8Array>();
     const deps = { kv: memoryKeyValue(disk), log: quietLogger };
-    const first = await Outbox.open(deps);
+    const first = await ResultOutbox.open(deps);
     for (const i of [1, 2, 3]) first.hold(row(i));
     first.drop(row(2).address);
     for (const i of [1, 2, 3]) await first.written(row(i).address);
-    const next = await Outbox.open(deps);
+    const next = await ResultOutbox.open(deps);
     expect(next.takeRecovered()).toEqual([row(1), row(3)]);
     expect(next.takeRecovered()).toEqual([]);
   });
@@ -26,7 +26,7 @@ describe('the outbox', () => {
   it('starts a write before `hold` returns, so that it overlaps with later work', async () => {
     const kv = memoryKeyValue(new Map());
     const put = vi.spyOn(kv, 'put');
-    const outbox = await Outbox.open({ kv, log: quietLogger });
+    const outbox = await ResultOutbox.open({ kv, log: quietLogger });
     outbox.hold(row(1));
     expect(put).toHaveBeenCalledOnce();
     await outbox.written(row(1).address);
@@ -34,25 +34,25 @@ describe('the outbox', () => {
 
   it('finds a result by its address until it is dropped', async () => {
     const deps = { kv: memoryKeyValue(new Map()), log: quietLogger };
-    const first = await Outbox.open(deps);
+    const first = await ResultOutbox.open(deps);
     for (const i of [1, 2]) first.hold(row(i));
     const seriesOf = (i: number): string => seriesId(row(i).address);
     expect(first.at(seriesOf(1))).toEqual(row(1));
     first.drop(row(1).address);
     expect(first.at(seriesOf(1))).toBeUndefined();
     for (const i of [1, 2]) await first.written(row(i).address);
-    expect((await Outbox.open(deps)).at(seriesOf(2))).toEqual(row(2));
+    expect((await ResultOutbox.open(deps)).at(seriesOf(2))).toEqual(row(2));
   });
 
   it('drops a corrupt row and keeps the others', async () => {
     const disk = new Map<string, Uint8Array>();
     const deps = { kv: memoryKeyValue(disk), log: quietLogger };
-    const first = await Outbox.open(deps);
+    const first = await ResultOutbox.open(deps);
     first.hold(row(1));
     await first.written(row(1).address);
     await deps.kv.put('ucxl://0', encode({ v: 1 }));
     await deps.kv.put('ucxl://2', Uint8Array.of(0xff));
-    const next = await Outbox.open(deps);
+    const next = await ResultOutbox.open(deps);
     expect(next.takeRecovered()).toEqual([row(1)]);
     expect([...disk.keys()]).toEqual([row(1).address]);
   });
@@ -62,7 +62,7 @@ describe('the outbox', () => {
     const deps = { kv: memoryKeyValue(disk), log: quietLogger };
     const other = encode({ v: 2, role: 'author', results: [] });
     await deps.kv.put('ucxl://0', other);
-    expect((await Outbox.open(deps)).takeRecovered()).toEqual([]);
+    expect((await ResultOutbox.open(deps)).takeRecovered()).toEqual([]);
     expect(disk.get('ucxl://0')).toEqual(other);
   });
 });

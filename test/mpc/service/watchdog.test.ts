@@ -4,7 +4,7 @@ import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import type { ActiveSession } from '../../../src/mpc/runtime/active-session.ts';
-import { Watchdog } from '../../../src/mpc/runtime/watchdog.ts';
+import { SessionWatchdog } from '../../../src/mpc/runtime/watchdog.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../../support/world.ts';
 
@@ -39,7 +39,7 @@ async function watched(live: readonly ActiveSession[]) {
   );
   const peers = [proposer.peerId, signer.peerId];
   await sessions.register(signed, peers, 2, { participating: false, sync: false });
-  const watch = new Watchdog({ ...deps, sessions }, 10_000, () => live);
+  const watch = new SessionWatchdog({ ...deps, sessions }, 10_000, () => live);
   return {
     clock,
     sealed: signed,

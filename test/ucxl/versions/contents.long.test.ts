@@ -13,7 +13,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { openStore, type Store } from '../../../src/storage/store.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
-import { Retention, type RetentionDeps } from '../../../src/ucxl/versions/retention.ts';
+import { type RetentionDeps, VersionRetention } from '../../../src/ucxl/versions/retention.ts';
 import type { Version } from '../../../src/ucxl/versions/version.ts';
 import { WantList, type WantListDeps } from '../../../src/ucxl/versions/want-list.ts';
 import { quietLogger, testClock, testSigner } from '../../support/world.ts';
@@ -139,7 +139,7 @@ it(`all but 100 of ${COUNT} versions of one address are pruned at constant speed
   } satisfies RetentionDeps['store'];
   const large = { own: () => new Set<string>(), unpin: async () => {}, isStoring: () => false };
   const clock = testClock();
-  const retention = new Retention({
+  const retention = new VersionRetention({
     kv,
     store,
     contents,

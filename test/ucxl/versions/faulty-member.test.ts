@@ -11,7 +11,7 @@ import type { Signer } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
 import { ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
-import { Retention } from '../../../src/ucxl/versions/retention.ts';
+import { VersionRetention } from '../../../src/ucxl/versions/retention.ts';
 import { signVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
 import { quietLogger, testSigner } from '../../support/world.ts';
@@ -285,7 +285,7 @@ describe('the quota for versions', () => {
 
 describe('the quota for contents', () => {
   const retain = (lan: TestLan, host: TestHost) =>
-    new Retention({
+    new VersionRetention({
       ...host,
       clock: lan.clock,
       log: quietLogger,

@@ -10,13 +10,13 @@ import type { AttemptLatency } from './attempt-latency.ts';
 import type { LargeDeps, LargeMessages } from './large-messages.ts';
 import type { NonceExchange } from './nonce-exchange.ts';
 import type { OtSetups } from './ot-setups.ts';
-import type { Outbox } from './outbox.ts';
+import type { ResultOutbox } from './outbox.ts';
 import type { ResultBatches } from './result-batches.ts';
 import type { ResultCache } from './result-cache.ts';
 
 export interface SignDeps {
   /** Keeps signing results on disk until they are published in the DHT. */
-  readonly outbox: Outbox;
+  readonly outbox: ResultOutbox;
   /** Stores signatures locally, so that they outlast their records in the DHT. */
   readonly answers: KeyValue;
   /** Temporary disk space for messages above 1 MiB. */

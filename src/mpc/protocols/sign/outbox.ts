@@ -43,7 +43,7 @@ export interface OutboxDeps {
   readonly log: Logger;
 }
 
-export class Outbox {
+export class ResultOutbox {
   readonly #deps: OutboxDeps;
   /** All unpublished results, by the `seriesId` of their address. */
   readonly #held = new Map<string, HeldResult>();
@@ -58,8 +58,8 @@ export class Outbox {
    * Loads the results that the previous run did not publish. Corrupt rows are logged and deleted.
    * Rows from another version of bzzz are kept, in case the operator returns to that version.
    */
-  static async open(deps: OutboxDeps): Promise<Outbox> {
-    const outbox = new Outbox(deps);
+  static async open(deps: OutboxDeps): Promise<ResultOutbox> {
+    const outbox = new ResultOutbox(deps);
     const left: HeldResult[] = [];
     for await (const [address, value] of deps.kv.entries()) {
       try {
