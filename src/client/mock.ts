@@ -264,7 +264,7 @@ export class MockHost implements Host {
 
   #publish({ channel, message }: Routes['POST /v1/channels/publish']['body']): Published {
     checkChannelName(channel);
-    // Only for its errors.
+    // Encode the message only to throw the same errors for an invalid one as the real client.
     messageBytes(message);
     const time = new Date(this.#clock.wallMs()).toISOString();
     this.#subscribers.emit({

@@ -99,7 +99,8 @@ export class AcmeHolder {
     const { state } = this.#authority;
     const { clock, probes, probeLimit } = this.#deps;
     const challenge = offeredChallenges(state.key, order).find(({ path }) => path === request.path);
-    // A poll has no payload, and its client may not be ready.
+    // A request without a payload only polls the challenge. Its client may not serve the response
+    // yet, so a probe could fail an order that would have succeeded.
     if (challenge === undefined || request.payload.length === 0)
       throw new Problem('unauthorized', 'the client did not respond to a challenge of this order');
     checkOrder(state, order, clock.wallMs());

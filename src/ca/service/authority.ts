@@ -94,7 +94,8 @@ export class Authority {
     const limit = CA_LIMITS.serialsPerRequest;
     if (serials.length > limit)
       throw new BzzzError('TOO_LARGE', `one request can revoke at most ${limit} certificates`);
-    // Checking now keeps one request from failing those that share its list.
+    // Check the serials before the request is batched. The holders would refuse the whole list, and
+    // so fail the other requests in it too.
     this.#reviewer.admitSerials({ via: this.#deps.self, by: caller.requestedBy }, serials);
     return this.#publisher.revoke(request, signal);
   }

@@ -129,7 +129,8 @@ export class Publisher {
   #isListed({ serials }: RevokeRequest): boolean {
     const { lists, key } = this.#state;
     const { newest } = lists.state;
-    // A new list would have this time, and would keep exactly the entries that last from then.
+    // Judge the entries at the time that a new list would have. It would renew those that are about
+    // to expire, so only the others count as listed.
     const from = nextListTime(lists.state, this.#deps.clock.wallMs());
     return serials.every((serial) => isLasting(newest?.entries.get(serial), key, from));
   }
@@ -155,7 +156,8 @@ export class Publisher {
     const { clock, sign } = this.#deps;
     const { key, format, lists } = this.#state;
     const from = nextListTime(lists.state, clock.wallMs(), above);
-    // Each list takes one second of the backdating, so a long burst has to wait for the clock.
+    // Lists are backdated, and each is dated at least one second after the previous one. A long
+    // burst thus reaches the current time, and must wait, because holders refuse a future date.
     if (from > clock.wallMs()) return pause(clock, 1_000, signal);
     const content = nextList(lists.state, key, from, serials);
     const overtaken = new AbortController();
@@ -163,7 +165,8 @@ export class Publisher {
     const cancel = this.#state.onChange(() => {
       const added = lists.state.lists.filter((list) => !before.includes(list));
       if (added.every(({ number }) => number === content.number)) return;
-      // An older list that changes nothing must not end the attempt, or withheld ones could end all.
+      // Continue if the added lists are older and do not change this one. Otherwise a faulty host
+      // could withhold old lists, and release one during each attempt to abort it.
       const isOlder = added.every((list) => list.from < from);
       if (!isOlder || nextList(lists.state, key, from, serials).number !== content.number)
         overtaken.abort();
@@ -182,8 +185,11 @@ export class Publisher {
 
   /**
    * Sends the list to all hosts, and returns the lowest number that a quorum of holders confirms.
-   * @param isFirst also heeds the holders outside the quorum, because one inside it may lie. An honest
-   * floor does not rise, so once is enough, and a false one costs only one more list.
+   * @param isFirst whether to use the floors (see list-store.ts) of all holders that responded. A
+   * faulty holder in the quorum could report a low floor and hide a later list that lacks the
+   * revocation. An honest holder outside the quorum would report that list's number. Later rounds
+   * use only the quorum: an honest floor does not rise, and a faulty holder that keeps reporting
+   * higher floors then causes only one extra list.
    * @throws NO_QUORUM.
    */
   async #confirm(

@@ -140,7 +140,12 @@ export class CaState {
     this.#listeners.emit('waiting');
   }
 
-  /** Deletes what has expired. The newest list limits the damage if this host's clock jumps ahead. */
+  /**
+   * Deletes expired state. If this host's clock jumped ahead by a year, valid certificates would
+   * look expired and be deleted from the inventory. So the cutoff is never later than the end of the
+   * newest revocation list, which the other holders checked against their own clocks. A retired CA
+   * signs no more lists, and uses the clock alone.
+   */
   async prune(): Promise<void> {
     await this.lists.refresh();
     await this.revocationTotals.prune();

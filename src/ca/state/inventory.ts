@@ -83,7 +83,7 @@ export class CertificateInventory {
         const { entry, isReplica = false } = certificateRow.decode(bytes);
         this.#insert({ entry, size: bytes.length, isReplica });
       } catch (error) {
-        // Anti-entropy fetches the certificate again.
+        // Skipping the row is safe: anti-entropy sees that it is missing, and fetches it from a peer.
         this.#deps.log.warn({ row, error: errorText(error) }, 'ignored a corrupt inventory row');
       }
     }
@@ -211,7 +211,8 @@ export class CertificateInventory {
     const inventory = `the inventory of CA ${this.#deps.key().name}`;
     if (this.#lacksMemory)
       throw caRefusal('ca-quota', `${inventory} and those of other CAs use too much memory`);
-    // These are small and rate-limited, and the CA's URL must stay available.
+    // The listener's own certificates are exempt, or else a full inventory would stop their renewal
+    // and make the CA's URL unavailable. They are small and rate-limited.
     if (entry.source === 'listener') return;
     if (this.#reservedBytes + costOf(row) > limit)
       throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);

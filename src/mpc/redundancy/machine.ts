@@ -90,6 +90,11 @@ interface TrackedKey {
   readonly confirmedAt: Map<PeerId, number>;
   /** The same for the holders that count towards the target's `quorum`. */
   readonly provedAt: Map<PeerId, number>;
+  /**
+   * The remaining budget for extra challenges, which follow a peer's hint, an expired confirmation or
+   * a failed erasure. Without it, a host that always responds too late would be challenged in an
+   * endless loop. It is reset when all hosts are challenged, and when one of them disconnects.
+   */
   renewals: number;
   isErasing: boolean;
   isSettled: boolean;
@@ -148,7 +153,7 @@ export function step(
         key.provedAt.delete(input.peer);
         if (!online.has(input.peer)) key.renewals = RENEWALS;
         const isAwaited = input.keyIds !== null && isPressing(key.target) && !key.isSettled;
-        enqueue(state, input.peer, key, isAwaited && key.renewals-- > 0, now);
+        enqueue(state, input.peer, key, isAwaited && takeRenewal(key), now);
       }
       break;
     case 'answered': {
@@ -167,7 +172,7 @@ export function step(
         if (key?.target !== target) continue;
         key.isErasing = false;
         key.isSettled = input.done.includes(target);
-        if (key.isSettled || key.renewals-- <= 0) continue;
+        if (key.isSettled || !takeRenewal(key)) continue;
         for (const peer of target.required) enqueue(state, peer, key, false, now);
       }
       break;
@@ -208,6 +213,13 @@ function track(state: State, target: Target, isChange: boolean, now: number): vo
 function challengeAll(state: State, key: TrackedKey, isUrgent: boolean, now: number): void {
   key.renewals = RENEWALS;
   for (const peer of key.target.hosts) enqueue(state, peer, key, isUrgent, now);
+}
+
+/** Spends one of the key's renewals. Returns false if none is left. */
+function takeRenewal(key: TrackedKey): boolean {
+  if (key.renewals === 0) return false;
+  key.renewals--;
+  return true;
 }
 
 function enqueue(
@@ -281,7 +293,7 @@ function beginErasure(
   const isConfirmed = target.required.every((peer) => confirmedAt.has(peer) && online.has(peer));
   if (key.isErasing || !isConfirmed) return false;
   const expired = target.required.filter((peer) => now - (confirmedAt.get(peer) ?? 0) > FRESH_MS);
-  if (expired.length > 0 && !key.isSettled && key.renewals-- > 0) {
+  if (expired.length > 0 && !key.isSettled && takeRenewal(key)) {
     for (const peer of expired) {
       confirmedAt.delete(peer);
       enqueue(state, peer, key, true, now);
@@ -298,7 +310,7 @@ function hasQuorum(state: State, key: TrackedKey, now: number): boolean {
   for (const [peer, at] of key.provedAt) {
     if (now - at <= FRESH_MS) continue;
     key.provedAt.delete(peer);
-    enqueue(state, peer, key, key.renewals-- > 0, now);
+    enqueue(state, peer, key, takeRenewal(key), now);
   }
   return key.provedAt.size >= quorum;
 }

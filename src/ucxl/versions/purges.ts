@@ -248,7 +248,8 @@ export class Purges {
           ops.push(put(keys.version(id), encode(marker.n)), put(keys.todo(pin)));
           pins.push(pin);
         }
-        // First, because a failed write may still have reached the disk.
+        // Add the pins before the write. If it throws after reaching the disk, a retry skips these
+        // versions, and their pins would go unchecked.
         for (const pin of pins) this.#unchecked.add(pin);
         if (ops.length > 0) await kv.batch(ops);
       }
