@@ -21,7 +21,7 @@ import { inProcess } from '../cli/harness.ts';
 import { quietLogger } from '../support/world.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'bzzz-ca-'));
-cpSync(join(import.meta.dirname, 'snapshot/vectors'), home, { recursive: true });
+cpSync(join(import.meta.dirname, '../backup/snapshot/vectors'), home, { recursive: true });
 const [file, paths] = [join(home, 'ca.snap'), dataDirPaths(join(home, 'data'))];
 const restored = await inProcess(
   ['snapshot', 'restore', file, '-i', join(home, 'ca-n1.key'), '--data-dir', paths.dir],
