@@ -190,6 +190,5 @@ try {
   if (profile !== undefined) await signalAll('SIGTERM');
 } finally {
   await cluster.stop();
-  release?.remove();
 }
 process.exit(0);

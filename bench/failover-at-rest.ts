@@ -78,7 +78,6 @@ async function compareKills(current: Cluster): Promise<void> {
     });
   } finally {
     await old?.stop();
-    release.remove();
   }
 }
 

@@ -73,6 +73,5 @@ try {
   await (release === undefined ? watchCurrent(clusters) : watchMixed(clusters, release.program));
 } finally {
   await Promise.all(clusters.map((cluster) => cluster.stop()));
-  release?.remove();
 }
 process.exit();

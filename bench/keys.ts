@@ -58,7 +58,6 @@ async function compareStarts(node: TestNode, keys: number): Promise<void> {
     report('keys-start', { keys, now, release: old, ratio });
   } finally {
     await node.kill();
-    release.remove();
   }
 }
 

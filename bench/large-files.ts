@@ -89,7 +89,6 @@ async function cpu(): Promise<void> {
     });
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.stop()));
-    release?.remove();
   }
 }
 

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
-import { openOldRelease, PREVIOUS_RELEASE } from '../test/support/old-release.ts';
+import { openOldRelease } from '../test/support/old-release.ts';
 import { interleave } from './interleave.ts';
 import { createKey, signMany } from './signing.ts';
 import { medianOf, quantiles, report, timed } from './stats.ts';
@@ -95,9 +95,7 @@ if (unknown !== undefined) {
 }
 
 await using cleanup = new AsyncDisposableStack();
-const oldProgram =
-  values.old ??
-  cleanup.adopt(openOldRelease(PREVIOUS_RELEASE), (release) => release.remove()).program;
+const oldProgram = values.old ?? openOldRelease().program;
 const start = async (program: string): Promise<Cluster> =>
   cleanup.adopt(await Cluster.start(3, {}, undefined, program), (cluster) => cluster.stop());
 const [current, old] = [await start(bzzzPath), await start(oldProgram)];

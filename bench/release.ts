@@ -129,11 +129,7 @@ async function failovers(): Promise<void> {
   await stop(pair);
 }
 
-try {
-  await requests();
-  await failovers();
-  await measureIdle();
-} finally {
-  release?.remove();
-}
+await requests();
+await failovers();
+await measureIdle();
 process.exit();

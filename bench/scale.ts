@@ -16,7 +16,7 @@
  * `--settle S` between two sizes. `--results N` fills the record store with N signing results at the
  * first size. `--program CHECKOUT` runs the daemons of another built checkout, for example:
  *
- *     npm run bench -- scale --growth-only --sizes 10,25 --program ../bzzz-0.3
+ *     npm run bench -- scale --growth-only --sizes 10,25 --program ../bzzz-0.4
  *
  * Progress goes to standard error. If a step fails or a wave takes longer than `--timeout S`, the
  * row has the results so far and an `error`. The run ends only if the mesh did not form.

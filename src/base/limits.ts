@@ -190,7 +190,7 @@ export const LIMITS = {
   contentBytes: 32_768,
   /** Larger content is split into blocks of this size. */
   chunkBytes: 262_144,
-  /** The part of a content that has blocks of `chunkBytes`. It is the size limit of release 0.3. */
+  /** The part of a content that has blocks of `chunkBytes`. */
   smallChunksBytes: 64 * 1_048_576,
   /** The size of the blocks after that part. */
   largeChunkBytes: 2 * 1_048_576,

@@ -14,9 +14,9 @@ export type DataKind = (typeof DATA_KINDS)[number];
  * - `quota`: the author has used its share of the member's capacity.
  * - `capacity`: the member's store is full.
  * - `count`: the author has used its share of the number of large contents.
- * - `limit`: one of those three. Release 0.3 does not say which.
+ * - `limit`: one of those three. A refusal in the block protocol does not say which.
  * - `disk`: the member's disk is full or failing.
- * - `release`: the content is too large for the member's release.
+ * - `release`: the content is too large for release 0.3. Only daemons of 0.4 report it to clients.
  */
 export const REFUSAL_REASONS = ['quota', 'capacity', 'count', 'limit', 'disk', 'release'] as const;
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
@@ -59,7 +59,7 @@ function remedyText({ kind, reason }: Refusal<string>, hosts: string): string {
     quota: `${raise}${orDelete}`,
     capacity: `${raise}${orDelete}`,
     count: DELETE_LARGE,
-    limit: `${raise} (upgrade release 0.3 first)${orDelete}`,
+    limit: `${raise}${orDelete}`,
     disk: `free up disk space on ${hosts}, and run \`bzzz doctor\` there`,
     release: `upgrade bzzz on ${hosts}`,
   }[reason];

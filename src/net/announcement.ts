@@ -80,7 +80,12 @@ export interface Announcement {
   readonly access?: string;
 }
 
-const names = z.array(z.string().min(1).max(64)).max(32);
+/**
+ * The most suites, and the most protocols and tags, in a received announcement. Release 0.4 rejects
+ * more than 32, so a host must not announce more while that release can be its peer.
+ */
+const MAX_NAMES = 128;
+const names = z.array(z.string().min(1).max(64)).max(MAX_NAMES);
 
 const MAX_CPUS = 65_536;
 const MAX_LOAD = 1_000_000;

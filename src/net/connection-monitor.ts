@@ -42,7 +42,7 @@ export interface ConnectionMonitorOptions {
 /** State that travels with every ping and pong. */
 export interface Piggyback {
   /** The bytes to append, which may be empty. Returns the same array until they change. */
-  payloadFor(peer: PeerId): Uint8Array;
+  payload(): Uint8Array;
   /** Handles a payload that is not empty. */
   receive(peer: PeerId, payload: Uint8Array): void;
 }
@@ -208,7 +208,7 @@ export class ConnectionMonitor {
     // On a quiet stream, the next regular ping or pong delivers a new payload soon enough.
     const { payload, at = now } = state.sent ?? {};
     const isOverdue = now - at > QUIET_ROUNDS.largerId * everyMs;
-    return isOverdue && payload !== this.#deps.piggyback?.payloadFor(peer);
+    return isOverdue && payload !== this.#deps.piggyback?.payload();
   }
 
   #ping(peer: PeerId, now: number): void {
@@ -231,7 +231,7 @@ export class ConnectionMonitor {
   }
 
   #send(peer: PeerId, kind: number, seq: number, now: number): void {
-    const payload = this.#deps.piggyback?.payloadFor(peer);
+    const payload = this.#deps.piggyback?.payload();
     const state = this.#peers.get(peer);
     const isSent = this.#deps.direct.note(peer, TOPIC, frame(kind, seq, payload));
     if (isSent && state !== undefined) state.sent = { payload, at: now };

@@ -84,7 +84,7 @@ export const keysAtRisk = memoizeWeak((all: Keys): KeysAtRisk => {
     unsealed: all.filter(({ health }) => health?.protection?.unsealed.length),
     unlisted: all.filter(({ health }) => health?.protection?.unlisted.length),
     unverified: all.filter(({ health }) =>
-      health?.holders.some(({ share }) => share === 'unknown' || share === 'unverifiable'),
+      health?.holders.some(({ share }) => share === 'unknown'),
     ),
   };
 });

@@ -276,7 +276,6 @@ export function fakeApi(fake: FakeNode, record: ApiDeps['record'], auditsReads =
     self: PEER_A as PeerId,
     clock: systemClock,
     gossip: { subscribe: () => {}, broadcast: async () => [] },
-    tags: { support: () => 'yes' },
     members: () => [],
     nameOf: () => 'ann',
     clockOffsetMs: () => 0,

@@ -1,6 +1,6 @@
 /** Users' permissions on every route, against three real nodes in this process. */
 import { once } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
 import type { User } from '../../src/access/types.ts';
@@ -22,8 +22,6 @@ const DECISION = { id: 'why', kind: 'design', status: 'accepted', reasons: [], r
 const world = new World();
 let host: ApiHost;
 let list: SignedList;
-/** The errors of `access/init` while a member's support for users was missing or unknown. */
-const initErrors: string[] = [];
 
 const at = (path: string) => `${FILE_ROOT}/${path}`;
 const as = (name: string) => logIn(host, name);
@@ -70,12 +68,6 @@ beforeAll(async () => {
     user('labeled', { may: ['decrypt:vault/db'] }),
   ];
   list = firstList(users, { clusterId, keys });
-  for (const answer of ['no', 'unknown'] as const) {
-    const support = vi.spyOn(node.network.tags, 'support');
-    support.mockImplementation((peer) => (peer === world.honest.peerId ? answer : 'yes'));
-    initErrors.push(await call('POST', '/v1/access/init', listBody(list)).then(() => '', String));
-    support.mockRestore();
-  }
   for (const one of [world.target, world.honest, world.mallory])
     await one.call('POST', '/v1/access/init', listBody(list));
   await put(file('docs/a'));
@@ -84,11 +76,6 @@ beforeAll(async () => {
 afterAll(() => world.stop());
 
 describe('access/init', () => {
-  it('needs the tag of every member, also of an offline one', () => {
-    expect(initErrors[0]).toContain('the release on honest does not support users');
-    expect(initErrors[1]).toContain('cannot check the release of honest');
-  });
-
   it("refuses the cluster's own key as a credential", async () => {
     const { publicKey } = world.target.node.party.key('release');
     const fingerprint = sshFingerprint(sshKeyBlob(Buffer.from(publicKey, 'hex')));

@@ -13,8 +13,11 @@ export const openLists = (root: KeyValue, invitation?: AccessListsDeps['invitati
     kv: root.sub(ACCESS_TABLE),
     clock: testClock(),
     log: quietLogger,
-    direct: { handle() {}, request: () => Promise.reject(new Error('no peers')) },
-    tags: { support: () => 'unknown' },
+    direct: {
+      handle() {},
+      request: () => Promise.reject(new Error('no peers')),
+      connected: () => [],
+    },
     peers: () => [],
     invitation,
     ownAddress: () => undefined,

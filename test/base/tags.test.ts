@@ -1,7 +1,8 @@
 /** Tests feature negotiation through announced tags. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { TAGS, tagSupport } from '../../src/base/tags.ts';
+import { BASELINE_TAGS, TAGS, tagSupport } from '../../src/base/tags.ts';
+import { PROTOCOLS } from '../../src/node/leader-tasks/leadership.ts';
 
 const [ada, bob, cyd] = ['ada', 'bob', 'cyd'] as PeerId[] as [PeerId, PeerId, PeerId];
 
@@ -30,12 +31,18 @@ it('reports that this host supports every tag', () => {
 });
 
 it('knows whether a peer supports a tag only from a current announcement', () => {
-  const { tags, announced, current } = cluster({ bob: ['rest/1'] });
-  const answers = () => [ada, bob, cyd].map((peer) => tags.support(peer, 'commit/1'));
+  const { tags, announced, current } = cluster({ bob: [] });
+  const answers = () => [ada, bob, cyd].map((peer) => tags.support(peer, 'rest/1'));
   expect(answers()).toEqual(['yes', 'no', 'unknown']);
   current.delete(bob);
   expect(answers()).toEqual(['yes', 'unknown', 'unknown']);
-  announced.set(bob, ['commit/1']);
+  announced.set(bob, ['rest/1']);
   current.add(bob);
   expect(answers()).toEqual(['yes', 'yes', 'unknown']);
+});
+
+it('announces the tags that released clients and daemons of 0.4 check, within their limit', () => {
+  const checked = ['versions', 'commit', 'recovery', 'policy', 'mesh', 'access', 'ca'];
+  expect(BASELINE_TAGS).toEqual(expect.arrayContaining(checked.map((name) => `${name}/1`)));
+  expect([...PROTOCOLS, ...BASELINE_TAGS, ...TAGS].length).toBeLessThanOrEqual(32);
 });

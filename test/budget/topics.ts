@@ -547,14 +547,6 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n) => mpc.joinResponse({ need: n, have: 0 }),
   ),
   'mpc/change': ask(unknownChange, unknownChange),
-  'mpc/retire': {
-    via: 'send',
-    request: (n, world) =>
-      world.mallory.signer.seal(
-        `bzzz/${clusterOf(world)}/key/retire/1`,
-        encode({ v: 1, keyId: hex(n), keyEpoch: 0, previous: hash(n), timeMs: n }),
-      ),
-  },
   'mpc/session': {
     via: 'gossip',
     request(n, world) {

@@ -16,7 +16,6 @@ import { withBuffered } from '../../src/cli/commands/content/upload.ts';
 import { run } from '../../src/cli/run.ts';
 import type { Io } from '../../src/cli/terminal/context.ts';
 import { connect } from '../../src/client/node/connect.ts';
-import { limitForOldHosts } from '../../src/node/records/old-hosts.ts';
 import type { PutRequest } from '../../src/schemas/services.ts';
 import { PEER_A } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
@@ -163,18 +162,6 @@ describe('put', () => {
       { memoryBytes: MIB + 5 },
     );
     expect(hashes).toEqual([bytes.length, hashOf(bytes), hashOf(bytes)]);
-  });
-
-  it('is limited to 64 MiB while a host runs release 0.3', async () => {
-    const refusal = { code: 'TOO_LARGE', why: 'the content is too large for release 0.3 on attic' };
-    const send = async (length: number, size: number | undefined, old: string[]) => {
-      const source = Readable.from([new Uint8Array(length)]);
-      await buffer(limitForOldHosts(source, size, () => old) as AsyncIterable<Uint8Array>);
-    };
-    await send(64 * MIB, undefined, ['attic']);
-    await send(64 * MIB + 1, undefined, []);
-    await expect(send(64 * MIB + 1, undefined, ['attic'])).rejects.toMatchObject(refusal);
-    await expect(send(0, 64 * MIB + 1, ['attic'])).rejects.toMatchObject(refusal);
   });
 });
 

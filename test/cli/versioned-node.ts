@@ -46,12 +46,7 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
   const store = { request: (work: (state: SwitchState) => unknown) => work(selection) };
   const parts = { resolver, versions, reads, sync, backends: { store }, content: {} };
   const records = parts as unknown as Records;
-  const services = addressServices(
-    records,
-    () => 'lab',
-    {} as never,
-    () => [],
-  );
+  const services = addressServices(records, () => 'lab', {} as never);
   const beforePuts: VersionedNode['beforePuts'] = [];
   const served = ['seriesOf', 'resolve', 'read', 'get', 'history'] as const;
   for (const name of [...served, 'removeVersion', 'remove', 'announce'] as const) {

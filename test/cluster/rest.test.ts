@@ -43,7 +43,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await cluster?.stop();
-  old?.remove();
 });
 
 /**

@@ -71,7 +71,6 @@ describe.skipIf(missing !== undefined)('the results of a burst of signatures', (
 
   afterAll(async () => {
     await cluster?.stop();
-    old?.remove();
   });
 
   it('reach new and old hosts', async () => {

@@ -3,12 +3,12 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
 import { hostKeyFinder } from '../support/host-keys.ts';
-import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { commitOf, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const RESTORE = 'bzzz restore host.backup --passphrase-file pass';
 
@@ -97,12 +97,11 @@ it('resumes the named tokens, or all after a prompt, and audits each', async () 
   });
 });
 
-const missing = oldReleaseMissing();
+const missing = oldReleaseMissing(commitOf('0.3.0'));
 if (missing) console.warn(`skipped: ${missing}`);
 
 it.skipIf(missing)('0.3 refuses format 3, and never accepts a suspended token', async () => {
-  const old = openOldRelease();
-  onTestFinished(() => old.remove());
+  const old = openOldRelease(commitOf('0.3.0'));
   await loseDisk();
   await type(node, `${old.program.replace(/bzzz$/, '')}${RESTORE}`);
   expect(findKeys()).toEqual(['identity.key']);

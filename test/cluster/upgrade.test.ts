@@ -1,20 +1,21 @@
 /**
  * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
- * stages of one cluster. They use only the APIs and the command line, so they do not depend on how
- * either version stores or exchanges the state of a key.
+ * stages of one cluster, which has users and a managed CA. They use only the APIs and the command
+ * line, so they do not depend on how either version stores or exchanges its state.
  */
 import { spawn } from 'node:child_process';
-import { createPublicKey, verify } from 'node:crypto';
+import { createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
-import { awaitPendingChange, changesOf, withApprovals } from '../support/approvals.ts';
+import { testCsr } from '../ca/support.ts';
+import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
-import { freePort } from '../support/free-port.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
+import { Users } from '../support/users.ts';
 
 const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: rolling upgrade: ${missing}`);
@@ -22,6 +23,8 @@ if (missing !== undefined) console.warn(`skipped: rolling upgrade: ${missing}`);
 /** Long enough for a busy machine. Nothing waits for it unless the test fails. */
 const TIMEOUT_MS = 120_000;
 const POLL = { timeout: TIMEOUT_MS, interval: 100 };
+/** Large enough that both a stored file and a message to sign are transferred in blocks. */
+const LARGE_BYTES = 1_500_000;
 
 /** The log messages for protocol violations. */
 const REJECTED =
@@ -37,6 +40,12 @@ interface KeyState {
   readonly messageBytes: number;
 }
 
+function isSigned(publicKey: string, message: string, signature: string): boolean {
+  const x = Buffer.from(publicKey, 'hex').toString('base64url');
+  const key = createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', x } });
+  return verify(null, Buffer.from(message), key, Buffer.from(signature, 'hex'));
+}
+
 describe.skipIf(missing !== undefined)('a cluster of the previous release', () => {
   let old: OldRelease;
   let cluster: Cluster;
@@ -49,6 +58,9 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
   /** A ciphertext for each decryption key, made when the key was new. Its plaintext is the name. */
   const ciphertexts = new Map<string, string>();
   let ecdsaKey: KeyView;
+  let guardedKey: KeyView;
+  let users: Users;
+  let caCertificate: X509Certificate;
   let messages = 0;
 
   const running = () => cluster.nodes.filter((node) => node.running);
@@ -129,14 +141,11 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     for (const [name, { publicKey, threshold, holders, messageBytes }] of keys) {
       const online = holders.filter((node) => node.running);
       if (online.length < threshold) continue;
-      const x = Buffer.from(publicKey, 'hex').toString('base64url');
-      const key = createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', x } });
       for (const node of online) {
         const where = `${name} on ${node.name}`;
         const request = newRequest(name, messageBytes);
         const { signature } = await post<{ signature: string }>(node, '/v1/sign', request);
-        const message = Buffer.from(request.message);
-        expect(verify(null, message, key, Buffer.from(signature, 'hex')), where).toBe(true);
+        expect(isSigned(publicKey, request.message, signature), where).toBe(true);
         stored.set(where, { node, request, signature });
         const tooLong = post(node, '/v1/sign', newRequest(name, messageBytes + 1));
         await expect(tooLong, where).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
@@ -196,6 +205,39 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     }
   }
 
+  /** A user signs with the guarded key and gets a certificate from the CA, through every host. */
+  async function servesUsers(): Promise<void> {
+    const user = users.get('builder');
+    for (const node of cluster.nodes) {
+      await expect.poll(() => node.get('/v1/access'), POLL).toMatchObject({ mode: 'serving' });
+      await expect.poll(() => node.get('/v1/ca/tls'), POLL).toMatchObject({ isWaiting: false });
+      const through = ['--endpoint', node.name];
+      const message = `guarded ${++messages}`;
+      const { signature } = await user.json<{ signature: string }>([
+        ...through,
+        'sign',
+        'guarded',
+        '--message',
+        message,
+      ]);
+      expect(isSigned(guardedKey.publicKey, message, signature), node.name).toBe(true);
+      await expect(
+        post(node, '/v1/sign', newRequest('guarded', 9)),
+        node.name,
+      ).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+
+      const name = `host${messages}.lab`;
+      const file = join(user.home, `${name}.crt`);
+      await user.json(
+        [...through, 'cert', 'issue', '--ca', 'tls', '--csr', '-', '--out', file],
+        testCsr([name]),
+      );
+      const certificate = new X509Certificate(await readFile(file));
+      expect(certificate.checkHost(name)).toBe(name);
+      expect(certificate.verify(caCertificate.publicKey), node.name).toBe(true);
+    }
+  }
+
   /** Restarts a host with another program. The other two must sign while it is down. */
   async function restart(node: TestNode, program: string, whileDown?: () => Promise<void>) {
     await node.kill('SIGTERM');
@@ -205,6 +247,7 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await node.start();
     await cluster.meshed();
     await works();
+    await servesUsers();
   }
 
   /** Runs the command line under test, whichever version the host's daemon has. */
@@ -229,9 +272,7 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
 
   beforeAll(async () => {
     old = openOldRelease();
-    const ports = [await freePort(), await freePort(), await freePort()];
-    const withHttp = (i: number) => ({ prefix: ['env', `BZZZ_HTTP_LISTEN=127.0.0.1:${ports[i]}`] });
-    cluster = await Cluster.start(3, LONG_TIMEOUTS, withHttp, old.program);
+    cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
     // 2-of-3, with a history that ends in a rule change. It signs while any host is down.
@@ -248,41 +289,79 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
 
     ecdsaKey = await createOn(a, 'ecdsa', 'ecdsa-secp256k1');
     await createDecryptionKey(a, 'before');
+
+    const caFile = join(cluster.home, 'tls.crt');
+    await a.json(['cert', 'init', 'tls', '--names', '*.lab', '--out', caFile]);
+    caCertificate = new X509Certificate(await readFile(caFile));
+    users = await Users.init(cluster);
+    guardedKey = await a.json<KeyView>([
+      'key',
+      'create',
+      'guarded',
+      '--threshold',
+      '3',
+      '--parties',
+      '3',
+      '--guard',
+    ]);
+    await users.add('builder', '--may', 'sign:guarded,sign:tls');
   });
   afterAll(async () => {
     await cluster?.stop();
-    old?.remove();
   });
 
-  it('signs and decrypts before the upgrade', works);
+  it('signs, decrypts and issues before the upgrade', async () => {
+    await works();
+    await servesUsers();
+  });
 
-  it('signs and decrypts with one host upgraded', () => restart(a, bzzzPath));
+  it('signs, decrypts and issues with one host upgraded', () => restart(a, bzzzPath));
 
-  it('creates decryption keys on either version, without the commitment round', async () => {
-    await createDecryptionKey(a, 'by-new');
-    await createDecryptionKey(b, 'by-old');
-    for (const name of ['by-new', 'by-old']) {
-      const key = await a.get(`/v1/keys/${name}`);
-      expect(key).toMatchObject({ commitmentRound: false });
-      // The old hosts accept only transit ciphertexts of version 1.
-      expect(key).not.toHaveProperty('transitVersion');
+  it('creates keys on either version, which both versions can use', async () => {
+    for (const [node, name] of [
+      [a, 'by-new'],
+      [b, 'by-old'],
+    ] as const) {
+      const key = await createDecryptionKey(node, name);
+      expect(key.commitmentRound).toBe(true);
+      expect(key.transitVersion).toBeGreaterThan(1);
     }
+    // The proposals for a key at epoch 0 name no link. Every signature needs both versions.
+    await create('mixed', [a, b]);
     await works();
   });
 
-  it.each([
-    ['--allow', 'jws:max=1h,claim=none', 'the limit claim'],
-    ['--named-tokens', '--yes', '--named-tokens'],
-  ])('refuses %s %s while a holder runs the old version', async (option, value, feature) => {
-    for (const command of ['create strict --threshold 2 --parties 3', 'rules two']) {
-      const { code, stderr } = await newCli(a, 'key', ...command.split(' '), option, value);
-      expect(stderr).toMatch(new RegExp(`${feature}.* is not supported by n[23], n[23]`));
-      expect(stderr).toContain('upgrade bzzz on');
-      expect(code).not.toBe(0);
+  it('stores and signs a large file on either version', async () => {
+    const options = { threshold: 3, limits: { messageBytes: 2 * LARGE_BYTES } };
+    const { publicKey } = await createOn(b, 'large', 'ed25519', options);
+    for (const [writer, reader] of [
+      [a, b],
+      [b, a],
+    ] as const) {
+      const text = randomBytes(LARGE_BYTES / 2).toString('hex');
+      const path = `films/${writer.name}`;
+      const stored = await writer.json<{ holders: string[] }>(['put', path, '-'], text);
+      expect(stored.holders).toHaveLength(3);
+      expect((await reader.cli(['get', path])).stdout === text, path).toBe(true);
+      // Holders of 0.4 download a large message with the request `want`.
+      const { signature } = await writer.json<{ signature: string }>(
+        ['sign', 'large', '--file', '-'],
+        text,
+      );
+      expect(isSigned(publicKey, text, signature), writer.name).toBe(true);
     }
-    expect(await changesOf(a, 'two')).not.toContainEqual(
-      expect.objectContaining({ state: 'open' }),
-    );
+  });
+
+  it('adds a user, whom hosts of both versions serve', async () => {
+    const added = await users.add('newcomer');
+    for (const node of [a, b]) await added.json(['--endpoint', node.name, 'whoami']);
+  });
+
+  it('asks hosts of both versions about the use of a key', async () => {
+    for (const node of [a, b]) {
+      const report = await succeeds(node, 'key', 'retire', 'two', '--dry-run');
+      expect(report).toMatch(/audit logs of n\d, n\d, n\d/);
+    }
   });
 
   it('signs and decrypts with approval, whichever version asks', async () => {
@@ -330,13 +409,6 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     }
   });
 
-  it('says which hosts it could not ask about the use of a key', async () => {
-    const report = await succeeds(a, 'key', 'retire', 'two', '--dry-run');
-    expect(report).toMatch(/not checked.*n[23]/);
-    expect(await succeeds(b, 'key', 'retire', 'two', '--dry-run')).toContain('not checked');
-    await converged();
-  });
-
   it('retires a key and revokes a token with the new command line and an old daemon', async () => {
     await succeeds(b, 'key', 'retire', 'asks');
     for (const node of [a, c]) {
@@ -346,16 +418,6 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await expect.poll(() => c.get('/v1/keys/asks'), POLL).toMatchObject({ status: 'retired' });
     await succeeds(b, 'token', 'revoke', 'reviewer');
     expect(await b.get('/v1/tokens')).toEqual([]);
-  });
-
-  it('keeps revocations with the new command line and an old daemon', async () => {
-    await createOn(b, 'tls', 'ed25519', { allow: ['x509:max=90d'] });
-    await succeeds(b, 'cert', 'ca', 'tls', '--subject', 'Lab CA');
-    const revoke = ['cert', 'revoke', '--ca', 'tls', '--create'];
-    await succeeds(b, ...revoke, '--crl', 'first.crl', '--serial', '0xabcdef');
-    await succeeds(b, ...revoke, '--crl', 'second.crl');
-    const { stdout } = await run('openssl', ['crl', '-text', '-in', join(b.home, 'second.crl')]);
-    expect(stdout).toContain('Serial Number: ABCDEF');
   });
 
   it('watches a file with the new command line and an old daemon', async () => {
@@ -407,19 +469,7 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await signsWithinRules();
   });
 
-  it('signs and decrypts with all hosts upgraded', () => restart(c, bzzzPath));
-
-  it('creates a decryption key with the commitment round after the upgrade', async () => {
-    const key = await createDecryptionKey(b, 'after');
-    expect(key).toMatchObject({ commitmentRound: true });
-    expect(key.transitVersion).toBeGreaterThan(1);
-    await works();
-  });
-
-  it('accepts a new limit and named tokens after the upgrade', async () => {
-    await createOn(a, 'strict', 'ed25519', { allow: ['jws:max=1h,claim=none'] });
-    await createOn(a, 'named', 'ed25519', { limits: { namedTokens: true } });
-  });
+  it('signs, decrypts and issues with all hosts upgraded', () => restart(c, bzzzPath));
 
   it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
     await create('new', [a, b]);
@@ -447,25 +497,13 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await Promise.all([a.start(), b.start()]);
     await cluster.meshed();
     await works();
-  });
-
-  it('signs nothing on the downgraded host under rules that it cannot enforce', async () => {
-    const parts = [{ alg: 'EdDSA' }, { exp: Math.floor(Date.now() / 1_000) + 60, admin: true }];
-    const message = parts
-      .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
-      .join('.');
-    const sign = (key: string) => post(c, '/v1/sign', { key, message, encoding: 'utf8' });
-    await expect(sign('strict')).rejects.toThrow('does not support the limit claim');
-    await expect(sign('named')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await servesUsers();
   });
 
   it('keeps the changes made on the downgraded host when it is upgraded again', async () => {
     await limit(c, 'two', 500);
     await refresh(c, 'three');
     await restart(c, bzzzPath);
-    for (const name of ['strict', 'named']) {
-      expect(await c.get(`/v1/keys/${name}`)).toMatchObject({ status: 'active' });
-    }
   });
 
   it('has rejected no message between its hosts', async () => {

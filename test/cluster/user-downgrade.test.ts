@@ -12,7 +12,7 @@ if (missing !== undefined) console.warn(`skipped: users and release 0.3: ${missi
 
 it.skipIf(missing)('release 0.3 cannot use an invitation or a backup with a list', async () => {
   await using cleanup = new AsyncDisposableStack();
-  const old = cleanup.adopt(openOldRelease(RELEASE), (one) => one.remove());
+  const old = openOldRelease(RELEASE);
   const cluster = cleanup.adopt(await Cluster.start(1), (one) => one.stop());
   const { founder, home } = cluster;
   const oldHost = async () => Object.assign(await cluster.create(), { program: old.program });

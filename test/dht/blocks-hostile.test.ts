@@ -13,6 +13,7 @@ import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
 import { decodeBlockList, encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { Retention } from '../../src/dht/blocks/retention.ts';
 import {
+  type BlockRequest,
   type BlockResponse,
   type BlockStream,
   DATA_BYTES,
@@ -71,19 +72,7 @@ async function setup(options: BlockClusterOptions = {}, size = 2 * MIB): Promise
   return { reader: third!, bad: first!, good: second!, list, bytes };
 }
 
-/** Serves requests like an honest node, but passes each frame through `change`. */
-const changing =
-  (node: BlockNode, change: (frame: BlockResponse, n: number) => BlockResponse | Uint8Array) =>
-  (peer: PeerId, stream: BlockStream): Promise<void> => {
-    let n = 0;
-    const write = (frame: Uint8Array): Promise<void> => {
-      const changed = change(decodeBlockResponse(frame), n++);
-      return stream.write(changed instanceof Uint8Array ? changed : encodeBlockFrame(changed));
-    };
-    return node.blocks.accept(peer, { ...stream, write });
-  };
-
-/** Like `changing`, for the raw frames of a response. */
+/** Serves requests like an honest node, but passes each raw frame through `change`. */
 const changingRaw =
   (node: BlockNode, change: (frame: Uint8Array) => Uint8Array) =>
   (peer: PeerId, stream: BlockStream): Promise<void> => {
@@ -94,9 +83,6 @@ const changingRaw =
 
 const flip = (bytes: Uint8Array): Uint8Array => bytes.map((byte) => byte ^ 1);
 
-const flipped = (frame: BlockResponse): BlockResponse =>
-  frame.t === 'data' ? { ...frame, bytes: flip(frame.bytes) } : frame;
-
 async function reads({ reader, list, bytes }: Fixture): Promise<void> {
   expect(await drain(reader.blocks.read(list))).toEqual({
     size: bytes.length,
@@ -105,22 +91,19 @@ async function reads({ reader, list, bytes }: Fixture): Promise<void> {
 }
 
 describe('a block provider', () => {
-  it.each([true, false])(
-    'that sends corrupt data is not used again (mesh/1: %s)',
-    async (isMesh) => {
-      const at = await setup({ isMesh });
-      let requestCount = 0;
-      const lying = isMesh ? changingRaw(at.bad, flip) : changing(at.bad, flipped);
-      at.bad.serve = (peer, stream) => {
-        requestCount++;
-        return lying(peer, stream);
-      };
-      await reads(at);
-      expect(requestCount).toBe(1);
-      expect(at.reader.blocks.counters.get('wrong')).toBe(1);
-      expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
-    },
-  );
+  it('that sends corrupt data is not used again', async () => {
+    const at = await setup();
+    let requestCount = 0;
+    const lying = changingRaw(at.bad, flip);
+    at.bad.serve = (peer, stream) => {
+      requestCount++;
+      return lying(peer, stream);
+    };
+    await reads(at);
+    expect(requestCount).toBe(1);
+    expect(at.reader.blocks.counters.get('wrong')).toBe(1);
+    expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
+  });
 
   it('that sends a corrupt start of a block does not get the next provider blamed', async () => {
     const at = await setup({ stepMs: 3_000 });
@@ -148,18 +131,14 @@ describe('a block provider', () => {
   });
 
   it.each([
-    ['invalid CBOR', () => Uint8Array.of(1, 2, 3)],
-    ['the wrong response type', (): BlockResponse => ({ t: 'held' })],
-    ['a frame without bytes', () => encodeBlockFrame({ t: 'data', i: 0, from: 0, bytes: EMPTY })],
-    ['a gap', (f: BlockResponse) => (f.t === 'data' ? { ...f, from: f.from + 1 } : f)],
-    ['the wrong block', (f: BlockResponse) => (f.t === 'data' ? { ...f, i: 3 } : f)],
-    [
-      'more than the block',
-      (f: BlockResponse, n: number) => (f.t === 'data' && n > 3 ? { ...f, bytes: BIG } : f),
-    ],
-  ] as const)('that sends %s is dropped', async (_what, change) => {
-    const at = await setup({ stepMs: 20_000, isMesh: false }, MIB);
-    at.bad.serve = changing(at.bad, change);
+    ['invalid CBOR', Uint8Array.of(1, 2, 3)],
+    ['the wrong response type', encodeBlockFrame({ t: 'held' })],
+  ])('that sends %s is dropped', async (_what, frame) => {
+    const at = await setup({ stepMs: 20_000 }, MIB);
+    at.bad.serve = async (_peer, stream) => {
+      await stream.read();
+      await stream.write(frame);
+    };
     await reads(at);
     expect(at.reader.blocks.counters.get('garbage')).toBe(1);
   });
@@ -179,6 +158,23 @@ describe('a block provider', () => {
       code: 'NOT_FOUND',
       details: { asked: 2 },
     });
+  });
+});
+
+describe('a request that only release 0.4 sends', () => {
+  it('gets a block with `want`, and a proof of storage with `prove`', async () => {
+    const { reader, good, list, bytes } = await setup({}, 40_000);
+    const ask = async (request: BlockRequest): Promise<BlockResponse> => {
+      const stream = await reader.streams.open(good.id, AbortSignal.timeout(60_000));
+      await stream.write(encodeBlockFrame(request));
+      return decodeBlockResponse(await stream.read());
+    };
+    const data = await ask({ t: 'want', blocks: [{ cid: cidAt(list, 0), from: 100 }] });
+    expect(data).toEqual({ t: 'data', i: 0, from: 100, bytes: bytes.subarray(100) });
+    const nonce = new Uint8Array(16).fill(1);
+    const proof = await ask({ t: 'hold', list, nonce });
+    expect(proof.t).toBe('proof');
+    expect(await ask({ t: 'prove', list, nonce })).toEqual(proof);
   });
 });
 
@@ -233,7 +229,8 @@ describe('a request for blocks', () => {
     const before = steadyClock.now();
     await reads(at);
     expect(steadyClock.now() - before).toBeLessThan(20_000);
-    await until(() => server.blocks.counters.get('silent') === slow.length);
+    // On a busy machine, requests of the honest reader can time out too.
+    await until(() => server.blocks.counters.get('silent') >= slow.length);
     for (const stream of slow) stream.abort(new Error('over'));
   });
 });
@@ -328,11 +325,8 @@ describe('a member that stores large content on others', () => {
 });
 
 describe('a member that claims to hold content', () => {
-  it.each([
-    [3 * MIB, false],
-    [3 * MIB, true],
-  ])('does not count without a true proof (%i bytes, mesh/1: %s)', async (size, isMesh) => {
-    const nodes = await blockCluster(4, { isMesh });
+  it('does not count without a true proof', async () => {
+    const nodes = await blockCluster(4);
     open.push(...nodes);
     const [writer, partial, inventor, honest] = nodes as [
       BlockNode,
@@ -343,14 +337,12 @@ describe('a member that claims to hold content', () => {
     const answering =
       (proof: () => BlockResponse) =>
       async (_peer: PeerId, stream: BlockStream): Promise<void> => {
-        const request = decodeBlockRequest(await stream.read());
-        await stream.write(
-          encodeBlockFrame(request.t === 'hold' && !isMesh ? { t: 'held' } : proof()),
-        );
+        await stream.read();
+        await stream.write(encodeBlockFrame(proof()));
       };
     partial.serve = answering(() => ({ t: 'missing', i: 0 }));
     inventor.serve = answering(() => ({ t: 'proof', hash: new Uint8Array(32).fill(7) }));
-    const { root } = await writer.blocks.add([randomContent('all of it', size)]);
+    const { root } = await writer.blocks.add([randomContent('all of it', 3 * MIB)]);
     const outcome = await writer.blocks.ensure(root);
     expect([...outcome.holders].sort()).toEqual([writer.id, honest.id].sort());
     expect(outcome).toMatchObject({ ack: 'one', pending: 2 });

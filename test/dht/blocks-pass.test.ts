@@ -41,7 +41,14 @@ describe('a check of the ends of blocks', () => {
     const counters = new BlockCounters();
     const client = new BlockClient(
       { requestMs: 30_000, parallel: 4, holds: 2, waiting: 16 },
-      { net: self.streams, clock, counters, statementsFor: () => [], onStatements: async () => {} },
+      {
+        net: self.streams,
+        direct: null,
+        clock,
+        counters,
+        statementsFor: () => [],
+        onStatements: async () => {},
+      },
     );
     const holders = new Holders({ graceMs: 20_000 }, { client, clock, random, counters });
     return async () => {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Stream } from '@libp2p/interface';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
@@ -37,9 +38,7 @@ export interface BlockNode extends Node {
 
 export interface BlockClusterOptions extends BlocksOptions {
   readonly stepMs?: number;
-  /** Whether the nodes announce `mesh/1`. If not, they use the messages of release 0.3. */
-  readonly isMesh?: boolean;
-  readonly direct?: (self: PeerId) => NonNullable<BlocksDeps['direct']>;
+  readonly direct?: (self: PeerId) => BlocksDeps['direct'];
   /** Options that are read again at each restart. */
   readonly overrides?: BlocksOptions;
   /** Nodes that count as removed from the roster. */
@@ -53,6 +52,14 @@ const systemPorts = { clock: steadyClock, random: systemRandom };
 /** Long intervals, so that nodes run no background repair unless a test shortens them. */
 const QUIET: BlocksOptions = { republishSoonMs: 3_600_000, retryMs: 3_600_000, graceMs: 20_000 };
 
+/** All members count as online, but direct requests fail, so that `serve` sees every request. */
+export const streamsOnly = (members: () => readonly PeerId[]): BlocksDeps['direct'] => ({
+  connected: members,
+  handle() {},
+  onPeer: () => () => {},
+  request: () => Promise.reject(new BzzzError('BUSY', 'use a stream')),
+});
+
 /** Starts `n` connected nodes with their block service. */
 export async function blockCluster(
   n: number,
@@ -61,7 +68,7 @@ export async function blockCluster(
   const nodes = await cluster(n);
   const members = nodes.map(({ id }) => id);
   const { stepMs = 60_000, stored = () => false, ...rest } = options;
-  const { removed = new Set(), isMesh = true, direct, overrides, ...own } = rest;
+  const { removed = new Set(), direct, overrides, ...own } = rest;
   const all: BlockNode[] = [];
   for (const node of nodes) {
     const streams = new BlockStreams(
@@ -78,14 +85,13 @@ export async function blockCluster(
         { ...QUIET, ...own, ...overrides },
         {
           ...basis,
-          ...(direct && { direct: direct(self) }),
+          direct: direct?.(self) ?? streamsOnly(roster),
           providers,
           net: streams,
           random: systemRandom,
           log: quietLogger,
           disk,
           files: level.blockFiles,
-          tags: { supports: () => isMesh, support: () => (isMesh ? 'yes' : 'no') },
           signer: node.signer,
           clusterId: CLUSTER_ID,
           loadFor: (peer, cid) => blockNode.spool.load(peer, cid),

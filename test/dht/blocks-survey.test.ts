@@ -99,14 +99,6 @@ it('asks each member once about healthy contents, and samples only a few', async
   expect(holds).toHaveLength(SPOT_CHECKS);
 });
 
-it('asks a member of release 0.3 about each content', async () => {
-  const { a, b, surveys, firstPass } = await setup(COUNT, { isMesh: false });
-  const holds = holdsOf(b);
-  await firstPass();
-  expect(a.blocks.status()).toMatchObject(HEALTHY);
-  expect([surveys.length, holds.length]).toEqual([0, COUNT]);
-});
-
 it('skips a member that stalls, and reports its replicas as missing', async () => {
   const { a, b, stalling, firstPass } = await setup();
   stalling.add(b.id);

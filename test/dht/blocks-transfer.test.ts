@@ -28,7 +28,7 @@ it('resumes only one of several identical blocks when a provider fails in the mi
     { size: 3 * LIMITS.chunkBytes, chunks: ['same', 'same', 'same'] },
     providers(),
     {
-      client: { fetchBlocks, blocksPerRequest: (_peer) => 4 } as BlockClient,
+      client: { fetchBlocks } as BlockClient,
       clock: steadyClock,
       random: systemRandom,
     },

@@ -115,11 +115,10 @@ describe('large content', () => {
 describe('replication', () => {
   // For large content, a holder's database syncs for the pin, the format and every 4 MiB.
   it.each([
-    { size: 65_536, isMesh: false, requests: 3, syncs: 2 },
-    { size: 8 * MIB, isMesh: true, requests: 3, syncs: 4 },
-    { size: 8 * MIB, isMesh: false, requests: 10, syncs: 4 },
-  ])('of $size bytes takes $requests requests (mesh/1: $isMesh)', async (row) => {
-    const nodes = await blockCluster(2, { isMesh: row.isMesh });
+    { size: 65_536, requests: 2, syncs: 2 },
+    { size: 8 * MIB, requests: 3, syncs: 4 },
+  ])('of $size bytes takes $requests requests', async (row) => {
+    const nodes = await blockCluster(2);
     const [writer, holder] = nodes as [BlockNode, BlockNode];
     const batches = vi.spyOn(holder.level.db, 'batch');
     const puts = vi.spyOn(holder.level.db, 'put');

@@ -7,9 +7,13 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { Libp2pRecord } from '@libp2p/record';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import type { Clock } from '../../src/base/ports.ts';
+import type { Clock, DirectHandler } from '../../src/base/ports.ts';
+import { SharedDigests } from '../../src/dht/anti-entropy/shared-digests.ts';
+import { serveRecords } from '../../src/dht/anti-entropy/sync-server.ts';
+import type { DhtDeps } from '../../src/dht/backends/dht-store.ts';
 import { PROBE } from '../../src/dht/probe.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
+import { DHT_DEFAULTS } from '../../src/dht/settings.ts';
 import { entryOf, RecordIndex } from '../../src/dht/storage/record-index.ts';
 import type { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.ts';
 import { testSigner } from '../support/world.ts';
@@ -87,6 +91,34 @@ export class FakeNetwork {
       network: { sendRequest, sendMessage: sendRequest },
       rpc: { handlers: { [MessageType.PUT_VALUE]: handler, [MessageType.GET_VALUE]: handler } },
     } as unknown as KadDHT;
+  }
+
+  /** The members' side of anti-entropy. They take no batches, so replicas travel over kad-dht. */
+  get direct(): DhtDeps['direct'] {
+    return { handle() {}, request: (to, topic, body) => this.#sync(to, topic, body) };
+  }
+
+  async #sync(self: PeerId, topic: string, body: Uint8Array): Promise<Uint8Array> {
+    const datastore = memoryDatastore(this.#rules, this.held.get(self));
+    const handlers = new Map<string, DirectHandler>();
+    const store = async (key: Uint8Array, value: Uint8Array): Promise<Uint8Array> => {
+      const record = new Libp2pRecord(key, value, new Date(0)).serialize();
+      if (this.#respond(self, { type: MessageType.PUT_VALUE, key, record }) === 'error')
+        throw new BzzzError('PEER_UNREACHABLE', 'cut off');
+      return this.held.get(self)?.get(nameOf(this.#rules.of(key))) ?? value;
+    };
+    const { index, sentBy } = datastore;
+    const replicas = (): number => DHT_DEFAULTS.replication;
+    serveRecords({
+      direct: { handle: (name, handler) => void handlers.set(name, handler) },
+      datastore: { index, sentBy, store },
+      digests: new SharedDigests({ self, members: () => MEMBERS, replicas, index }),
+      refused() {},
+    });
+    const isThere = this.mode === 'up' && !this.failing.has(self);
+    const response = isThere && (await handlers.get(topic)?.(SELF, body));
+    if (!response) throw new BzzzError('PEER_UNREACHABLE', 'cut off');
+    return response;
   }
 
   async *#request(to: { toString(): string }, message: Message, { signal }: AbortOptions) {

@@ -61,7 +61,10 @@ export async function hybridFixture(
     members: () => MEMBERS,
   };
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
-  const dht = new DhtStore({ repairAfterMs: 1e9 }, { ...shared, journal, kad: network.kad });
+  const dht = new DhtStore(
+    { repairAfterMs: 1e9 },
+    { ...shared, journal, kad: network.kad, direct: network.direct },
+  );
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });
   const events: HybridEvent[] = [];

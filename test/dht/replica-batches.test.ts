@@ -20,7 +20,9 @@ let reported: PeerId[];
 let respond: (() => Uint8Array) | undefined;
 
 const direct = (self: PeerId) => ({
-  handle: (_topic: string, handler: DirectHandler) => void handlers.set(self, handler),
+  handle(topic: string, handler: DirectHandler) {
+    if (topic === storeRpc.topic) handlers.set(self, handler);
+  },
   async request(to: PeerId, _topic: string, body: Uint8Array) {
     batches.push(to);
     if (to === third.id && respond !== undefined) return respond();

@@ -11,7 +11,6 @@ import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock, DirectHandler } from '../../src/base/ports.ts';
 import { repairRank } from '../../src/dht/anti-entropy/repair-core.ts';
 import { ReplicaSync } from '../../src/dht/anti-entropy/replica-sync.ts';
-import type { Replicator } from '../../src/dht/anti-entropy/replicate.ts';
 import {
   digestsRpc,
   PUSH_BYTES,
@@ -77,8 +76,6 @@ class World {
   readonly time = testClock();
   readonly hosts = new Map<PeerId, { readonly datastore: ValidatingDatastore }>();
   readonly offline = new Set<PeerId>();
-  /** The hosts that run release 0.3. */
-  readonly old = new Set<PeerId>();
   readonly handlers = new Map<string, DirectHandler>();
   readonly cleanups: (() => Promise<void>)[] = [];
   /** All requests. Their bytes include the response. */
@@ -110,16 +107,18 @@ class World {
     const sync = new ReplicaSync({
       ...deps,
       own: new LocalReplicas(deps),
-      replicas: new Replicas(options, { ...deps, requests: this.#kad(present) }),
+      replicas: new Replicas(options, {
+        ...deps,
+        requests: this.#kad(present),
+        batches: { offer: async () => undefined },
+      }),
       network: {
         direct: {
           handle: (topic, handler) => void this.handlers.set(`${self} ${topic}`, handler),
           request: (to, topic, body) => this.#request(self, to, topic, body),
         },
-        tags: { support: (peer) => (this.old.has(peer) ? 'no' : 'yes') },
         refused: () => {},
       },
-      replicator: () => ({ add() {} }) as unknown as Replicator,
       timeoutMs: 10_000,
       onUnderReplicated: () => {},
     });
@@ -303,16 +302,6 @@ describe('a pass', () => {
     expect(await Promise.all(sizes)).toEqual([12, 12, 12, 12, 12, 0]);
     const again = await world.pass(a);
     expect([again.pushed, again.topics.includes('kad')]).toEqual([0, false]);
-  });
-
-  it('asks only a host of release 0.3 for every record, and sends it no new request', async () => {
-    const { a, b, records } = await filled(3, 40);
-    world.old.add(b.id);
-    await b.datastore.drop(records[0]!.key);
-    const { sent } = await world.pass(a);
-    expect(await world.missing(records)).toBe(0);
-    expect(sent.filter(({ to, topic }) => (to === b.id) !== (topic === 'kad'))).toEqual([]);
-    expect(sent).toHaveLength(1 + records.length + 2);
   });
 
   it.each([

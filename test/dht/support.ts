@@ -20,7 +20,7 @@ import { compareBytes, equalBytes, sha256, toBase32, utf8Bytes } from '../../src
 import { encode } from '../../src/base/codec.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import type { Signer } from '../../src/base/ports.ts';
+import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { type DhtDeps, type DhtOptions, DhtStore } from '../../src/dht/backends/dht-store.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { kadInit } from '../../src/dht/kad/kad-init.ts';
@@ -254,14 +254,27 @@ export async function bareNode(): Promise<BareNode> {
 /** Timeouts that even a busy machine does not reach. Tests of timeouts set their own. */
 const LONG_TIMEOUTS: DhtOptions = { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10_000 };
 
+/** The request handlers of all nodes, by `<peer id> <topic>`. */
+const directHandlers = new Map<string, DirectHandler>();
+
+/** Delivers direct requests in memory, between nodes that have a libp2p connection. */
+const directOf = ({ id, libp2p }: BareNode): DhtDeps['direct'] => ({
+  handle: (topic, handler) => void directHandlers.set(`${id} ${topic}`, handler),
+  async request(to, topic, body) {
+    const isConnected = libp2p.getPeers().some((peer) => peer.toString() === to);
+    const response = isConnected && (await directHandlers.get(`${to} ${topic}`)?.(id, body));
+    if (!response) throw new BzzzError('PEER_UNREACHABLE', 'no response');
+    return response;
+  },
+});
+
 /** Starts a node with the record store. `members` returns the current roster. */
 export async function storeNode(
   members: () => readonly PeerId[],
   options: DhtOptions & {
     datastore?: DatastoreOptions;
     refused?: DhtDeps['refused'];
-    direct?: (self: PeerId) => NonNullable<DhtDeps['direct']>;
-    tags?: DhtDeps['tags'];
+    direct?: (self: PeerId) => DhtDeps['direct'];
   } = {},
 ): Promise<Node> {
   const disk = await openDisk();
@@ -282,8 +295,7 @@ export async function storeNode(
       self: bare.id,
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
-      ...(options.direct === undefined ? {} : { direct: options.direct(bare.id) }),
-      ...(options.tags === undefined ? {} : { tags: options.tags }),
+      direct: options.direct?.(bare.id) ?? directOf(bare),
       datastore,
       journal,
       kad: bare.dht,

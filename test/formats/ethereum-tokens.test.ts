@@ -11,7 +11,6 @@ import {
 } from 'viem';
 import { describe, expect, it } from 'vitest';
 import { checkRules } from '../../src/mpc/changes/rule-checks.ts';
-import { newLimits } from '../../src/mpc/policy/formats/limits.ts';
 import { ruleWarnings } from '../../src/mpc/policy/formats/warnings.ts';
 import { stableSummary } from '../../src/mpc/policy/stable-summary.ts';
 import {
@@ -221,9 +220,7 @@ describe('warnings', () => {
   });
 });
 
-it('`any` allows everything, and the new limits need holders that know them', () => {
+it('`any` allows everything', () => {
   const rule = 'eth-tx:chain=any,fee=any';
   expect(refusal(rule, transfer({ chainId: 10, gas: 10n ** 18n }))).toBeUndefined();
-  const rules = checkRules([rule, `eth-tx:chain=1,fee=0,token-to=${TO},token-amount=1`], suite);
-  expect(newLimits(rules)).toEqual(['chain=any', 'fee=any', `token-to=${TO}`, 'token-amount=1']);
 });

@@ -104,6 +104,16 @@ describe('an announcement', () => {
     for (const value of bad) expect(() => verifyAnnouncement(CLUSTER, seal(value))).toThrow();
   });
 
+  it('may list 128 protocols and tags, so that later releases can add some', () => {
+    const listing = (count: number) => {
+      const protocols = Array.from({ length: count }, (_, i) => `tag/${i}`);
+      const value = announcement({ capabilities: { suites: [], protocols } });
+      return verifyAnnouncement(CLUSTER, signAnnouncement(CLUSTER, ada, value));
+    };
+    expect(listing(128).capabilities.protocols).toHaveLength(128);
+    expect(() => listing(129)).toThrow();
+  });
+
   it('is rejected by both sender and receiver if it is too large', () => {
     const words = Array(32).fill('x'.repeat(64));
     const large = announcement({

@@ -6,7 +6,7 @@ import { Listeners } from '../../src/base/listeners.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { ageOf } from '../../src/net/announcement.ts';
 import { Announcer } from '../../src/net/announcer.ts';
-import { ada, admit, ben, chainWith, cyd, dov, eve, fay, gus } from '../roster/support.ts';
+import { ada, admit, ben, chainWith, cyd, dov, eve, fay } from '../roster/support.ts';
 import { overloadedClock } from '../support/overloaded-clock.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
@@ -326,27 +326,16 @@ describe('a change', () => {
     expect([atB(), a.gossiped]).toEqual([true, 1]);
   });
 
-  it('of the position in a large cluster is sent only to hosts that cannot read it from pings', async () => {
+  it('of the position in a large cluster is not sent, because hosts read it from pings', async () => {
     const { a, b, c, roster, advance } = await cluster();
     const epochAt = ({ announcer }: Host) => announcer.latest(a.id)?.announcement.rosterEpoch;
-    const grow = async (...hosts: Signer[]): Promise<void> => {
-      a.sentDirectly = 0;
-      roster.view = chainWith([ben, cyd, dov, eve, fay, ...hosts].map((host) => admit(host))).view;
-      a.announcer.membersChanged();
-      await advance(12_000);
-    };
-    const runs = async ({ announcer }: Host, protocols: string[]): Promise<void> => {
-      announcer.update({ protocols });
-      await advance(2_000);
-    };
-    await runs(b, ['mesh/1']);
-    await grow();
-    expect([a.sentDirectly, epochAt(b), epochAt(c)]).toEqual([1, 2, 5]);
-    await runs(c, ['mesh/1']);
-    await grow(gus);
-    expect([a.sentDirectly, a.gossiped]).toEqual([0, 0]);
-    await runs(c, []);
-    expect(epochAt(c)).toBe(6);
+    await advance(2_000);
+    a.sentDirectly = 0;
+    a.gossiped = 0;
+    roster.view = chainWith([ben, cyd, dov, eve, fay].map((host) => admit(host))).view;
+    a.announcer.membersChanged();
+    await advance(12_000);
+    expect([a.sentDirectly, a.gossiped, epochAt(b), epochAt(c)]).toEqual([0, 0, 2, 2]);
   });
 
   it('that no event reports is announced within 10 s', async () => {

@@ -47,8 +47,8 @@ const wire = (text: string, timeMs: number): Uint8Array =>
 
 /** Starts three connected nodes. */
 async function start(ofCyd: NodeSettings = {}): Promise<readonly [Node, Node, Node]> {
-  const ada = await lab.start('ada', chain, { protocols: ['mesh/1'] });
-  const settings = { protocols: ['mesh/1'], bootstrapPeers: [bootstrapPeerOf(ada)] };
+  const ada = await lab.start('ada', chain);
+  const settings = { bootstrapPeers: [bootstrapPeerOf(ada)] };
   const ben = await lab.start('ben', chain, settings);
   const cyd = await lab.start('cyd', chain, { ...settings, ...ofCyd });
   const nodes = [ada, ben, cyd] as const;
@@ -98,7 +98,7 @@ describe('a channel between nodes', () => {
     const text = '\ufeffweb 1.4 \u0000\n';
     const { recipients, ...missed } = await cyd.network.channels.publish('deploy', text);
     expect([...recipients].sort()).toEqual([ada.peerId, ben.peerId].sort());
-    expect(missed).toEqual({ unsupported: [], unreachable: [] });
+    expect(missed).toEqual({ unreachable: [] });
     await until('delivery', () => queues.every(({ size }) => size > 0));
     await cyd.network.channels.publish('deploy', 'last');
     await until('delivery', () => queues.every(({ size }) => size > 1));
@@ -113,23 +113,17 @@ describe('a channel between nodes', () => {
     expect(cached.filter(({ message }) => message.topic === topicOf(ada))).toEqual([]);
   });
 
-  it('reports a host without channels and a congested host, and relays to the latter', async () => {
-    const [ada, ben, cyd] = await start({ protocols: [] });
+  it('reports a congested host, and relays to it', async () => {
+    const [ada, ben, cyd] = await start();
     const queue = listen(ben);
     const stream = inside(ada).streamsOutbound.get(ben.peerId)?.rawStream ?? {};
     Object.defineProperty(stream, 'writeBufferLength', { value: 2 * 1_048_576 });
     expect(await ada.network.channels.publish('deploy', 'one')).toEqual({
       recipients: [cyd.peerId],
-      unsupported: [],
       unreachable: [ben.peerId],
     });
     await until('relayed', () => queue.size === 1);
     expect(await ada.network.gossip.broadcast('announce', new Uint8Array(1))).toContain(ben.peerId);
-
-    pubsubOf(cyd).unsubscribe(topicOf(cyd));
-    await until('unsubscribed', () => pubsubOf(ada).getSubscribers(topicOf(ada)).length === 1);
-    const { unsupported } = await ada.network.channels.publish('deploy', 'two');
-    expect(unsupported).toEqual([cyd.peerId]);
   });
 
   it("drops replayed, stale, oversized and removed members' messages", async () => {
@@ -215,7 +209,6 @@ describe('channels on one host', () => {
         },
         broadcast: async (_, body) => (sent.push(body) ? [] : []),
       },
-      tags: { support: () => 'unknown' },
       members: () => [self],
       nameOf: () => 'ada',
       clockOffsetMs: () => time.offsetMs,

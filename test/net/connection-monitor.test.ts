@@ -101,7 +101,7 @@ describe('ConnectionMonitor', () => {
       let payload: Uint8Array = Uint8Array.of(1);
       const received = new Map<PeerId, number | undefined>();
       const { clock, sent, lastFrames } = pair(4, testClock(), {
-        payloadFor: () => payload,
+        payload: () => payload,
         receive: (peer, bytes) => void received.set(peer, bytes[0]),
       });
       for (let second = 0; second < 22; second++) {

@@ -16,7 +16,7 @@ import {
 } from './support.ts';
 
 const HOSTS = 12;
-const SETTINGS = { protocols: ['mesh/1'], discoveryRefreshMs: 500 };
+const SETTINGS = { discoveryRefreshMs: 500 };
 const names = Array.from({ length: HOSTS - 2 }, (_, i) => `host-${i}`);
 const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', names);

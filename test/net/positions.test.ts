@@ -18,7 +18,6 @@ function host() {
   const positions = new Positions({
     clock,
     own: () => ({ rosterEpoch: epoch(state.epoch) }),
-    isSupported: (peer) => peer !== C,
     announced: () => state.announcement,
     async exchange(peer) {
       exchanges.push(peer);
@@ -32,12 +31,11 @@ function host() {
   return { positions, state, exchanges, advance };
 }
 
-it('sends its position only to members that support it', () => {
+it('encodes its position once, and again when it changes', () => {
   const { positions, state } = host();
-  expect(positions.payloadFor(A)).toBe(positions.payloadFor(B));
+  expect(positions.payload()).toBe(positions.payload());
   state.epoch = 4;
-  expect(positions.payloadFor(A)).toEqual(encode({ rosterEpoch: 4 }));
-  expect(positions.payloadFor(C)).toHaveLength(0);
+  expect(positions.payload()).toEqual(encode({ rosterEpoch: 4 }));
 });
 
 it('takes the position from the ping or announcement that arrived last', () => {

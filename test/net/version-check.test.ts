@@ -1,4 +1,4 @@
-/** The refusal of releases before 0.3, and what a host knows about the tags of its peers. */
+/** The refusal of releases before 0.4, and what a host knows about the tags of its peers. */
 import type { Connection } from '@libp2p/interface';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -12,7 +12,7 @@ function setup(version: string) {
   const identify = vi.fn<VersionCheckDeps['identify']>(async () => ({
     agentVersion: `bzzz/${version} node/24.0.0`,
   }));
-  const versions = new VersionCheck('0.4.0', {
+  const versions = new VersionCheck('0.5.0', {
     clock,
     identify,
     log: { ...quietLogger, warn },
@@ -27,19 +27,19 @@ function setup(version: string) {
   return { clock, warn, identify, versions, abort, connect };
 }
 
-it.each(['0.3.0', '0.4.0', '0.10.0', '0.21.0', '1.2.0'])('accepts version %s', async (version) => {
+it.each(['0.4.0', '0.5.0', '0.10.0', '0.31.0', '1.2.0'])('accepts version %s', async (version) => {
   expect(await setup(version).connect()).toBe('accepted');
 });
 
 it('logs a member once however often it reconnects, and lists it until it is gone', async () => {
-  const { clock, warn, versions, abort, connect } = setup('0.2.0');
+  const { clock, warn, versions, abort, connect } = setup('0.3.0');
   for (let closed = 0; closed < 5; closed++) {
     expect(await connect()).toBeInstanceOf(BzzzError);
     expect(abort).toHaveBeenCalledTimes(closed);
     clock.advance(30_000);
   }
   expect(warn).toHaveBeenCalledOnce();
-  expect(versions.refusals()).toEqual([expect.stringContaining('ben runs bzzz 0.2.0')]);
+  expect(versions.refusals()).toEqual([expect.stringContaining('ben runs bzzz 0.3.0')]);
   clock.advance(30_000);
   expect(versions.refusals()).toEqual([]);
 });
@@ -82,7 +82,7 @@ async function network() {
 
 it('exchanges nothing with an old member until it is upgraded', async () => {
   const { lab, chain, ada, bootstrapPeers } = await network();
-  const old = await lab.start('ben', chain, { bootstrapPeers, version: '0.2.0' });
+  const old = await lab.start('ben', chain, { bootstrapPeers, version: '0.3.0' });
   await until('a rejected stream', () => ada.network.gate.refused > 0 || meshed([ada, old]));
   expect(ada.network.direct.framesReceived).toBe(0);
   expect(ada.events).toEqual([]);
@@ -95,13 +95,13 @@ it('exchanges nothing with an old member until it is upgraded', async () => {
 it('does not take tags from an announcement made before a restart', async () => {
   const { lab, chain, ada, bootstrapPeers } = await network();
   const before = await lab.start('ben', chain, { bootstrapPeers });
-  const support = () => ada.network.tags.support(before.peerId, 'commit/1');
+  const support = () => ada.network.tags.support(before.peerId, 'rest/1');
   await until('the first announcement', () => support() === 'no');
   await before.network.stop();
   await until('the disconnect', () => support() === 'unknown');
   const onConnect: string[] = [];
   ada.network.direct.onPeer(() => void onConnect.push(support()));
-  await lab.start('ben', chain, { bootstrapPeers, boot: 2, protocols: ['commit/1'] });
+  await lab.start('ben', chain, { bootstrapPeers, boot: 2, protocols: ['rest/1'] });
   await until('the new announcement', () => support() === 'yes' && onConnect.length > 0);
   expect(onConnect).not.toContain('no');
 });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Content } from '../../src/node/records/content.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { CLUSTER_ID, MIB, PROTOCOL, randomContent } from '../dht/blocks-support.ts';
+import { CLUSTER_ID, MIB, PROTOCOL, randomContent, streamsOnly } from '../dht/blocks-support.ts';
 import { cluster, internals, type Node } from '../dht/support.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
@@ -26,7 +26,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       streams: { host: node.libp2p, gate: { guard: (handler) => handler } },
       disk: node.level.root.sub('blocks'),
       files: node.level.blockFiles,
-      tags: { supports: () => true, support: () => 'yes' },
+      direct: streamsOnly(() => members.map(({ id }) => id)),
       signer: node.signer,
       clusterId: CLUSTER_ID,
       wasStoredHere: async () => false,

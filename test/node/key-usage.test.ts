@@ -28,16 +28,16 @@ async function start(holders = [ada, ben, cyd]) {
   const parties = holders.map(({ peerId }, i) => ({ peerId, index: i + 1, role: 'persistent' }));
   const createdAt = new Date(clock.wallMs()).toISOString();
   const key = { ...KEY, parties, requesters: [...NAMES.keys()], createdAt } as KeyView;
-  const support = new Map<PeerId, 'no' | 'unknown'>();
+  const offline = new Set<PeerId>();
   const open = async (signer: typeof ada) => {
     const host = new AuditHost(signer, new MemoryNet(), clock);
     const log = await host.open();
     const reader = host.reader(log, directoryOf([key]));
+    const { direct } = net.join(signer.peerId);
     const tokens: TokenInfo[] = [];
     const usage = new KeyUsage({
       self: signer.peerId,
-      direct: net.join(signer.peerId).direct,
-      tags: { support: (peer) => support.get(peer) ?? 'yes' },
+      direct: { ...direct, connected: () => direct.connected().filter((id) => !offline.has(id)) },
       reader,
       tokens: { list: () => tokens },
       key: () => key,
@@ -63,7 +63,7 @@ async function start(holders = [ada, ben, cyd]) {
     });
     return { ...fields, rows: Object.fromEntries(details.map((row) => [row.name, row.values])) };
   };
-  return { attic, cellar, shed, clock, key, support, report };
+  return { attic, cellar, shed, clock, key, offline, report };
 }
 
 it('counts each use once, even if this host neither requested nor signed it', async () => {
@@ -84,12 +84,12 @@ it('counts each use once, even if this host neither requested nor signed it', as
 });
 
 it('names the hosts that it could not ask, and counts their requests from other logs', async () => {
-  const { attic, support, report } = await start();
-  support.set(ben.peerId, 'unknown').set(cyd.peerId, 'no');
+  const { attic, offline, report } = await start();
+  offline.add(ben.peerId).add(cyd.peerId);
   attic.record(ben.peerId, 'key.signed');
   expect((await report()).rows).toMatchObject({
     'used by': ['cellar: 1 signature, last 1s ago'],
-    'not checked': ['cellar: not connected', 'shed: runs bzzz 0.3'],
+    'not checked': ['cellar: not connected', 'shed: not connected'],
   });
 });
 

@@ -49,9 +49,7 @@ beforeAll(async () => {
     const { node } = await start(name);
     await vi.waitUntil(() => node.roster.status === 'member', WAIT);
   }
-  const isReady = ({ node }: Host): boolean =>
-    node.network.direct.connected().length === 2 &&
-    hosts.every(({ peerId }) => node.network.tags.supports(peerId, 'mesh/1'));
+  const isReady = ({ node }: Host): boolean => node.network.direct.connected().length === 2;
   await vi.waitUntil(() => hosts.every(isReady), WAIT);
   await vi.waitUntil(async () => (await put('first', randomBytes(40_000))).pending === 0, WAIT);
 }, 120_000);

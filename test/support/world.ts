@@ -5,7 +5,6 @@ import { millis } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../../src/base/ports.ts';
-import type { TagSupport } from '../../src/base/tags.ts';
 import { VirtualTime } from '../sim/time.ts';
 
 export interface TestClock extends Clock {
@@ -73,9 +72,6 @@ export function testRandom(seed: string): Random {
     },
   };
 }
-
-/** Tag support for a cluster in which every host runs the current version. */
-export const allTagsSupported: TagSupport = { supports: () => true, support: () => 'yes' };
 
 export const quietLogger: Logger = {
   error: () => {},

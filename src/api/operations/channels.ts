@@ -4,7 +4,6 @@
  */
 
 import { z } from 'zod';
-import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { channelEvents, checkChannelName } from '../../base/channel-message.ts';
 import { checkMember } from '../core/context.ts';
@@ -34,7 +33,7 @@ const publish = operation({
   response: z.strictObject({
     channel: z.string(),
     recipients: hosts('The other hosts to which the message was sent'),
-    unsupported: hosts('The hosts whose release has no channels'),
+    unsupported: hosts('Empty since release 0.5, in which every host has channels'),
     unreachable: hosts('The hosts that are disconnected or congested'),
     warnings: z.array(z.string()),
   }),
@@ -42,15 +41,9 @@ const publish = operation({
     checkMember(node);
     const { channels, names } = node.network;
     const published = await channels.publish(body.channel, body.message);
-    const warn = (peers: readonly PeerId[], why: string): string[] =>
-      peers.length === 0
-        ? []
-        : [`not sent to ${peers.map((peer) => names.reference(peer)).join(', ')}: ${why}`];
-    const warnings = [
-      ...warn(published.unsupported, 'channels need bzzz 0.4 or later'),
-      ...warn(published.unreachable, 'disconnected or congested'),
-    ];
-    return { channel: body.channel, ...published, warnings };
+    const missed = published.unreachable.map((peer) => names.reference(peer)).join(', ');
+    const warnings = missed === '' ? [] : [`not sent to ${missed}: disconnected or congested`];
+    return { channel: body.channel, ...published, unsupported: [], warnings };
   },
 });
 

@@ -28,7 +28,7 @@ export interface CaSignRequest extends Caller {
 export interface CaDeps extends Env, CaStateDeps {
   readonly self: PeerId;
   readonly direct: Pick<Direct, 'request' | 'handle'>;
-  /** The other members that are connected and have announced `ca/1`. */
+  /** The other members that are connected. */
   readonly peers: () => readonly PeerId[];
   readonly keys: () => readonly ManagedKey[];
   /** Runs threshold signing. This host's clearance has stored the result when it resolves. */

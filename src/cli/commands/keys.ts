@@ -48,6 +48,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
+  // A daemon of 0.4 omits the round for holders that run 0.3.
   if (key.commitmentRound === false && !context.json) {
     context.io.err.write(
       `warning: key ${name} was generated without a commitment round, because a holder runs bzzz 0.3\ntry: upgrade all holders, then create a new key\n`,

@@ -5,7 +5,7 @@
  * A pass begins with a survey (survey.ts), and takes the members' answers on trust, so healthy
  * content costs no request of its own. To catch a failing disk or a false answer, it first reads
  * samples of a few contents from their holders. A holder that fails this spot check has all its
- * contents sampled, as do members whose release cannot answer a survey.
+ * contents sampled, as do members that fail to answer the survey.
  * @module
  */
 
@@ -40,7 +40,7 @@ export interface RepairDeps extends Env {
   readonly store: BlockStore;
   readonly retention: Pick<Retention, 'heldFor'>;
   readonly ledger: ReplicaLedger;
-  readonly survey: Survey | undefined;
+  readonly survey: Survey;
   /** Checks one content, recruits its missing holders, and records the result in the ledger. */
   readonly replicate: (pin: Pin, known: Known, signal: AbortSignal) => Promise<PutOutcome>;
   /** Deletes content from this node. */
@@ -180,7 +180,6 @@ export class ContentRepair {
 
   async #survey(roots: readonly string[], signal: AbortSignal): Promise<Findings> {
     const { self, members, ledger, survey } = this.#deps;
-    if (survey === undefined) return { answers: new Map(), stalled: new Set() };
     const others = members().filter((peer) => peer !== self);
     const peersFor = (root: string): ReadonlySet<PeerId> =>
       new Set([

@@ -25,6 +25,7 @@ export function blockSampler(
     { requestMs: 10_000, parallel: 1, holds: 1, waiting: 16 },
     {
       net,
+      direct: null,
       clock,
       // Most members lack the blocks, which must not count as a fault in the metrics.
       counters: new BlockCounters(),

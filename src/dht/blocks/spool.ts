@@ -232,6 +232,7 @@ const CLIENT_OPTIONS = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 }
 export function blockFetcher({ net, clock, random, counters }: BlockFetcherDeps): FetchBlocks {
   const client = new BlockClient(CLIENT_OPTIONS, {
     net,
+    direct: null,
     clock,
     counters,
     // Statements say whether stored content should be kept. Temporary messages have none.

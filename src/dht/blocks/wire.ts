@@ -4,37 +4,39 @@
  * request needs on both sides.
  *
  * ```
- * -> {t: "want", blocks: [{cid, from}]}         requests up to 4 blocks, each from an offset
- * <- {t: "data", i, from, bytes}                part of the i-th block, in order, without gaps
- * <- {t: "missing", i}                          the sender lacks this block; the next one follows
+ * -> {t: "pull", blocks: [{cid, from}]}         requests up to 16 blocks, each from an offset
+ * <- {t: "raw"} RAW...
  *
- * -> {t: "hold", list, words?}                  asks the receiver to fetch and pin content
+ * -> {t: "hold", list, words?, nonce?}          asks the receiver to fetch and pin content
  * <- {t: "progress", have}                      the number of blocks that it has so far
  * <- {t: "held"}  or  {t: "refused", code}
+ * <- {t: "proof", hash}                         in place of `held`, for a nonce (storage-proof.ts)
  * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
  * -> {t: "wish", word}                          delivers one keep statement
  * <- {t: "held"}  or  {t: "gone", words: []}    whether the receiver still has the content
  *
- * -> {t: "prove", list, nonce}                  requests a proof of storage (storage-proof.ts)
- * <- {t: "proof", hash}  or  {t: "missing", i: 0}
- *
  * <- {t: "busy"}                                to any request: retry, or try another member
  * ```
  *
- * Peers with the tag `mesh/1` also understand these requests. RAW stands for the bytes of one block,
- * in frames without any encoding. An empty frame ends the response: the sender lacks the block.
+ * RAW stands for the bytes of one block, in frames without any encoding. An empty frame ends the
+ * response: the sender lacks the block.
+ *
+ * Content of a single block is *pushed* instead: one direct request carries the block along with
+ * the fields of `hold`, and gets the same final response. That avoids opening any stream.
+ *
+ * Two more requests are served but never sent. Release 0.4 sends `want` to sample blocks and to
+ * fetch a large message for signing, and both to a peer whose announcement it lacks. They can be
+ * removed in the release after 0.5.
  *
  * ```
- * -> {t: "pull", blocks: [{cid, from}]}         like `want`, for up to 16 blocks
- * <- {t: "raw"} RAW...
+ * -> {t: "want", blocks: [{cid, from}]}         like `pull`, for up to 4 blocks
+ * <- {t: "data", i, from, bytes}                part of the i-th block, in order, without gaps
+ * <- {t: "missing", i}                          the sender lacks this block; the next one follows
  *
- * -> {t: "hold", list, words?, nonce}           `hold` and `prove` in one request
- * <- {t: "proof", hash}                         in place of `held`
+ * -> {t: "prove", list, nonce}                  requests a proof of storage
+ * <- {t: "proof", hash}  or  {t: "missing", i: 0}
  * ```
- *
- * Content of a single block is *pushed* to them instead: one direct request carries the block along
- * with the fields of `hold`, and gets the same final response. That avoids opening any stream.
  *
  * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
  * `word` and `words` are the wire names for *keep statements*, in which members sign whether they

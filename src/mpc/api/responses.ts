@@ -142,6 +142,7 @@ const redundancy = z.strictObject({
         'missing',
         'damaged',
         'outdated',
+        // Only daemons of 0.4 report this, for a holder that runs 0.3.
         'unverifiable',
         'unconfirmed',
         'unknown',

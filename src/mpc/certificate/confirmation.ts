@@ -22,7 +22,7 @@ import { appliesTo, decodeChange, persistentHolders } from './consents.ts';
 import { configHashAfter, initialHistory, type KeyHistory } from './history.ts';
 
 const MAX_CONFIRMATION_BYTES = 512;
-/** Per key. They must fit in a request of `mpc/key-state`, which version 0.3 limits to 128 items. */
+/** Per key. They must fit in a request of `mpc/key-state`, which is limited to 128 items. */
 const MAX_CONFIRMATIONS = 96;
 
 /** The signed confirmations of one key, in a message or a database row. */

@@ -60,7 +60,7 @@ const proofList: z.ZodType<readonly StateProof[]> = z
   )
   .max(PROOFS_PER_HOLDER * LIMITS.parties);
 
-/** Messages carry the list as one byte string, because version 0.3 limits their number of items. */
+/** Messages carry the list as one byte string, because their number of items is limited. */
 export const packedProofs: z.ZodType<Uint8Array> = field.bytesUpTo(PACKED_BYTES);
 export const proofsCodec = messageCodec('state proofs', proofList, PACKED_BYTES);
 

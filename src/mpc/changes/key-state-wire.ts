@@ -23,14 +23,14 @@ const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 const stateSchema = wireObject({
   config: field.hash<string>(),
   link: field.hash<SessionId>(),
-  /** The configuration comes from a backup, and is unconfirmed. Version 0.3 ignores this. */
+  /** The configuration comes from a backup, and is unconfirmed. */
   isRestored: z.literal(true).exactOptional(),
 });
 export type KeyState = z.infer<typeof stateSchema>;
 
 const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const certificate = bytesUpTo(LIMITS.recordBytes).exactOptional();
-/** The confirmations of the sender's state. Version 0.3 ignores them. */
+/** The confirmations of the sender's state. */
 const confirmations = confirmationList.exactOptional();
 /** The state proofs that the sender has, if the key is protected. */
 const proofs = packedProofs.exactOptional();

@@ -14,7 +14,6 @@ import type { ProtocolContext } from './context.ts';
 /** Lower is better. A holder that reported no share is the last resort, as the report may be old. */
 const PREFERENCE: Readonly<Record<ShareCondition, number>> = {
   verified: 0,
-  unverifiable: 1,
   unknown: 1,
   unconfirmed: 2,
   outdated: 2,

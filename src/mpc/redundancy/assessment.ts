@@ -3,8 +3,8 @@
  * use the key, whether the newest backups could restore it, and what an operator should do next.
  * Every display of a key's health uses this result. remedy-text.ts puts the remedy into words. Pure.
  *
- * A share that has not been checked is presumed to be intact, so that a restart or a holder with
- * version 0.3 raises no alarm. Only `verified` is limited to proven shares.
+ * A share that has not been checked is presumed to be intact, so that a restart raises no alarm.
+ * Only `verified` is limited to proven shares.
  *
  * Any number of hosts that do not hold the key may lie, so no remedy gives them a share or adopts
  * their history merely because they ask for it.
@@ -17,6 +17,7 @@ import type { RosterView } from '../../roster/types.ts';
 import { isHolder } from '../keys/key-entry.ts';
 import { type LinkRef, linkId } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
+import type { SHARE_CONDITIONS } from './health-labels.ts';
 import type { HolderReport, Measurement } from './types.ts';
 
 /** `degraded` means that the key can be used, but not by all of its holders. */
@@ -111,7 +112,7 @@ export interface Assessment {
     readonly unlisted: readonly PeerId[];
     /** The holders that seal their share to another recipient than the listed one. */
     readonly mismatched: readonly PeerId[];
-    /** The holders that send no seal, or claim to run version 0.3. */
+    /** The holders that send no seal. */
     readonly unsealed: readonly PeerId[];
   };
   /** The newest snapshot with the key's holders, rules and recipients, or else the newest of all. */
@@ -153,7 +154,7 @@ export interface KeyFacts {
   }[];
 }
 
-export const lacksShare = ({ share }: Pick<HolderReport, 'share'>): boolean =>
+export const lacksShare = ({ share }: { readonly share: keyof typeof SHARE_CONDITIONS }): boolean =>
   share === 'missing' || share === 'damaged' || share === 'outdated';
 
 /** Whether the host has sent a receipt. Every receipt says whether the host has a backup. */
@@ -205,8 +206,8 @@ function assessHolder(report: HolderReport, facts: KeyFacts): AssessedHolder {
   const { peerId } = report;
   const role = facts.key.parties.find((party) => party.peerId === peerId)?.role;
   const isConflicting = facts.conflicts.some(({ peer }) => peer === peerId);
-  // A delegate hands its share to its operator, who can bring it back for a signature. Version 0.3
-  // reports only its link, so a host with another link may just be catching up.
+  // A delegate hands its share to its operator, who can bring it back for a signature. This host
+  // reports its own share before it has checked it, when it may just be catching up.
   const isExcused = role === 'delegate' || (!isChecked(report) && !isConflicting);
   const share = isExcused && lacksShare(report) ? 'unknown' : report.share;
   const problem = (): AssessedHolder['problem'] => {

@@ -103,11 +103,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         ` on every trusted host${fallback}`,
       );
     case 'wait':
-      return run(
-        'bzzz doctor',
-        '',
-        ` to check the shares on ${names(hosts)}, and upgrade any that run version 0.3`,
-      );
+      return run('bzzz doctor', '', ` to check the shares on ${names(hosts)}`);
     case 'none':
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',

@@ -49,7 +49,7 @@ export class Redundancy {
   readonly #state = createState();
   /** The running calls of {@link check}. */
   readonly #checks = new Map<ReadonlySet<KeyId>, () => void>();
-  /** The peers that have challenged this host since they connected, and so understand hints. */
+  /** The peers that have challenged this host since they connected. Only they get hints. */
   readonly #askers = new Set<PeerId>();
   /** The keys for the next hint. Null stands for all keys. */
   #hinted: Set<KeyId> | null = new Set();

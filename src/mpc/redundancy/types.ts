@@ -30,7 +30,6 @@ export interface BackupFacts {
  * - `missing`: the host has no share, or does not know the key.
  * - `damaged`: the stored share is unreadable, or its proof is invalid.
  * - `outdated`: the host has only shares of other links.
- * - `unverifiable`: the host has the link, but runs version 0.3, which has no share proofs.
  * - `unconfirmed`: the host reports the share, but was restored and may not prove it yet.
  * - `unknown`: the host has not responded since this host started or the key changed.
  */
@@ -39,7 +38,6 @@ export type ShareCondition =
   | 'missing'
   | 'damaged'
   | 'outdated'
-  | 'unverifiable'
   | 'unconfirmed'
   | 'unknown';
 

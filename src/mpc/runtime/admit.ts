@@ -128,3 +128,16 @@ export function redeemJoinToken(
   if (rejoining || signed.proposal.proposer === self) return;
   registry.ledger.redeem(grant, deps.clock.now());
 }
+
+/**
+ * Returns the link that a proposal names. Epoch 0 has only one set of shares, so proposers omit it
+ * there (`withLink`).
+ * @throws BAD_MESSAGE if it is missing at a later epoch, which would skip the check for rival shares.
+ */
+export function linkOf(
+  { keyEpoch }: { readonly keyEpoch: number },
+  { link }: ProposeBody,
+): ProposeBody['link'] {
+  if (link !== undefined || keyEpoch === 0) return link;
+  throw new BzzzError('BAD_MESSAGE', 'the proposal does not say which shares it uses');
+}

@@ -21,7 +21,7 @@ export interface ProtocolNames {
   readonly relay: string;
   /**
    * Members only: gossipsub. The library enables its 1.1 and 1.2 features only for its standard
-   * protocol ids, so they are off under this id. The id cannot change, because release 0.3 knows
+   * protocol ids, so they are off under this id. The id cannot change, because release 0.4 knows
    * no other.
    */
   readonly gossip: string;
@@ -29,7 +29,7 @@ export interface ProtocolNames {
   readonly prefix: string;
   /**
    * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. The name
-   * cannot change, because release 0.3 queries for it.
+   * cannot change, because release 0.4 queries for it.
    */
   readonly mdns: string;
   topic(name: string): string;

@@ -60,7 +60,7 @@ export interface Push {
   readonly versions: readonly Uint8Array[];
   /** The small contents of those versions. */
   readonly contents: readonly Uint8Array[];
-  /** The end of the sender's feed. Release 0.3 neither sends nor reads it. */
+  /** The end of the sender's feed. */
   readonly end?: Cursor;
 }
 export const encodePush = (push: Push): Uint8Array => encode(push);

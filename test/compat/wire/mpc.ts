@@ -588,13 +588,6 @@ export const topics: Record<string, Samples> = {
     request: sample(bytes(16), wire.join, wire.readJoin),
     response: sample({ need: 3, have: 2 }, wire.joinResponse, wire.readJoinResponse),
   },
-  'mpc/retire': {
-    message: sample(
-      { by: self, timeMs },
-      () => signRetirement(retirable, timeMs, clusterId, ada),
-      (envelope) => openRetirement(envelope, retirable, clusterId),
-    ),
-  },
   'mpc/session': {
     message: sample({ proposals: [bytes(9)], events: [bytes(8)] }, wire.gossip, wire.readGossip),
   },
@@ -676,6 +669,14 @@ const signedWithEcdsa = {
 const firstEvent = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
 
 export const payloads: Record<string, Samples> = {
+  // Responses of `mpc/certs` carry this statement. It was recorded under a topic of its own.
+  'topic mpc/retire': {
+    message: sample(
+      { by: self, timeMs },
+      () => signRetirement(retirable, timeMs, clusterId, ada),
+      (envelope) => openRetirement(envelope, retirable, clusterId),
+    ),
+  },
   proposal: {
     keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),

@@ -125,7 +125,6 @@ const positionsAt = (own: Position) =>
   new Positions({
     clock: testClock(),
     own: () => own,
-    isSupported: () => true,
     announced: () => undefined,
     exchange: async () => {},
   });

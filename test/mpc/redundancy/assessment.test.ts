@@ -97,7 +97,7 @@ it('suggests a recovery instead of trusting holders that have not proved their s
 });
 
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
-  expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
+  expect(assess({ cellar: unknown, shed: unknown })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
     backups: { state: 'unknown', needed: [] },
   });

@@ -74,7 +74,6 @@ async function start(count = 3, { isProtected = true, threshold = 2 } = {}) {
     {
       patchDeps: (name, deps) => ({
         ...deps,
-        tags: { ...deps.tags },
         sealer: { ...ageSealer, seal },
         hostState: async () => utf8Bytes(states.get(name) ?? name),
       }),
@@ -218,14 +217,13 @@ describe('a holder does not confirm a protected key', () => {
     expect(rows(a, 'shares!p/')).toEqual([]);
   });
 
-  it.each(['without a seal', 'by claiming version 0.3'])('%s', async (how) => {
+  it('without a seal', async () => {
     const { nodes, cluster, mute } = await start();
     const [a, , c] = nodes;
     mute(c);
     await refreshUnconfirmed(nodes);
     await checkAll([a]);
-    if (how === 'without a seal') await c.party.setRecoveryList([]);
-    else a.deps.tags.support = (peer) => (peer === c.peerId ? 'no' : 'yes');
+    await c.party.setRecoveryList([]);
     cluster.net.tamper = () => 'pass';
     await checkAll([a]);
     expect(health(a)).toMatchObject({

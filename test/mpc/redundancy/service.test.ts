@@ -1,6 +1,5 @@
 /** Tests retained shares and the checks of shares, with real party services in one process. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { TagSupport } from '../../../src/base/tags.ts';
 import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
 import { MAX_RETAINED_LINKS } from '../../../src/mpc/redundancy/service.ts';
 import type { BackupFacts } from '../../../src/mpc/redundancy/types.ts';
@@ -172,26 +171,6 @@ describe('K9: old shares', () => {
     await c.party.forgetKeys({ key });
     await a.party.retireKey({ key, wipe: true });
     expect([a, c].flatMap(leftovers)).toEqual([]);
-  });
-
-  it('stay while versions are unknown, and go when 0.3 holders report the same state', async () => {
-    let support: ReturnType<TagSupport['support']> = 'no';
-    const { cluster, nodes } = await start(3, {
-      tags: () => ({ supports: () => false, support: () => support }),
-    });
-    const [a, b] = nodes;
-    support = 'unknown';
-    await changeUnconfirmed(a);
-    await converged(nodes, 1);
-    await checkAll(nodes);
-    expect(nodes.map(retained)).toEqual([1, 1, 1]);
-    support = 'no';
-    await idle(nodes);
-    expect(nodes.flatMap(leftovers)).toEqual([]);
-    expect(reportOf(a, b)?.share).toBe('unverifiable');
-    expect(cluster.net.frames.filter(({ topic }) => /^mpc\/rec(eipts|heck)/.test(topic))).toEqual(
-      [],
-    );
   });
 
   it('in the memory of a departing temporary holder are wiped too', async () => {

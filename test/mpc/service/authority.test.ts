@@ -16,7 +16,7 @@ import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
-import { signRetirement } from '../retirement-statement.ts';
+import { deliverRetirement, signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,
@@ -320,13 +320,12 @@ it("one host's retirement statement prompts the other operators only once", asyn
   const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const statement = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
   const isPending = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
-  for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, statement);
+  for (const node of [b, c]) await deliverRetirement(a, node, statement);
   await until('the change is pending', isPending);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   for (const { party } of [b, c]) await party.sessions.deny(id, 'it is in use');
   await until('over', () => b.party.key('release').changes === undefined);
-  await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
-  await soon(200);
+  await deliverRetirement(a, b, statement);
   expect(b.party.key('release').changes).toBeUndefined();
 });
 

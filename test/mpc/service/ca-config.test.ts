@@ -86,8 +86,8 @@ it('offers ACME wildcards only with wildcard=yes and dns-01', () => {
   expect(rules[2]).toMatchObject({ challenges: ['http-01'], maxMs: 60_000 });
 });
 
-it('is validated by every holder of a new key, and needs support on every member', async () => {
-  const { a, b, d } = await start();
+it('is validated by every holder of a new key', async () => {
+  const { a, b } = await start();
   const { options, registry } = a.party.kinds.sign.context;
   const request = {
     name: 'new',
@@ -97,7 +97,7 @@ it('is validated by every holder of a new key, and needs support on every member
     ca,
     allow: [MANUAL_RULE],
   };
-  const plan = (deps = a.deps) => planKey(request, () => false, options, deps);
+  const plan = () => planKey(request, () => false, options, a.deps);
   const { proposal } = plan().signed;
   const { body } = signPlan(
     { ...proposal, allow: parseRules(['x509']) },
@@ -109,8 +109,6 @@ it('is validated by every holder of a new key, and needs support on every member
   expect(() =>
     checkKeygen({ ...proposal, imported: entryAt(a).key }, registry.policy, () => false),
   ).toThrow('imported shares');
-  const tags = { supports: (peer: string) => peer !== d.peerId, support: () => 'no' as const };
-  expect(() => plan({ ...a.deps, tags })).toThrow(`a managed CA is not supported by ${d.peerId}`);
   authorityOf(a).hasCapacity = () => false;
   expect(plan).toThrow('too many managed CAs');
 });

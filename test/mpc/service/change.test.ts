@@ -4,7 +4,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { signRetirement } from '../retirement-statement.ts';
+import { deliverRetirement, signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,
@@ -426,7 +426,9 @@ describe('a retired key', () => {
     // Every node must reject a forged statement.
     const entry = a.deps.keyring.get('release');
     const forged = signRetirement({ ...entry, creator: d.peerId }, 0, clusterId, d.signer);
-    await expect(d.deps.direct.request(a.peerId, TOPICS.retire, forged)).rejects.toThrow();
+    await deliverRetirement(d, a, forged);
+    expect(a.party.key('release').changes).toBeUndefined();
+    expect(a.log.join()).toContain('rejected keys received from another host');
     await sign(a, 'still in use');
   });
 });

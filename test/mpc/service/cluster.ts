@@ -5,7 +5,6 @@
 
 import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../../src/base/ports.ts';
-import type { TagSupport } from '../../../src/base/tags.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
@@ -29,7 +28,7 @@ import { MemoryNet } from '../../support/memory-net.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { testSettings } from '../../support/settings.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
-import { allTagsSupported, memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
+import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
 
 export const clusterId = 'c1'.repeat(32) as ClusterId;
 
@@ -139,10 +138,6 @@ export interface ClusterOptions {
   readonly options?: Partial<PartyOptions>;
   /** Returns each node's policy program. */
   readonly judge?: (name: string) => PolicyHook;
-  /**
-   * Returns the feature tags that a node believes its peers support. By default they support all.
-   */
-  readonly tags?: (name: string) => TagSupport;
   /** Whether a node's operator consents to key changes. By default all do. */
   readonly consents?: (name: string) => boolean;
   /** Modifies a node's dependencies, for example to make it misbehave. */
@@ -294,7 +289,6 @@ export class TestCluster {
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
         addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
       },
-      tags: this.#setup.tags?.(name) ?? allTagsSupported,
       keystore,
       protection,
       sealer,

@@ -16,7 +16,7 @@ import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testSettings } from '../../support/settings.ts';
 import { testRandom } from '../../support/world.ts';
-import { signRetirement } from '../retirement-statement.ts';
+import { deliverRetirement, signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,
@@ -392,7 +392,7 @@ describe('key retirement', () => {
     );
     const [a, faulty] = nodes as [TestNode, TestNode];
     const own = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
-    await faulty.deps.direct.request(a.peerId, TOPICS.retire, own);
+    await deliverRetirement(faulty, a, own);
     expect(a.party.key('release').changes?.[0]?.waitingFor).toContain(a.peerId);
   });
 
@@ -404,7 +404,7 @@ describe('key retirement', () => {
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const entry = a.deps.keyring.get('release');
     const statement = signRetirement(entry, Date.now(), clusterId, a.signer);
-    await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
+    await deliverRetirement(a, b, statement);
     await sign(b, 'in use');
     // The statement prompts the operators as if a had requested the retirement.
     await until(

@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import type { TagSupport } from '../../../src/base/tags.ts';
 import { encodeJws } from '../../../src/formats/jws.ts';
 import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
@@ -165,12 +164,6 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
 
 describe('a key for tokens whose requester skips its own checks', () => {
   let cluster: TestCluster;
-  /** The host that lacks the tag `policy/1`, and what the others know about it. */
-  let old: { readonly peer: PeerId; readonly support: 'no' | 'unknown' } | undefined;
-  const tags: TagSupport = {
-    support: (peer, tag) => (tag === 'policy/1' && peer === old?.peer ? old.support : 'yes'),
-    supports: (peer, tag) => tags.support(peer, tag) === 'yes',
-  };
   const hosts = (...indices: readonly number[]) => indices.map((i) => cluster.node(i).peerId);
   const createOn = (participants: readonly PeerId[], name: string, rule: string) =>
     cluster
@@ -183,7 +176,7 @@ describe('a key for tokens whose requester skips its own checks', () => {
   beforeAll(async () => {
     const patchDeps = (name: string, deps: PartyServiceDeps): PartyServiceDeps =>
       name === 'node0' ? { ...deps, keyring: withoutFormatRules(deps.keyring) } : deps;
-    cluster = await TestCluster.start(4, { patchDeps, tags: () => tags });
+    cluster = await TestCluster.start(4, { patchDeps });
     await createOn(hosts(0, 1, 2), 'tokens', RULE);
     await keyEverywhere(cluster);
   });
@@ -247,26 +240,11 @@ describe('a key for tokens whose requester skips its own checks', () => {
     expectRefusal(request(`,"exp":${exp}`, header), reason),
   );
 
-  it('a limit that 0.3 lacks is proposed only if every holder supports it', async () => {
-    const { party } = cluster.node(1);
-    old = { peer: cluster.node(3).peerId, support: 'no' };
-    const unsupported = {
-      code: 'NOT_SUPPORTED',
-      message: expect.stringContaining('claim=scope'),
-      details: { outdated: [old.peer] },
-    };
-    await expect(createOn(hosts(1, 2, 3), 'new', RULE)).rejects.toMatchObject(unsupported);
-    const reshare = { key: 'tokens', threshold: 2, participants: hosts(1, 2, 3) };
-    await expect(party.changeKey(reshare, forever())).rejects.toMatchObject(unsupported);
-
-    const made = await createOn(hosts(1, 2, 3), 'released', 'jws:max=1h');
+  it('warns about unlisted claims until a rule limits them', async () => {
+    const made = await createOn(hosts(1, 2, 3), 'open', 'jws:max=1h');
     expect(made.ruleWarnings).toEqual([expect.stringContaining('any other claim')]);
-    const change = () => party.changeRules({ key: 'released', allow: [RULE] }, forever());
-    await expect(change()).rejects.toMatchObject(unsupported);
-    old = { ...old, support: 'unknown' };
-    await expect(change()).rejects.toMatchObject({ code: 'BUSY' });
-    old = undefined;
-    expect(await change()).not.toHaveProperty('ruleWarnings');
+    const changed = cluster.node(1).party.changeRules({ key: 'open', allow: [RULE] }, forever());
+    expect(await changed).not.toHaveProperty('ruleWarnings');
   });
 });
 

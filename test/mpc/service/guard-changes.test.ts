@@ -4,7 +4,6 @@ import { syncRpc } from '../../../src/access/replication/wire.ts';
 import { sha256 } from '../../../src/base/bytes.ts';
 import { configToJson } from '../../../src/mpc/ca-json.ts';
 import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
-import { checkHolderSupport } from '../../../src/mpc/policy/holder-support.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
 import { Secret } from '../../../src/mpc/secret.ts';
 import { forever, type TestNode, until } from './cluster.ts';
@@ -47,17 +46,6 @@ describe('adding a guard', () => {
     expect((await rules(a, { guard: {} })).guard).toEqual({ approvals: 3 });
     expect((await rules(a, { limits: { perMinute: 9 } })).guard).toEqual({ approvals: 3 });
     expect(await rules(a, { guard: null })).not.toHaveProperty('guard');
-  });
-
-  it('needs a release that can read it on every holder', async () => {
-    const before = entryAt((await start()).a).key;
-    const tags = { supports: () => false, support: () => 'no' as const };
-    expect(() =>
-      checkHolderSupport({ ...before, guard }, before, {
-        tags,
-        roster: () => ({ members: new Map() }),
-      }),
-    ).toThrow('--guard is not supported');
   });
 
   it('needs the same list on the holders of a new key', async () => {

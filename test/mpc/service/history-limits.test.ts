@@ -173,20 +173,9 @@ it('a fake key is shown as a duplicate, and SSH uses the real key', async () => 
   expect(a.party.key(key).duplicate).toBeUndefined();
 });
 
-it('a holder that claims an old version cannot block its removal', async () => {
-  let liar: PeerId | undefined;
-  const { nodes } = await start(
-    4,
-    {},
-    {
-      tags: () => ({
-        supports: (peer) => peer !== liar,
-        support: (peer) => (peer === liar ? 'no' : 'yes'),
-      }),
-    },
-  );
+it('a holder that has stopped the key cannot block its removal', async () => {
+  const { nodes } = await start(4);
   const [a, b, c, d] = nodes;
-  liar = c.peerId;
   await c.party.stopKey(key);
   await a.party.changeKey({ key, participants: idsOf([a, b, d]), timeoutMs: 60_000 }, forever());
   await converged([a, b, d], 1);

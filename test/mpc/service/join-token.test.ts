@@ -54,7 +54,7 @@ it('only a signing proposal serves as its own token, and only once', async () =>
   expect(() => ledger.redeem(grant, 1 as Millis)).toThrow('already been invited');
 });
 
-it('a signing proposal of version 0.3 may have a token, which a relay cannot remove', async () => {
+it('a signing proposal without the flag `noToken` needs a token, which a relay cannot remove', async () => {
   const { sign } = await run();
   const [proposer, relay, holder] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const { proposal } = openProposal(sign.proposal, clusterId);

@@ -148,29 +148,6 @@ it('a returning holder keeps superseded rules only until it meets an honest hold
   expect(entryAt(b).key.limits).toEqual({ perMinute: 1 });
 });
 
-it('a host keeps its share if the holders of a link that it never signed prove nothing', async () => {
-  const { cluster, a, b, c } = await start();
-  await cluster.kill(a);
-  await b.party.changeKey({ key, participants: idsOf([b, c]) }, forever());
-  cluster.net.tamper = ({ topic }) => (topic === receiptsRpc.topic ? 'drop' : 'pass');
-  await cluster.stop();
-  await cluster.boot(a);
-  const { tags } = a.deps;
-  const { support } = tags;
-  tags.support = (peer, tag) => (tag === 'recovery/1' ? 'no' : support(peer, tag));
-  try {
-    for (const node of [b, c]) await cluster.boot(node);
-    await converged([a, b, c], 1);
-    await a.party.redundancy.check();
-    expect(shareCount(a)).toBe(1);
-  } finally {
-    tags.support = support;
-  }
-  cluster.net.tamper = () => 'pass';
-  await a.party.redundancy.check();
-  await until('the share is erased', () => shareCount(a) === 0);
-});
-
 it('a host whose clock is behind treats the consents of a discarded change as spent', async () => {
   const { a } = await start();
   const before = entryAt(a).state;

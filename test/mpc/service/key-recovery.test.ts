@@ -146,16 +146,11 @@ describe('the command', () => {
 
   it('rejects participants that cannot take part', async () => {
     const roles = ['persistent', 'persistent', 'persistent', 'observer'] as const;
-    const { cluster, a, b, c, d, e } = await start(5, {}, { roles });
-    const { tags } = a.deps;
-    Object.assign(a.deps, {
-      tags: { ...tags, support: (peer: string) => (peer === e.peerId ? 'no' : 'yes') },
-    });
+    const { cluster, a, b, c, d } = await start(4, {}, { roles });
     await cluster.kill(c);
     await expect(consent(a, [a, a])).rejects.toThrow(/different participants/);
     await expect(consent(a, [b, c])).rejects.toThrow(/not one of the participants/);
     await expect(consent(a, [a, b, d])).rejects.toThrow(/role observer/);
-    await expect(consent(a, [a, b, e])).rejects.toThrow(/without key recovery/);
     await expect(consent(a, [a, c])).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
   });
 

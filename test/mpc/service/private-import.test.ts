@@ -14,7 +14,7 @@ import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { privateScalar } from '../../../src/mpc/suites/private-scalar.ts';
 import { leaksIn } from '../../support/private-key.ts';
 import { isWiped } from '../../support/secret.ts';
-import { allTagsSupported, memoryKeyValue } from '../../support/world.ts';
+import { memoryKeyValue } from '../../support/world.ts';
 import {
   type ClusterOptions,
   forever,
@@ -158,26 +158,6 @@ describe('nothing is dealt', () => {
       await expect(outOfRange).rejects.toThrow('invalid private key');
     }
     expect(cluster.net.frames.filter(({ topic }) => topic === TOPICS.propose)).toEqual([]);
-  });
-
-  it('to a holder on version 0.3, which is chosen only if there is no other', async () => {
-    const old = new Set<string>();
-    const { cluster, a, b, c, d, bring } = await start(4, {
-      tags: () => ({
-        ...allTagsSupported,
-        supports: (peer) => !old.has(peer),
-        support: (peer) => (old.has(peer) ? 'no' : 'yes'),
-      }),
-    });
-    old.add(c.peerId);
-    await expect(bring()).rejects.toMatchObject({
-      code: 'NOT_SUPPORTED',
-      details: { outdated: [c.peerId] },
-    });
-    expect(cluster.net.frames.filter(({ topic }) => topic === TOPICS.propose)).toEqual([]);
-    cluster.unavailable.set(a.peerId, { isLastChoice: true });
-    const { parties } = await bring({ parties: 3 });
-    expect(parties.map(({ peerId }) => peerId)).toEqual(idsOf([a, b, d]).sort());
   });
 
   it('to the holders of a protected key until all have a pass, and then only encrypted', async () => {

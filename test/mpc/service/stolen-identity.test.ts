@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
-import { hasFlag } from '../../../src/mpc/proposal.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { reveal } from '../../../src/mpc/secret.ts';
 import { testRandom } from '../../support/world.ts';
@@ -98,16 +97,6 @@ describe('a thief with identity keys', () => {
         await expect(repair(a, a)).rejects.toThrow('by the listed recovery key');
       }
     });
-  });
-
-  it('cannot turn off the commitment round by announcing version 0.3', async () => {
-    const tags = () => ({ supports: () => false, support: () => 'no' as const });
-    const { a, b, c } = await start(3, {}, { tags });
-    await protect([a, b, c]);
-    await a.party.createKey({ name: 'new', suite: 'tdh2', threshold: 2, parties: 3 }, forever());
-    const commits = (name: string) =>
-      hasFlag(currentLink(a.deps.keyring.get(name).state).signed.proposal, 'commit');
-    expect([commits(key), commits('new')]).toEqual([false, true]);
   });
 });
 

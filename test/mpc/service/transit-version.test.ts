@@ -2,7 +2,6 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Call } from '../../../src/api/core/operation.ts';
 import { decryptInTime } from '../../../src/api/operations/transit.ts';
-import { allTagsSupported } from '../../support/world.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
@@ -29,15 +28,11 @@ it('gives each tdh2 key after the first its own version, which refreshes keep', 
   expect(views()).toMatchObject([kept, kept]);
 });
 
-it('keeps version 1 for a key that version 0.3 will serve, and warns about a switch to it', async () => {
-  cluster = await TestCluster.start(3, {
-    tags: () => ({
-      ...allTagsSupported,
-      support: (peer) => (peer === cluster.node(2).peerId ? 'no' : 'yes'),
-    }),
-  });
-  await create('first');
-  expect(await create('second', 'tdh2', [0, 2])).not.toHaveProperty('transitVersion');
+it('warns about a switch between two keys that both have version 1', async () => {
+  cluster = await TestCluster.start(3);
+  // Each is the first key when it is proposed.
+  for (const key of await Promise.all([create('first'), create('second')]))
+    expect(key).not.toHaveProperty('transitVersion');
   expect(await create('third')).toHaveProperty('transitVersion');
 
   const { party, clock, deps, log } = cluster.node(0);

@@ -1,6 +1,6 @@
 /** Three real nodes whose storage capacity is too small for a write. */
 import { randomBytes } from 'node:crypto';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type {
   PutResponse,
   StatusResponse,
@@ -121,17 +121,15 @@ it('fails a small write in the same way, before it creates a version', async () 
 });
 
 it('says that a version was stored if hosts refuse it without a forecast', async () => {
-  // Hosts of release 0.3 send no reports of their space.
-  const { tags } = world.target.node.network;
-  const { supports } = tags;
   await setCapacity(TINY, world.honest, world.mallory);
-  tags.supports = () => false;
+  // Without reports of the members' space, a write is neither checked first nor explained later.
+  const { peerSpace } = world.target.node.records;
+  vi.spyOn(peerSpace, 'admit').mockResolvedValue();
+  vi.spyOn(peerSpace, 'explain').mockImplementation(async (refusals) => refusals);
   const writeUntilFull = async (): Promise<void> => {
     for (let i = 0; i < 5; i++) await put('old', randomBytes(SMALL));
   };
-  await expect(
-    writeUntilFull().finally(() => Object.assign(tags, { supports })),
-  ).rejects.toMatchObject({
+  await expect(writeUntilFull().finally(() => vi.restoreAllMocks())).rejects.toMatchObject({
     code: 'NO_QUORUM',
     message: expect.stringMatching(/was stored on this host, but 2 of 3 hosts refused/),
     why: "the storage or the author's quota for small content on honest, mallory is full",

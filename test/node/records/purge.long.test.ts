@@ -38,7 +38,7 @@ const read = async ({ node }: Host, address: string): Promise<string> =>
 /** Repeats the purge until no running host is pending, which a slow machine may need. */
 const purge = (host: Host, path: string): Promise<PurgeResponse> =>
   vi.waitFor(async () => {
-    const done = await host.node.records.purger.purge(parseConcrete(at(path)), []);
+    const done = await host.node.records.purger.purge(parseConcrete(at(path)));
     expect(done.erased).toHaveLength(running.size);
     return done;
   }, WAIT);
@@ -188,15 +188,15 @@ it('reports an offline host as pending, and erases its copies when it returns', 
   for (const host of running) expect(await onDisk(host, secrets)).toBe(0);
 });
 
-it('refuses the copies of a host that does not erase, as release 0.3 does not', async () => {
+it('refuses the copies of a host that has not erased them yet', async () => {
   const [small, large] = [randomBytes(100), randomBytes(60_000)];
   await put(c, 'old', small);
   const { pin } = await put(c, 'old', large);
   await synced();
   const { backends, content, files } = c.node.records;
   const paused = vi.spyOn(files.purges, 'settle').mockResolvedValue();
-  const done = await a.node.records.purger.purge(parseConcrete(at('old')), [c.peerId]);
-  expect(done.old).toEqual([c.peerId]);
+  const done = await a.node.records.purger.purge(parseConcrete(at('old')));
+  expect(done.pending).toEqual([c.peerId]);
   for (const { node } of [a, b])
     await vi.waitUntil(() => node.records.files.purges.isErased(pin), WAIT);
   const { namespace, suffix } = contentLocation(contentPin(small));

@@ -89,8 +89,8 @@ export class World {
           if (response === undefined) throw new BzzzError('PEER_UNREACHABLE', 'no response');
           return response;
         },
+        connected: () => this.members.flatMap(({ id }) => (this.#reach(host, id) ? id : [])),
       },
-      tags: { support: (peer) => (this.#reach(host, peer) ? 'yes' : 'unknown') },
       peers: () => this.members.flatMap(({ id }) => (id === host.id ? [] : id)),
       ownAddress: () => undefined,
       announce: (digest) => this.announce(host, digest),

@@ -6,7 +6,6 @@
 
 import { toHex } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import type { TagSupport } from '../../../src/base/tags.ts';
 import { encodeParts, MAX_LINKS } from '../../../src/mpc/certificate/encoding.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { epochOf } from '../../../src/mpc/certificate/link.ts';
@@ -45,7 +44,8 @@ interface Pretense {
   readonly link: LinkRef;
   /** The link that their backups are said to contain. */
   readonly saved: LinkRef;
-  readonly claimsOldVersion: boolean;
+  /** Whether they answer challenges without any receipt. */
+  readonly withholdsReceipts: boolean;
 }
 
 export class Adversary {
@@ -59,11 +59,6 @@ export class Adversary {
   /** The configuration hashes of the false histories. */
   readonly forgeries = new Set<string>();
   pretense: Pretense | undefined;
-  /** The features that hosts announce. */
-  readonly tags: TagSupport = {
-    support: (peer, tag) => (this.tags.supports(peer, tag) ? 'yes' : 'no'),
-    supports: (peer, tag) => tag !== 'recovery/1' || !this.#claimsOldVersion(peer),
-  };
   /** The confirmations that honest hosts have sent. Any member can fetch them. */
   readonly #confirmations = new Map<string, Uint8Array>();
   /** Likewise, the state proofs of a protected key. */
@@ -85,12 +80,6 @@ export class Adversary {
 
   get isCooperating(): boolean {
     return this.stance === 'cooperative';
-  }
-
-  #claimsOldVersion(peer: string): boolean {
-    const { thief } = this.#world;
-    if (thief.impostorOf(peer)) return thief.guise === 'version 0.3';
-    return this.pretense?.claimsOldVersion === true && this.hosts.some(({ id }) => id === peer);
   }
 
   collect(entry: KeyEntry): void {
@@ -226,7 +215,7 @@ export class Adversary {
 /** Returns the false response to a request, if the pretense covers its topic. */
 function pretend(
   { topic, body }: Sent,
-  { state: entry, link, saved }: Pretense,
+  { state: entry, link, saved, withholdsReceipts }: Pretense,
 ): Uint8Array | undefined {
   const state = entry ? { config: entry.configHash, link: entry.key.sid } : null;
   if (topic === TOPICS.keyState && entry)
@@ -245,6 +234,7 @@ function pretend(
     });
   }
   if (topic !== receiptsRpc.topic) return undefined;
+  if (withholdsReceipts) return receiptsRpc.response.encode({ v: 1, receipts: [] });
   const claim = claimCodec.encode({
     state,
     share: 'missing',

@@ -65,16 +65,16 @@ export const deceive: Step = async (world, rng) => {
   const epoch = real.key.epoch + rng.pick([-1, 0, 1, 1, 9]);
   const state = rng.chance(0.6) ? forgeHistory(world, real.key.epoch + 1) : undefined;
   const link = { sid: 'ab'.repeat(32) as SessionId, epoch: Math.max(0, epoch), threshold: 2 };
-  const claimsOldVersion = rng.chance(0.3);
+  const withholdsReceipts = rng.chance(0.3);
   world.stats.attacks++;
   world.say(
-    `the faulty hosts claim ${claimsOldVersion ? 'version 0.3' : `a link of epoch ${link.epoch}`}${state ? ' and a false history' : ''}`,
+    `the faulty hosts claim a link of epoch ${link.epoch}${withholdsReceipts ? ' without receipts' : ''}${state ? ' and a false history' : ''}`,
   );
   adversary.pretense = {
     state,
     link,
     saved: { sid: real.key.sid, epoch: real.key.epoch, threshold: real.key.threshold },
-    claimsOldVersion,
+    withholdsReceipts,
   };
   await adversary.during('two-faced', async () => {
     if (state) for (const host of world.online) adversary.offer(host, state);

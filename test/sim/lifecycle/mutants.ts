@@ -371,18 +371,6 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     seed: 410,
   },
   {
-    name: 'a claim of version 0.3 turns off the protection of a repair',
-    edits: [
-      edit(
-        'mpc/protocols/repair/session.ts',
-        'context.deps.protection.isProtected(key)',
-        "context.deps.protection.isProtected(key) && key.parties.every((one) => context.deps.tags.supports(one.peerId, 'recovery/1'))",
-      ),
-    ],
-    expects: 'SECRET',
-    seed: 1315,
-  },
-  {
     name: 'the protection ends when a holder is dropped from the list',
     edits: [edit('mpc/protection/protection.ts', 'this.#pinned.has(key.keyId)', 'false')],
     expects: 'AUTHORIZED',

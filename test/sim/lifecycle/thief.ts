@@ -21,13 +21,13 @@ import { names, type World } from './world.ts';
 /** What an impostor claims to have: the copied disk, its victim's current shares, or no share. */
 export type Claim = 'old shares' | 'current shares' | 'no share';
 
-/** What the impostors present in place of their victims' recovery keys. */
+/** What the impostors present in place of their victims' recovery keys. Repeats add weight. */
 const GUISES = [
   'own recovery keys',
   'expired passes',
   'the real list',
   'no list',
-  'version 0.3',
+  'no list',
 ] as const;
 type Guise = (typeof GUISES)[number];
 
@@ -148,7 +148,7 @@ export class Thief {
     const { party, deps } = impostor.process ?? {};
     if (!party || !deps) throw new Error('an impostor did not start');
     if (deps.keyring.byId(keyId)) await deps.keyring.confirm(keyId, deps.keyring.get(keyId));
-    if (guise === 'no list' || guise === 'version 0.3') return;
+    if (guise === 'no list') return;
     if (guise === 'the real list') return party.setRecoveryList(recovery.list);
     await party.setRecoveryList([
       ...recovery.list.filter(({ peerId }) => !this.impostorOf(peerId)),

@@ -226,7 +226,6 @@ export class World extends Cluster {
     return {
       ...deps,
       ...(this.plan.guard && { access: this.users.portOf(host) }),
-      tags: this.adversary.tags,
       restoration: host.disk.port(process).sub(RESTORATION_TABLE),
       hostState: async () => hostStateOf(host),
       lastBackup: (keyId) => this.backups.factsOf(host, keyId),

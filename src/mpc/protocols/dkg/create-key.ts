@@ -57,13 +57,7 @@ export async function createKey(
     const enrollment = enrollmentRequest(request, thrown, options, deps);
     if (enrollment === undefined) throw thrown;
     return context.enrollments.wait(enrollment, signal, async (timeoutMs, pool) => {
-      // A host that has just enrolled may not have announced its version yet.
-      const ready = await planWithRetry(
-        () => planKey({ ...request, timeoutMs }, taken, options, { ...deps, pool }),
-        () => false,
-        deps,
-        signal,
-      );
+      const ready = planKey({ ...request, timeoutMs }, taken, options, { ...deps, pool });
       return runKeygen(ready, signal, context);
     });
   }

@@ -4,7 +4,6 @@ import { der, derOid, TAG } from '../../../../src/formats/der.ts';
 import { parseMessage } from '../../../../src/formats/parse-message.ts';
 import { EXTENSION } from '../../../../src/formats/x509-ids.ts';
 import { NAME_TAGS } from '../../../../src/formats/x509-names.ts';
-import { newLimits } from '../../../../src/mpc/policy/formats/limits.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
 import { ruleWarnings } from '../../../../src/mpc/policy/formats/warnings.ts';
@@ -102,10 +101,9 @@ describe('the limit wildcard', () => {
     expect(why('dns=*.lab,wildcard=no', alt('dns', 'wiki.lab'))).toBeUndefined();
   });
 
-  it('is recommended for a rule with a pattern, and needs upgraded holders', () => {
+  it('is recommended for a rule with a pattern', () => {
     const warnings = (limits: string) => ruleWarnings(parseRules([`x509:${limits},max=1d`]));
     expect(warnings('dns=*.lab')).toEqual([expect.stringContaining('add wildcard=no')]);
     expect(['dns=wiki.lab', 'dns=*.lab,wildcard=yes'].flatMap(warnings)).toEqual([]);
-    expect(newLimits(parseRules(['x509:dns=*.lab,wildcard=no']))).toEqual(['wildcard=no']);
   });
 });

@@ -89,8 +89,7 @@ export function checkReshare(
   checkQuorum(key, removed, roster);
   for (const party of parties) checkParty(party, roster);
   if (!isRefresh(proposal, key)) return;
-  // A persistent member needs no part in the key. It may have a rival share to get rid of, and a
-  // leader on version 0.3 assigns refresh jobs to any member.
+  // A persistent member needs no part in the key. It may have a rival share to get rid of.
   const { proposer } = proposal;
   if (roster.members.get(proposer)?.role !== 'persistent') checkRefresher(key, proposer);
   checkNotOvertaking({ key, reshareEpoch }, proposal);

@@ -1,11 +1,7 @@
-/**
- * Tests that no safety check depends on announcements, which can be late after a restart. No host
- * here ever receives one. Version 0.3 then omits fields from its proposals.
- */
+/** Tests that a relay cannot disable a safety check by dropping an unsigned field of a proposal. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { tagSupport } from '../../../src/base/tags.ts';
 import { type KeyState, keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
@@ -17,16 +13,7 @@ async function start(
   policy: 'auto' | 'approve',
   threshold = 2,
 ): Promise<readonly [TestNode, TestNode, TestNode]> {
-  cluster = await TestCluster.start(3, {
-    patchDeps: (_, deps) => ({
-      ...deps,
-      tags: tagSupport({
-        self: deps.signer.peerId,
-        announced: () => undefined,
-        isCurrent: () => false,
-      }),
-    }),
-  });
+  cluster = await TestCluster.start(3);
   const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3, policy };
   await cluster.node(0).party.createKey(key, forever());
   await keyEverywhere(cluster);
@@ -71,11 +58,11 @@ function omit(field: 'origin' | 'link'): () => void {
   };
 }
 
-/** Makes a host report another state of the key, or none. */
-function report({ deps }: TestNode, change: Partial<KeyState> | null): void {
+/** Makes a host report another state of the key. */
+function report({ deps }: TestNode, change: Partial<KeyState>): void {
   deps.direct.handle(TOPICS.keyState, async (_, body) =>
     keyStateWire.response({
-      state: change && { ...keyStateWire.readRequest(body).state, ...change },
+      state: { ...keyStateWire.readRequest(body).state, ...change },
     }),
   );
 }
@@ -135,28 +122,21 @@ describe('a proposal without an origin', () => {
 });
 
 describe('a proposal without a link', () => {
-  async function refreshed(): Promise<TestNode> {
+  it('is accepted at epoch 0, where no release sends one', async () => {
     const [a] = await start('auto');
+    omit('link');
+    expect((await sign(a)).signers).toHaveLength(2);
+  });
+
+  it('is refused after a refresh', async () => {
+    const [a, ...others] = await start('auto');
     await a.party.changeKey({ key: 'pay' }, forever());
     await until('epoch 1', () => cluster.nodes.every(({ party }) => party.key('pay').epoch === 1));
     omit('link');
-    return a;
-  }
-
-  it('is accepted if the sender has the same shares', async () => {
-    expect((await sign(await refreshed())).signers).toHaveLength(2);
-  });
-
-  it.each([
-    ['other shares', { link: OTHER_HASH }, 'conflicting sets of shares'],
-    ['nothing', null, 'has not reported which shares'],
-  ])('is refused if the sender reports %s', async (_, state, reason) => {
-    const a = await refreshed();
-    report(a, state);
     const client = new AbortController();
     const signing = expect(sign(a, 'owner', client.signal)).rejects.toThrow();
     await until('both refusals', () =>
-      cluster.nodes.slice(1).every(({ log }) => log.some((line) => line.includes(reason))),
+      others.every(({ log }) => log.some((line) => line.includes('which shares it uses'))),
     );
     client.abort();
     await signing;
