@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
 import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
@@ -259,6 +259,9 @@ describe('completion', () => {
     ['settings', 'log.level\n'],
     ['written', ''],
   ])('%s come from the daemon', async (kind, words) => {
+    // Stop the clock, because completion prints nothing if the daemon takes more than 300 ms.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldClearNativeTimers: true });
+    onTestFinished(() => void vi.useRealTimers());
     expect(await run(['completion', kind])).toMatchObject({ code: 0, stdout: words, stderr: '' });
   });
 

@@ -151,7 +151,7 @@ describe('a block provider', () => {
   });
 
   it('that has no blocks is skipped, and the search ends', async () => {
-    const at = await setup({ stepMs: 500 }, MIB);
+    const at = await setup({}, MIB);
     at.bad.serve = changingRaw(at.bad, flip);
     at.good.serve = async (_peer, stream) => stream.abort(new Error('away'));
     await expect(drain(at.reader.blocks.read(at.list))).rejects.toMatchObject({
@@ -313,7 +313,7 @@ describe('a member that stores large content on others', () => {
   });
 
   it('cannot reserve space for content that it does not have', async () => {
-    const nodes = await blockCluster(2, { stepMs: 500 });
+    const nodes = await blockCluster(2);
     open.push(...nodes);
     const [liar, holder] = [nodes[0]!, nodes[1]!];
     const list = encodeBlockList({ size: 5, chunks: [CID_X.toString()] });
@@ -349,8 +349,31 @@ describe('a member that claims to hold content', () => {
     expect(writer.blocks.counters.get('falseHold')).toBe(2);
   });
 
+  it('does not count if it replays an earlier proof', async () => {
+    const nodes = await blockCluster(2);
+    open.push(...nodes);
+    const [writer, holder] = nodes as [BlockNode, BlockNode];
+    const content = randomContent('proven once', MIB);
+    const { root } = await writer.blocks.add([content]);
+    let proof: BlockResponse | undefined;
+    holder.serve = changing(holder, (frame) => {
+      if (frame.t === 'proof') proof = frame;
+      return frame;
+    });
+    expect((await writer.blocks.ensure(root)).holders).toContain(holder.id);
+
+    await holder.blocks.drop(root);
+    holder.serve = async (_peer, stream) => {
+      await stream.read();
+      await stream.write(encodeBlockFrame(proof!));
+    };
+    await writer.blocks.add([content]);
+    expect((await writer.blocks.ensure(root)).holders).toEqual([writer.id]);
+    expect(writer.blocks.counters.get('falseHold')).toBe(1);
+  });
+
   it('does not count if it gives no proof', async () => {
-    const nodes = await blockCluster(3, { stepMs: 1_000, graceMs: 200 });
+    const nodes = await blockCluster(3);
     open.push(...nodes);
     const [writer, liar, honest] = [nodes[0]!, nodes[1]!, nodes[2]!];
     liar.serve = async (_peer, stream) => {
