@@ -153,7 +153,7 @@ async function hashOutputs(cluster: ArchivedCluster): Promise<readonly ExpectedC
 export async function recordData(archive: string): Promise<void> {
   const missing = SCRIPT_PROGRAMS.filter((program) => spawnSync(program, ['--version']).error);
   if (missing.length > 0) throw new Error(`install these programs first: ${missing.join(', ')}`);
-  const cluster = new ArchivedCluster({ http: true });
+  const cluster = await ArchivedCluster.create({ http: true });
   try {
     progress('starting three daemons');
     const roster = await createCluster(cluster);

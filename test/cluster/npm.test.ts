@@ -3,7 +3,8 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { projectRoot, run, TestNode } from '../support/cluster.ts';
+import { copyCheckout } from '../support/checkout.ts';
+import { run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
@@ -58,7 +59,9 @@ let oldNode: string;
 beforeAll(async () => {
   home = mkdtempSync(join(tmpdir(), 'bzzz-npm-'));
   const packing = ['pack', '--ignore-scripts', '--json', `--pack-destination=${home}`];
-  const [{ filename }] = JSON.parse(await npm(projectRoot, ...packing));
+  // Some versions of npm run the `prepare` script despite --ignore-scripts.
+  const checkout = copyCheckout(join(home, 'checkout'));
+  const [{ filename }] = JSON.parse(await npm(checkout, ...packing));
   tarball = join(home, filename);
   const [project, global] = [place('project'), place('global')];
   const [bare, host] = [place('bare'), place('host')];

@@ -1,4 +1,4 @@
-/** Runs `npm run release` for this machine. It rebuilds dist/, so no other test may run beside it. */
+/** Runs `npm run release` for this machine, in a copy of the checkout. */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Sbom } from '../../scripts/release/sbom.ts';
+import { copyCheckout } from '../support/checkout.ts';
 import { projectRoot, run } from '../support/cluster.ts';
 import { isMissing } from '../support/signing-tools.ts';
 
@@ -15,11 +16,12 @@ const NPM = `bzzz-${lock.version}.tgz`;
 const CLIENT = `bzzz-client-${lock.version}.tgz`;
 const RUNTIME = `node-linux-${process.arch}`;
 
+let checkout: string;
 const release = (out: string, env: NodeJS.ProcessEnv = {}) =>
   run(
     process.execPath,
     ['scripts/release/build.ts', `--out=${out}`, '--uncompressed', process.arch],
-    { env },
+    { env, cwd: checkout },
   );
 
 describe.skipIf(isMissing('dpkg-deb'))('a release', () => {
@@ -27,6 +29,7 @@ describe.skipIf(isMissing('dpkg-deb'))('a release', () => {
   let out: string;
   beforeAll(async () => {
     home = mkdtempSync(join(tmpdir(), 'bzzz-release-'));
+    checkout = copyCheckout(join(home, 'checkout'));
     out = join(home, 'release');
     const { code, stderr } = await release(out);
     expect(code, stderr).toBe(0);

@@ -31,7 +31,7 @@ export function testArchive(archive: string, { hasBackup = true } = {}): void {
 
   let kept: ArchivedCluster;
   beforeAll(async () => {
-    kept = ArchivedCluster.unpack(archive);
+    kept = await ArchivedCluster.unpack(archive);
     await kept.start();
   });
   afterAll(() => kept?.stop());

@@ -2,7 +2,9 @@
  * Packs and unpacks the data archive of a release (test/compat), and runs the current daemons on it.
  */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { bzzzPath, run, TestNode, until } from './cluster.ts';
@@ -13,6 +15,22 @@ const HOSTS = [
   { folder: 'n1', name: 'cellar', port: 21_751, httpPort: 21_851 },
   { folder: 'n2', name: 'attic', port: 21_752, httpPort: 21_852 },
 ] as const;
+
+/** The process that listens on this port may use the ports of `HOSTS`. */
+const LOCK_PORT = 21_749;
+const LOCK_WAIT_MS = 600_000;
+
+/** Waits until no other archived cluster exists on this machine. The lock ends with the process. */
+const lockPorts = (): Promise<Server> =>
+  until(
+    `port ${LOCK_PORT}, the lock of the archived hosts, is free`,
+    async () => {
+      const lock = createServer().unref();
+      await once(lock.listen(LOCK_PORT, '127.0.0.1'), 'listening');
+      return lock;
+    },
+    LOCK_WAIT_MS,
+  );
 
 /** The programs that an archive's scripts may use. */
 export const SCRIPT_PROGRAMS: readonly string[] = ['age', 'curl', 'jq', 'openssl'];
@@ -52,13 +70,17 @@ export interface Expected {
 export const expectedOf = (archive: string): Expected =>
   JSON.parse(execFileSync('tar', ['-xzOf', archive, './expected.json'], { encoding: 'utf8' }));
 
-/** The three hosts of an archive, in a temporary folder that `stop` deletes. */
+/**
+ * The three hosts of an archive, in a temporary folder that `stop` deletes. Their ports are fixed,
+ * so a new cluster waits until the previous one is stopped, also in another process.
+ */
 export class ArchivedCluster {
   readonly home: string = mkdtempSync(join(tmpdir(), 'bzzz-kept-'));
   readonly nodes: readonly TestNode[];
+  readonly #lock: Server;
 
-  /** Creates hosts without data. They are not started until `start` is called. */
-  constructor({ http }: Pick<Expected, 'http'>) {
+  private constructor({ http }: Pick<Expected, 'http'>, lock: Server) {
+    this.#lock = lock;
     this.nodes = HOSTS.map(({ name, port, httpPort }) => {
       const own = join(this.home, name);
       mkdirSync(own, { mode: 0o700 });
@@ -69,8 +91,13 @@ export class ArchivedCluster {
     });
   }
 
-  static unpack(archive: string): ArchivedCluster {
-    const cluster = new ArchivedCluster(expectedOf(archive));
+  /** Creates hosts without data. They are not started until `start` is called. */
+  static async create(options: Pick<Expected, 'http'>): Promise<ArchivedCluster> {
+    return new ArchivedCluster(options, await lockPorts());
+  }
+
+  static async unpack(archive: string): Promise<ArchivedCluster> {
+    const cluster = await ArchivedCluster.create(expectedOf(archive));
     execFileSync('tar', ['-xzf', archive, '-C', cluster.home]);
     for (const [i, { folder }] of HOSTS.entries()) {
       renameSync(join(cluster.home, folder), cluster.node(i).dataDir);
@@ -131,6 +158,7 @@ export class ArchivedCluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
+    this.#lock.close();
     rmSync(this.home, { recursive: true, force: true });
   }
 }

@@ -1,10 +1,10 @@
 /**
  * Allocates free ports for tests. They are below the ephemeral range, so outgoing sockets never
- * take them.
+ * take them, and above the fixed ports of archived-cluster.ts.
  */
 import { createServer, type ListenOptions } from 'node:net';
 
-const FIRST = 20_000;
+const FIRST = 22_000;
 const LAST = 32_000;
 let next = FIRST + (process.pid % 100) * 100;
 
@@ -33,7 +33,8 @@ export async function freePort(): Promise<number> {
   for (let tries = 0; tries < 1_000; tries++) {
     next = next >= LAST ? FIRST : next + 1;
     const port = next;
-    if ((await listens({ port, host: '127.0.0.1' }, false)) && (await isOurs(port))) return port;
+    // Reserve first. Probing another process's port could keep its daemon from listening.
+    if ((await isOurs(port)) && (await listens({ port, host: '127.0.0.1' }, false))) return port;
   }
-  throw new Error('no free port between 20000 and 32000');
+  throw new Error(`no free port between ${FIRST} and ${LAST}`);
 }

@@ -39,7 +39,7 @@ export class Lan {
   #isSplit = false;
 
   constructor(count: number) {
-    this.#prefix = `bz${process.pid % 100_000}`;
+    this.#prefix = `bz${process.pid}`;
     this.#count = count;
     ip('netns', 'add', this.#switch);
     this.#link('add', BRIDGE, 'type', 'bridge', 'mcast_snooping', '0');

@@ -4,9 +4,11 @@
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { copyCheckout } from './checkout.ts';
 import { projectRoot, run } from './cluster.ts';
 import { ScratchSystem } from './scratch-system.ts';
 
@@ -31,13 +33,18 @@ export const SUDO = `sudo() {
 
 export const hasDpkg = (await run('dpkg-deb', ['--version']).catch(() => undefined)) !== undefined;
 
-/** Builds packages into a folder. @returns their paths. */
+/** Builds packages into a folder, from a copy of the checkout. @returns their paths. */
 export function buildPackages(out: string, ...options: readonly string[]): readonly string[] {
-  const script = join(projectRoot, 'scripts/package/deb.ts');
-  const args = [script, '--uncompressed', `--out=${out}`, ...options];
-  return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe' })
-    .trim()
-    .split('\n');
+  const root = mkdtempSync(join(tmpdir(), 'bzzz-checkout-'));
+  try {
+    const script = join(copyCheckout(root), 'scripts/package/deb.ts');
+    const args = [script, '--uncompressed', `--out=${out}`, ...options];
+    return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe' })
+      .trim()
+      .split('\n');
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
 }
 
 export interface ServiceResponse {
