@@ -18,8 +18,9 @@ const many = async (work: () => Promise<void>, runs = RUNS): Promise<number[]> =
 const cluster = await Cluster.start(3);
 try {
   const bare = quantiles(await many(async () => void (await run(process.execPath, ['-e', '0']))));
-  await cluster.founder.json(['status']);
-  const status = quantiles(await many(async () => void (await cluster.founder.json(['status']))));
+  const runStatus = async () => void (await cluster.founder.cli(['status', '--json']));
+  await runStatus();
+  const status = quantiles(await many(runStatus));
   report('status', { ms: status, bare_node_ms: bare.p50, ratio: round(status.p50 / bare.p50) });
 
   const joins: number[] = [];

@@ -64,7 +64,8 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     const path = `/v1/records/get?address=${encodeURIComponent(await put(cluster))}`;
     return () => repeat(100, () => cluster.node(0).get(path));
   },
-  'status-command': async (cluster) => () => repeat(3, () => cluster.node(0).json(['status'])),
+  'status-command': async (cluster) => () =>
+    repeat(3, () => cluster.node(0).cli(['status', '--json'])),
   restart: async (cluster) => async () => {
     await cluster.node(2).kill('SIGTERM');
     await cluster.node(2).start();

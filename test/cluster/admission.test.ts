@@ -146,8 +146,11 @@ describe('membership', () => {
     const away = cluster.node(2);
     await away.kill();
     const joined = await cluster.add();
+    away.spawn();
+    // The time that the program takes to load depends only on the machine.
+    await until('it responds', () => away.get('/v1/status'));
     const started = steadyClock.now();
-    await away.start();
+    await away.ready();
     await until('they see each other', async () =>
       (await joined.json<{ peerId: string; connected: boolean }[]>(['peers'])).some(
         (peer) => peer.peerId === away.peerId && peer.connected,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
+import { untilActive } from '../support/active-key.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
 
@@ -45,6 +46,7 @@ it('hosts with skewed clocks elect a leader, create, use and refresh a key, and 
   await agreedLeader(nodes);
   const make = ['key', 'create', 'main', '--suite', 'ed25519', '--threshold', '3'];
   await founder.json([...make, '--parties', '3']);
+  await untilActive(nodes, 'main');
   const addresses = ['ucxl://leader:slurp@lab:election/current'];
   for (const [i, node] of nodes.entries()) {
     await node.json(['key', 'refresh', 'main']);
@@ -54,10 +56,10 @@ it('hosts with skewed clocks elect a leader, create, use and refresh a key, and 
   for (const node of nodes) {
     for (const address of addresses) {
       const query = new URLSearchParams({ address });
-      const found = await until(`${address} at ${node.name}`, () =>
-        node.get<{ stale: boolean }>(`/v1/records/resolve?${query}`),
-      );
-      expect(found.stale, `${address} at ${node.name}`).toBe(false);
+      await until(`${address} is current at ${node.name}`, async () => {
+        const { stale } = await node.get<{ stale: boolean }>(`/v1/records/resolve?${query}`);
+        return !stale;
+      });
     }
   }
 });

@@ -335,6 +335,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await inventory.getByLabel('State').selectOption('Revoked');
     await inventory.getByText(/^5 of /).waitFor();
     await inventory.getByRole('searchbox').fill('WEB-8');
-    await expect.poll(() => inventory.locator('.name').allTextContents()).toEqual(['web-8000.lab']);
+    await inventory.getByText(/^1 of /).waitFor();
+    expect(await inventory.locator('.name').allTextContents()).toEqual(['web-8000.lab']);
   });
 });

@@ -4,18 +4,21 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { bzzzPath } from '../support/cluster.ts';
+import { steadyClock } from '../support/steady-clock.ts';
 
 const run = promisify(execFile);
 
 it('the demo prints progress at least every 5 s, succeeds, and leaves a cluster running', async () => {
   const child = spawn(bzzzPath, ['demo', '--keep'], { stdio: ['ignore', 'pipe', 'inherit'] });
   let text = '';
-  let last = performance.now();
+  // The first gap is not measured, because it includes the start of Node.
+  let last: number | undefined;
   let longest = 0;
   child.stdout.on('data', (chunk) => {
     text += chunk;
-    longest = Math.max(longest, performance.now() - last);
-    last = performance.now();
+    const now = steadyClock.now();
+    longest = Math.max(longest, now - (last ?? now));
+    last = now;
   });
   expect(await once(child, 'close')).toEqual([0, null]);
   expect(text).toMatch(/\nDone in [\d.]+ s\n/);

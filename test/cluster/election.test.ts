@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { fromHex } from '../../src/base/bytes.ts';
 import { verifyLeaderCertificate } from '../../src/election/record/certificate.ts';
 import { openLeaderHead } from '../../src/election/record/head.ts';
@@ -31,8 +31,12 @@ interface Failed {
   readonly error: { readonly code: string; readonly why?: string };
 }
 
-let cluster: Cluster;
-afterEach(() => cluster?.stop());
+/** Starts a cluster for one test. */
+async function startCluster(size: number, env: NodeJS.ProcessEnv = {}): Promise<Cluster> {
+  const cluster = await Cluster.start(size, env);
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
 
 const MANUAL = { BZZZ_AUTO_PROMOTE: 'false' };
 const statusOf = (node: TestNode): Promise<Status> => node.get<Status>('/v1/status');
@@ -49,9 +53,26 @@ async function failing(
   return { ...(JSON.parse(stdout) as Failed), exit: code };
 }
 
+const OFF = { BZZZ_ELECTION_ENABLED: 'false' };
+
+async function signAndResolve(by: TestNode, observerNode: TestNode, key: string): Promise<void> {
+  const create = ['key', 'create', key, '--suite', 'ed25519', '--threshold', '2'];
+  const made = await by.json<{ address: string }>([...create, '--parties', '3']);
+  const signed = await by.json<{ signature: string; address: string }>([
+    ...['sign', key, '--message', `by ${key}`],
+  ]);
+  expect(signed.signature).toHaveLength(128);
+  for (const address of [made.address, signed.address]) {
+    await until(`${address} on ${observerNode.name}`, async () => {
+      const { size } = await observerNode.json<{ size: number }>(['resolve', address]);
+      return size > 64;
+    });
+  }
+}
+
 describe('a growing cluster', () => {
   it('a lone founder elects itself and warns that there is only one voter', async () => {
-    cluster = await Cluster.start(1);
+    const cluster = await startCluster(1);
     const { founder } = cluster;
     await agreedLeader([founder]);
     const leader = await founder.json<Record<string, unknown>>(['leader']);
@@ -61,24 +82,8 @@ describe('a growing cluster', () => {
     expect((await founder.cli(['status'])).stdout).toMatch(/\b(1|one) voter/);
   });
 
-  it('three daemons become voters automatically and agree on the leader', async () => {
-    cluster = await Cluster.start(3);
-    const roster = await haveVoters(cluster.nodes, 3);
-    const { node, term } = await agreedLeader(cluster.nodes);
-    for (const target of cluster.nodes) {
-      const { leader, warnings } = await statusOf(target);
-      expect(leader).toEqual({ peerId: node.peerId, term });
-      expect(warnings).toEqual([]);
-      const view = await target.json<{ peerId: string; term: number; votes: string[] }>(['leader']);
-      expect(view).toMatchObject({ peerId: node.peerId, term });
-      expect(view.votes.length).toBeGreaterThan(0);
-      expect(votersIn(roster)).toEqual(expect.arrayContaining(view.votes));
-    }
-    await oneChain(cluster.nodes);
-  });
-
   it('five daemons become voters, and a sixth remains a non-voting member', async () => {
-    cluster = await Cluster.start(6);
+    const cluster = await startCluster(6);
     await haveVoters(cluster.nodes, 5);
     await agreedLeader(cluster.nodes);
     await sleep(2_000);
@@ -86,7 +91,7 @@ describe('a growing cluster', () => {
   });
 
   it('two or four voters cause a warning', async () => {
-    cluster = await Cluster.start(4, MANUAL);
+    const cluster = await startCluster(4, MANUAL);
     for (const [i, few] of [
       [1, /\b(2|two) voters/],
       [2, undefined],
@@ -103,7 +108,7 @@ describe('a growing cluster', () => {
 
 describe('cold start', () => {
   it('E2, E6: five hosts that restart together elect one leader in a newer term and accept changes', async () => {
-    cluster = await Cluster.start(5);
+    const cluster = await startCluster(5);
     await haveVoters(cluster.nodes, 5);
     const before = await agreedLeader(cluster.nodes);
     await Promise.all(cluster.nodes.map((node) => node.kill()));
@@ -125,11 +130,53 @@ describe('cold start', () => {
   });
 });
 
-describe('the leader record', () => {
+describe('BZZZ_ELECTION_ENABLED=false', () => {
+  it('a lone voter admits hosts, and key generation, signing and resolving work', async () => {
+    const cluster = await startCluster(3, OFF);
+    const observerNode = await cluster.add('observer');
+    await cluster.meshed();
+    await signAndResolve(cluster.node(1), observerNode, 'quiet');
+    for (const node of cluster.nodes) {
+      expect(await statusOf(node)).toMatchObject({ leader: null, ready: true });
+      expect((await failing(node, ['leader'])).exit).toBe(5);
+    }
+    expect(votersIn(await rosterOf(observerNode))).toEqual([cluster.founder.peerId]);
+  });
+});
+
+describe('three daemons and an observer', () => {
+  let cluster: Cluster;
+  let observerNode: TestNode;
+  beforeAll(async () => {
+    cluster = await Cluster.start(3);
+    observerNode = await cluster.add('observer');
+  });
+  beforeEach(async () => {
+    for (const node of cluster.nodes) if (!node.running) await node.start();
+    await cluster.meshed();
+    await haveVoters(cluster.nodes, 3);
+  });
+  afterAll(() => cluster?.stop());
+
+  it('become voters automatically and agree on the leader', async () => {
+    const roster = await haveVoters(cluster.nodes, 3);
+    const { node, term } = await agreedLeader(cluster.nodes);
+    for (const target of cluster.nodes.slice(0, 3)) {
+      const { leader, warnings } = await statusOf(target);
+      expect(leader).toEqual({ peerId: node.peerId, term });
+      expect(warnings).toEqual([]);
+      const view = await target.json<{ peerId: string; term: number; votes: string[] }>(['leader']);
+      expect(view).toMatchObject({ peerId: node.peerId, term });
+      expect(view.votes.length).toBeGreaterThan(0);
+      expect(votersIn(roster)).toEqual(expect.arrayContaining(view.votes));
+    }
+    await oneChain(cluster.nodes);
+  });
+
   const ADDRESS = 'ucxl://leader:slurp@lab:election/current';
 
-  /** Rebuilds the roster chain from an observer's data, as an outside verifier would. */
-  async function offlineChain(observerNode: TestNode): Promise<Chain> {
+  /** Rebuilds the roster chain from the observer's data, as an outside verifier would. */
+  async function offlineChain(): Promise<Chain> {
     const genesis = new Uint8Array(readFileSync(join(observerNode.dataDir, 'genesis.cbor')));
     const entries = await chainOf(observerNode);
     const { chain } = extendChain(
@@ -139,10 +186,7 @@ describe('the leader record', () => {
     return chain;
   }
 
-  it('resolves on an observer, verifies offline, and is replaced after a failover', async () => {
-    cluster = await Cluster.start(3);
-    const observerNode = await cluster.add('observer');
-    await haveVoters(cluster.nodes, 3);
+  it('publish a leader record that resolves on an observer, verifies offline, and is replaced after a failover', async () => {
     const recordOf = (term: number) =>
       until(`the record of term ${term}`, async () => {
         const address = encodeURIComponent(ADDRESS);
@@ -150,7 +194,7 @@ describe('the leader record', () => {
           `/v1/records/get?address=${address}`,
         );
         const head = fromHex(bytes) ?? new Uint8Array();
-        const { certificate, verified } = openLeaderHead(head, await offlineChain(observerNode));
+        const { certificate, verified } = openLeaderHead(head, await offlineChain());
         return verified.term >= term ? { certificate, verified } : undefined;
       });
     const first = await agreedLeader(cluster.nodes);
@@ -162,7 +206,7 @@ describe('the leader record', () => {
     const second = await agreedLeader(rest);
     const after = await recordOf(second.term);
     expect(after.verified).toMatchObject({ term: second.term, leader: second.node.peerId });
-    const chain = await offlineChain(observerNode);
+    const chain = await offlineChain();
     expect(verifyLeaderCertificate(after.certificate, chain).voters.length).toBeGreaterThan(1);
     // Negative controls: an altered byte, and a chain that does not match the votes.
     const altered = after.certificate.slice();
@@ -174,42 +218,8 @@ describe('the leader record', () => {
       /is from roster epoch \d+, but this host is at epoch 0/,
     );
   });
-});
 
-describe('BZZZ_ELECTION_ENABLED=false', () => {
-  const OFF = { BZZZ_ELECTION_ENABLED: 'false' };
-
-  async function signAndResolve(by: TestNode, observerNode: TestNode, key: string): Promise<void> {
-    const create = ['key', 'create', key, '--suite', 'ed25519', '--threshold', '2'];
-    const made = await by.json<{ address: string }>([...create, '--parties', '3']);
-    const signed = await by.json<{ signature: string; address: string }>([
-      ...['sign', key, '--message', `by ${key}`],
-    ]);
-    expect(signed.signature).toHaveLength(128);
-    for (const address of [made.address, signed.address]) {
-      await until(`${address} on ${observerNode.name}`, async () => {
-        const { size } = await observerNode.json<{ size: number }>(['resolve', address]);
-        return size > 64;
-      });
-    }
-  }
-
-  it('a lone voter admits hosts, and key generation, signing and resolving work', async () => {
-    cluster = await Cluster.start(3, OFF);
-    const observerNode = await cluster.add('observer');
-    await cluster.meshed();
-    await signAndResolve(cluster.node(1), observerNode, 'quiet');
-    for (const node of cluster.nodes) {
-      expect(await statusOf(node)).toMatchObject({ leader: null, ready: true });
-      expect((await failing(node, ['leader'])).exit).toBe(5);
-    }
-    expect(votersIn(await rosterOf(observerNode))).toEqual([cluster.founder.peerId]);
-  });
-
-  it('with three voters, roster changes fail with a clear error and everything else works', async () => {
-    cluster = await Cluster.start(3);
-    const observerNode = await cluster.add('observer');
-    await haveVoters(cluster.nodes, 3);
+  it('refuse roster changes with a clear error if elections are disabled, and everything else works', async () => {
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
     for (const node of cluster.nodes) node.setEnv(OFF);
     await Promise.all(cluster.nodes.map((node) => node.start()));

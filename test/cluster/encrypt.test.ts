@@ -311,6 +311,10 @@ it('waits for approval, and reports the decision', async () => {
 it('encrypts without a quorum, but not to a retired key', async () => {
   await a.post('/v1/keys/other/retire');
   await b.kill();
+  await until('the other holder is offline', async () => {
+    const peers = await a.get<{ connected: boolean }[]>('/v1/peers');
+    return !peers.some(({ connected }) => connected);
+  });
   expect((await bzzz('encrypt other')).stderr).toContain('which is retired');
   for (const key of ['box', 'small']) {
     const file = await output(`encrypt ${key}`, 'hi');

@@ -42,7 +42,8 @@ describe('when discovery is down', () => {
     const created = founder.cli(create);
     const waiting = await until('the key waits', async () => {
       const [first] = await founder.get<EnrollmentView[]>('/v1/sessions/gatherings');
-      return first;
+      // The enrollment is listed before its own host has been counted.
+      return first !== undefined && first.have > 0 && first;
     });
     expect(waiting).toMatchObject({ name: 'late', need: 3, have: 1, joined: [] });
     for (const node of [second, third]) {

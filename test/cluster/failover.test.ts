@@ -1,6 +1,7 @@
 /** Leader failover with real daemons: clean shutdown, crash and permanent loss. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
+import { untilActive } from '../support/active-key.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
   agreedLeader,
@@ -168,6 +169,7 @@ describe('permanent loss of a host', () => {
     await cluster.meshed();
     const create = ['key', 'create', 'heirs', '--suite', 'ed25519', '--threshold', '2'];
     await added.json([...create, '--parties', '3']);
+    await untilActive(nodes, 'heirs');
     await successor.json(['sign', 'heirs', '--message', 'without the founder']);
     await oneChain(nodes);
   });

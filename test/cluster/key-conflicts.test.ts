@@ -73,8 +73,10 @@ it('`key resolve` gives both sides of a fork the rules of the chosen host', asyn
     expect.stringContaining('more holders must consent'),
   ]);
   expect(await b.json(resolve)).toMatchObject({ state: 'done' });
-  const all = await Promise.all(cluster.nodes.map((node) => show(node)));
-  expect(new Set(all.map(({ configHash }) => configHash)).size).toBe(1);
+  const all = await until('all hosts have the same configuration', async () => {
+    const views = await Promise.all(cluster.nodes.map((node) => show(node)));
+    return new Set(views.map(({ configHash }) => configHash)).size === 1 && views;
+  });
   expect(all.map(({ limits }) => limits.perMinute)).toEqual([60, 60, 60, 60]);
   expect(await a.json(['key', 'refresh', 'release'])).toMatchObject({ epoch: 1 });
 });

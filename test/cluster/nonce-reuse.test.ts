@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterId } from '../../src/base/brands.ts';
 import { isTerminal } from '../../src/mpc/sessions/fold.ts';
 import type { SessionState } from '../../src/mpc/types.ts';
+import { untilActive } from '../support/active-key.ts';
 import { Cluster, TestNode, until } from '../support/cluster.ts';
 import { collectShares, tapped } from '../support/frames/frames.ts';
 import { freePort } from '../support/free-port.ts';
@@ -27,7 +28,7 @@ beforeAll(async () => {
   ({ clusterId } = await cluster.founder.get<{ clusterId: ClusterId }>('/v1/status'));
   const make = ['key', 'create', 'main', '--suite', 'ed25519', '--threshold', '2'];
   await cluster.founder.json([...make, '--parties', '3']);
-  await keyIsActive();
+  await untilActive(cluster.nodes, 'main');
 });
 afterAll(async () => {
   if (twin?.running) await twin.kill();
@@ -35,21 +36,12 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-async function keyIsActive(): Promise<void> {
-  for (const node of cluster.nodes) {
-    await until(`the key is active on ${node.name}`, async () => {
-      const { status } = await node.get<{ status: string }>('/v1/keys/main');
-      return status === 'active';
-    });
-  }
-}
-
 /** Requests a signature. It may fail with an error while two hosts have the same identity. */
-async function sign(node: TestNode): Promise<string> {
+async function sign(node: TestNode, timeoutMs?: number): Promise<string> {
   const message = `text ${texts++}`;
-  const body = { key: 'main', message, encoding: 'utf8', fresh: true, timeoutMs: 8_000 };
+  const body = { key: 'main', message, encoding: 'utf8', fresh: true, timeoutMs };
   try {
-    await node.post('/v1/sign', body);
+    await node.post('/v1/sign', body, 120_000);
     signatures++;
     return 'signed';
   } catch (error) {
@@ -59,8 +51,9 @@ async function sign(node: TestNode): Promise<string> {
   }
 }
 
-const burst = async (nodes: readonly TestNode[], each = 4): Promise<readonly string[]> =>
-  Promise.all(nodes.flatMap((node) => Array.from({ length: each }, () => sign(node))));
+/** @param timeoutMs shortens the wait for requests that are allowed to fail. */
+const burst = async (nodes: readonly TestNode[], timeoutMs?: number): Promise<readonly string[]> =>
+  Promise.all(nodes.flatMap((node) => Array.from({ length: 4 }, () => sign(node, timeoutMs))));
 
 /** Copies a directory with its owners and modes, as when cloning a host. */
 const copyDisk = (from: string, to: string): void => void execFileSync('cp', ['-a', from, to]);
@@ -133,7 +126,7 @@ it('N1: no nonce is reused when two copies of a data directory run concurrently'
   // The other hosts connect to either instance. The second instance may be isolated.
   await cluster.meshed(300_000, [a, c]);
   const ends: string[] = [];
-  for (let round = 0; round < 3; round++) ends.push(...(await burst([a, b, copy, c])));
+  for (let round = 0; round < 3; round++) ends.push(...(await burst([a, b, copy, c], 8_000)));
   console.log(`copied: ${signed(ends)} of ${ends.length} requests signed`);
   await copy.kill();
   await restartBlamedHosts();
@@ -172,7 +165,7 @@ it('N1: no nonce is reused after a restore, while other hosts still have its com
   await c.start();
   await cluster.meshed();
   // A restored host refuses to sign until both other holders have confirmed the key.
-  await keyIsActive();
+  await untilActive(cluster.nodes, 'main');
   const ends = await burst(cluster.nodes);
   expect(ends).toEqual(ends.map(() => 'signed'));
   await expectOneShareEach('restored', a);

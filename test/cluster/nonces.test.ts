@@ -56,14 +56,15 @@ async function signWith(
   count: number,
 ): Promise<readonly PromiseSettledResult<unknown>[]> {
   writeFileSync(join(cheat.home, way), '');
-  const requests = Array.from({ length: count }, (_, i) => sign(cheat, `${way} ${i}`));
+  const requests = Array.from({ length: count }, (_, i) => sign(cheat, `${way} ${i}`, 10_000));
   const ends = await Promise.allSettled(requests);
   rmSync(join(cheat.home, way));
   return ends;
 }
 
-async function sign(node: TestNode, message: string): Promise<void> {
-  const body = { key: keyName, message, encoding: 'utf8', fresh: true, timeoutMs: 10_000 };
+/** @param timeoutMs shortens the wait for requests that are allowed to fail. */
+async function sign(node: TestNode, message: string, timeoutMs?: number): Promise<void> {
+  const body = { key: keyName, message, encoding: 'utf8', fresh: true, timeoutMs };
   responses.push(JSON.stringify(await node.post('/v1/sign', body)));
 }
 

@@ -1,6 +1,7 @@
 /** All hosts are offline for a week and then restart together. */
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
+import { untilActive } from '../support/active-key.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { haveVoters } from '../support/election.ts';
 
@@ -36,6 +37,7 @@ it('A3: after a week offline, self-certifying records resolve and no stale head 
   const { address: certificate } = await n1.json<{ address: string }>([
     ...['key', 'create', 'old', '--suite', 'ed25519', '--threshold', '2', '--parties', '3'],
   ]);
+  await untilActive(cluster.nodes, 'old');
   const message = ['--message', 'signed a week ago'];
   const { address: result, signature } = await n2.json<{ address: string; signature: string }>([
     ...['sign', 'old', ...message],

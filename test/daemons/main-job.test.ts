@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { untilActive } from '../support/active-key.ts';
 import {
   bzzzPath,
   type Cluster,
@@ -97,6 +98,7 @@ describe('five daemons and an observer', () => {
         ...['--threshold', '3', '--parties', '5'],
       ]);
     expect(key.parties.map((party) => party.index)).toEqual([1, 2, 3, 4, 5]);
+    await untilActive(cluster.nodes.slice(0, 5), 'release');
     for (const node of cluster.nodes) {
       const seen = await until(`key on ${node.name}`, () =>
         node.json<Key>(['key', 'show', 'release']).catch(() => undefined),
@@ -182,6 +184,7 @@ describe('five daemons and an observer', () => {
         ...['--threshold', '2', '--parties', '3'],
       ]);
     const node = byIndex(tr, 1);
+    await untilActive([node], 'coins');
     const digest = createHash('sha256').update('a transaction').digest('hex');
     const { signature, publicKey } = await node.json<Signed>(['sign', 'coins', '--hex', digest]);
     const bytes = (hex: string) => new Uint8Array(Buffer.from(hex, 'hex'));

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { RESULT_BATCH_MS } from '../../src/mpc/protocols/sign/result-batches.ts';
+import { untilActive } from '../support/active-key.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 
@@ -27,6 +28,7 @@ beforeAll(async () => {
       ...['key', 'create', 'edge', '--suite', 'ed25519', '--threshold', '2', '--parties', '3'],
       ...['--participants', participants],
     ]);
+  await untilActive(cluster.nodes.slice(0, 3), 'edge');
 });
 
 interface Session {

@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { inProcess } from '../cli/harness.ts';
-import { type Cluster, type TestNode, until } from '../support/cluster.ts';
+import { untilActive } from '../support/active-key.ts';
+import type { Cluster, TestNode } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { failureOf, isMissing, SIGNING_TOOLS, type Signed } from '../support/signing-tools.ts';
 
@@ -73,7 +74,7 @@ describe.each(SIGNING_TOOLS)('$program', (tool) => {
 it('every requester exports the same OpenPGP key', async () => {
   const texts = new Set<string>();
   for (const host of [0, 1, 2].map((i) => cluster.node(i))) {
-    await until(`${host.name} knows the key`, () => host.get(`/v1/keys/${KEY}`));
+    await untilActive([host], KEY);
     const args = ['key', 'export', KEY, '--format', 'openpgp'];
     texts.add((await host.json<{ text: string }>(args)).text);
   }

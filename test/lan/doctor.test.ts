@@ -6,6 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, projectRoot, TestNode, until } from '../support/cluster.ts';
 import { type Findings, runDoctor } from '../support/diagnosis.ts';
@@ -188,6 +189,8 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       ip(JOINER, 'neigh', 'flush', 'nud', 'permanent');
       rmSync(joiner.dataDir, { recursive: true });
       await joiner.json(['join', invitation]);
+      // Let the invitation expire, however fast the daemon starts.
+      await sleep(1_500);
       joiner.spawn();
       await until('it is refused', async () => {
         const { warnings } = await joiner.get<{ warnings: string[] }>('/v1/status');

@@ -64,11 +64,17 @@ describe.skipIf(missing !== undefined)('versioned addresses', () => {
   it('writes on both sides of a partition converge after healing, and none is lost', async () => {
     const [a, b, ...others] = cluster.nodes as [TestNode, TestNode, ...TestNode[]];
     await put(a, 'before');
+    for (const node of cluster.nodes) {
+      await until(
+        `${node.name} has the first version`,
+        async () => (await read(node)) === 'before',
+      );
+    }
     lan.split([0, 1]);
     await put(a, 'by two');
     await put(others[0]!, 'by three');
     await put(others[1]!, 'by three again');
-    expect(await read(b)).toBe('by two');
+    await until('the minority reads its own write', async () => (await read(b)) === 'by two');
     lan.heal();
     await until('all are connected', async () => {
       for (const node of cluster.nodes) {
@@ -147,7 +153,9 @@ describe.skipIf(missing !== undefined)('versioned addresses', () => {
     const [a, b] = cluster.nodes as [TestNode, TestNode];
     const address = 'ucxl://shared:notes@lab:old/page';
     await put(a, 'once', address);
+    await until('the other host has it', () => read(b, address));
     await b.json(['rm', address]);
+    await until('the deletion has arrived', async () => (await history(a, address)).length === 2);
     await expect(read(a, address)).rejects.toThrow('was deleted');
     expect(await read(a, address.replace('/page', '/*~1/page'))).toBe('once');
   });

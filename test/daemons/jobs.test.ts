@@ -1,7 +1,8 @@
 /** Kills the leader while fifty jobs are in progress. Each job must complete exactly once. */
 import { afterEach, expect, it } from 'vitest';
-import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { agreedLeader, haveVoters } from '../support/election.ts';
+import { type TestNode, until } from '../support/cluster.ts';
+import { agreedLeader } from '../support/election.ts';
+import { sharedCluster } from '../support/shared-cluster.ts';
 
 interface Job {
   readonly id: string;
@@ -12,12 +13,8 @@ interface Job {
 
 const JOBS = 50;
 
-let cluster: Cluster;
 const following = new AbortController();
-afterEach(async () => {
-  following.abort();
-  await cluster?.stop();
-});
+afterEach(() => following.abort());
 
 /** Collects a host's job events in `seen`, so that they are available after the host is killed. */
 async function follow(node: TestNode, seen: [kind: string, id: string, where: string][]) {
@@ -34,18 +31,18 @@ async function follow(node: TestNode, seen: [kind: string, id: string, where: st
 }
 
 it('fifty jobs that are open when the leader dies each complete exactly once', async () => {
-  cluster = await Cluster.start(3);
-  await haveVoters(cluster.nodes, 3);
+  const cluster = await sharedCluster();
+  const nodes = cluster.nodes.slice(0, 5);
   const { address } = await cluster.founder.json<{ address: string }>([
     ...['key', 'create', 'kept', '--suite', 'ed25519', '--threshold', '2', '--parties', '3'],
   ]);
-  for (const node of cluster.nodes) {
+  for (const node of nodes) {
     await until('the key is there', () => node.json(['key', 'show', 'kept']));
   }
-  const { node: leader, term: oldTerm } = await agreedLeader(cluster.nodes);
-  const rest = cluster.nodes.filter((node) => node !== leader);
+  const { node: leader, term: oldTerm } = await agreedLeader(nodes);
+  const rest = nodes.filter((node) => node !== leader);
   const seen: [kind: string, id: string, where: string][] = [];
-  const followers = cluster.nodes.map((node) => follow(node, seen));
+  const followers = nodes.map((node) => follow(node, seen));
 
   const count = (kind: string, id: string): number =>
     seen.filter(([k, i]) => k === kind && i === id).length;

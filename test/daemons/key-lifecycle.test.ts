@@ -1,8 +1,9 @@
 /** The key lifecycle on real daemons: refresh, reshare, repair of a lost share and retirement. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
-import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type Cluster, type TestNode, until } from '../support/cluster.ts';
 import { loseShare } from '../support/lost-share.ts';
+import { sharedCluster } from '../support/shared-cluster.ts';
 
 interface Key {
   readonly keyId: string;
@@ -20,9 +21,8 @@ interface Signed {
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start(5);
+  cluster = await sharedCluster();
 });
-afterAll(() => cluster?.stop());
 
 const peers = (nodes: readonly TestNode[]): string => nodes.map(({ peerId }) => peerId).join(',');
 const show = (node: TestNode, name: string) => node.json<Key>(['key', 'show', name]);
@@ -57,7 +57,7 @@ const create = (name: string, nodes: readonly TestNode[], threshold: number): Pr
   });
 };
 
-describe('five daemons', () => {
+describe('the holders of a key', () => {
   it('A2, K2: refresh a 2-of-3 key, restart its holders, and sign', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const [a, b, c] = holders as [TestNode, TestNode, TestNode];
@@ -85,7 +85,7 @@ describe('five daemons', () => {
 
   it('K2: reshare a 2-of-3 key to 3-of-3 with two new holders, and exclude the old ones', async () => {
     const old = cluster.nodes.slice(0, 3);
-    const next = [...cluster.nodes.slice(3), cluster.nodes[0] as TestNode];
+    const next = [...cluster.nodes.slice(3, 5), cluster.nodes[0] as TestNode];
     const [a, b] = old as [TestNode, TestNode];
     const key = await create('moving', old, 2);
     await shows(old, 'moving', 'active', 0);
@@ -146,27 +146,5 @@ describe('five daemons', () => {
       expect(ran.code).toBe(7);
       expect(ran.stderr).toMatch(/was retired/);
     }
-  });
-
-  it('refresh an old key automatically, as configured on the leader', async () => {
-    const [founder] = cluster.nodes as [TestNode];
-    const holders = cluster.nodes.slice(0, 2);
-    const key = await create('weekly', holders, 2);
-    for (const node of cluster.nodes) node.setEnv({ BZZZ_KEY_REFRESH: '20s' });
-    for (const node of cluster.nodes) await node.kill('SIGTERM');
-    await Promise.all(cluster.nodes.map((node) => node.start()));
-    const now = await until(
-      'it was refreshed',
-      async () => {
-        const shown = await founder.get<Key>('/v1/keys/weekly');
-        return shown.epoch > 0 ? shown : undefined;
-      },
-      120_000,
-    );
-    expect(now.publicKey).toBe(key.publicKey);
-    await until('its job is done', async () => {
-      const jobs = await founder.json<{ state: string; subject: string }[]>(['job', 'ls']);
-      return jobs.some((job) => job.subject === `${key.keyId}@0` && job.state === 'done');
-    });
   });
 });

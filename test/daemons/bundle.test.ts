@@ -2,17 +2,18 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { reveal } from '../../src/mpc/secret.ts';
-import { Cluster } from '../support/cluster.ts';
+import { untilActive } from '../support/active-key.ts';
+import type { Cluster } from '../support/cluster.ts';
+import { sharedCluster } from '../support/shared-cluster.ts';
 import { storedShare } from '../support/stored-share.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start(2);
+  cluster = await sharedCluster();
 });
-afterAll(() => cluster?.stop());
 
 /** Returns the text encodings in which the bytes could appear. */
 const encodingsOf = (bytes: Uint8Array): readonly string[] => {
@@ -23,8 +24,18 @@ const encodingsOf = (bytes: Uint8Array): readonly string[] => {
 it('the bundle has all sections and no share, key, invitation, passphrase or message', async () => {
   const node = cluster.node(1);
   const message = 'canary of a message';
-  const requestArgs = ['--threshold', '2', '--parties', '2', '--purpose', 'canary of a purpose'];
+  const holders = [cluster.founder, node];
+  const participants = holders.map(({ peerId }) => peerId).join(',');
+  const requestArgs = [
+    '--threshold',
+    '2',
+    '--participants',
+    participants,
+    '--purpose',
+    'canary of a purpose',
+  ];
   const key = await node.json<{ keyId: KeyId }>(['key', 'create', 'packed', ...requestArgs]);
+  await untilActive(holders, 'packed');
   await node.json(['sign', 'packed', '--message', message]);
   const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
   const { clusterId } = await node.json<{ clusterId: ClusterId }>(['status']);

@@ -7,23 +7,26 @@ import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
-import { agree, type } from '../support/doc-shell.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
+import { bzzzPath, type Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
+import { sharedCluster } from '../support/shared-cluster.ts';
 
 const PAGE = 'handbook/oncall.md';
+/** Replaces the guide's key name, which another file of the shared cluster uses. */
+const KEY = 'tool-release';
 
 let cluster: Cluster;
 let n1: TestNode;
 let n2: TestNode;
 let n3: TestNode;
 beforeAll(async () => {
-  cluster = await Cluster.start(5);
+  cluster = await sharedCluster();
   n1 = cluster.node(0);
   n2 = cluster.node(1);
   n3 = cluster.node(2);
 });
-afterAll(() => cluster?.stop());
 
 const program = (path: string, lines: string): void => {
   writeFileSync(path, `#!/bin/sh -e\n${lines}\n`);
@@ -167,15 +170,24 @@ describe('configuration that hosts watch', () => {
 
 describe('signed releases', () => {
   it('are installed only if three of five hosts approved them', async () => {
-    await type(n1, `${steps('uses:key')}mkdir -p tool\necho 1.2 > tool/version`);
+    await type(
+      n1,
+      `${steps('uses:key', { 'create release': `create ${KEY}`, 'export release': `export ${KEY}` })}mkdir -p tool\necho 1.2 > tool/version`,
+    );
     await type(n1, 'tar -czf tool-1.2.tar.gz tool');
-    const signed = type(n1, steps('uses:sign'));
-    await Promise.all([agree(n2), agree(n3)]);
+    const signed = type(n1, steps('uses:sign', { release: KEY }));
+    for (const node of [n2, n3]) {
+      const { sessionId } = await until(`${node.name} is asked`, async () => {
+        const sessions = await node.get<SessionResponse[]>('/v1/sessions');
+        return sessions.find(({ key, approval }) => key === KEY && approval?.state === 'waiting');
+      });
+      await node.json(['session', 'approve', sessionId]);
+    }
     expect(await signed).toMatch(/^signature +\w{128}$/m);
     const listed = await type(n1, steps('uses:release'));
     const [, BUILD = ''] = /ucxl:\/\/n-(\w+):release@lab:tool\/1.2\/\S+\.sig$/m.exec(listed) ?? [];
 
-    const machine = await cluster.add('observer');
+    const machine = cluster.node(5);
     writeFileSync(join(machine.home, 'release.pem'), readFileSync(join(n1.home, 'release.pem')));
     const filled = { 'n-BUILD': `n-${BUILD}`, '/opt': machine.home };
     const install = steps('uses:install', filled);
