@@ -483,7 +483,9 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
 
   it('loses nothing on a host that is downgraded', async () => {
     const results = [...stored.values()].filter(({ node }) => node === c);
-    expect(results).toHaveLength([...keys.values()].filter(({ holders }) => holders.includes(c)).length);
+    expect(results).toHaveLength(
+      [...keys.values()].filter(({ holders }) => holders.includes(c)).length,
+    );
     // The host starts alone, so everything that it reports comes from its own disk.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
     c.program = old.program;
