@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { ed25519, x25519 } from '@noble/curves/ed25519.js';
 import { p256 } from '@noble/curves/nist.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { CreateKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
@@ -79,6 +79,16 @@ function withhold({ net }: TestCluster, faulty: TestNode): void {
       ? 'drop'
       : 'pass';
 }
+
+it('selects the importing host as a holder, even if it is a last choice', async () => {
+  const { a, bring } = await start(4);
+  const { eligible } = a.deps.pool;
+  vi.spyOn(a.deps.pool, 'eligible').mockImplementation((suite, role) =>
+    eligible(suite, role).map((one) => ({ ...one, isLastChoice: one.peerId === a.peerId })),
+  );
+  const { parties } = await bring({ parties: 3 });
+  expect(parties.map(({ peerId }) => peerId)).toContain(a.peerId);
+});
 
 it('keeps the public key in every suite, and signs for it', async () => {
   const { b, bring, active } = await start();
