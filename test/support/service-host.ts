@@ -39,7 +39,7 @@ export function buildPackages(out: string, ...options: readonly string[]): reado
   try {
     const script = join(copyCheckout(root), 'scripts/package/deb.ts');
     const args = [script, '--uncompressed', `--out=${out}`, ...options];
-    return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe' })
+    return execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8', stdio: 'pipe' })
       .trim()
       .split('\n');
   } finally {
