@@ -355,17 +355,20 @@ describe('a member that claims to hold content', () => {
     const [writer, holder] = nodes as [BlockNode, BlockNode];
     const content = randomContent('proven once', MIB);
     const { root } = await writer.blocks.add([content]);
-    let proof: BlockResponse | undefined;
-    holder.serve = changing(holder, (frame) => {
-      if (frame.t === 'proof') proof = frame;
-      return frame;
-    });
+    let proof: Uint8Array = EMPTY;
+    holder.serve = (peer, stream) => {
+      const write = (frame: Uint8Array): Promise<void> => {
+        if (decodeBlockResponse(frame).t === 'proof') proof = frame;
+        return stream.write(frame);
+      };
+      return holder.blocks.accept(peer, { ...stream, write });
+    };
     expect((await writer.blocks.ensure(root)).holders).toContain(holder.id);
 
     await holder.blocks.drop(root);
     holder.serve = async (_peer, stream) => {
       await stream.read();
-      await stream.write(encodeBlockFrame(proof!));
+      await stream.write(proof);
     };
     await writer.blocks.add([content]);
     expect((await writer.blocks.ensure(root)).holders).toEqual([writer.id]);
