@@ -72,7 +72,7 @@ const RESPONSE_TIMEOUT_MS = 30_000;
  */
 const ALLOWANCE_MS = { initial: 300_000, perRequest: 2_000 } as const;
 /** The pause after each offer, which keeps the requests within their budget. */
-export const OFFER_PAUSE_MS = 20;
+const OFFER_PAUSE_MS = 20;
 /** A record that the peer has evicted or has no space for is not sent again for this long. */
 const DECLINED_MS = 24 * 3_600_000;
 /** After the peer has declined this many records in a pass, it gets no more evictable ones. */
