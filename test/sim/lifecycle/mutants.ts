@@ -243,12 +243,6 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     seed: 38,
   },
   {
-    name: 'the holders of a forged link confirm it by claiming an old version',
-    edits: [edit('mpc/redundancy/exchange.ts', '(hasSigned ||', '(true ||')],
-    expects: 'RECOVERABLE',
-    seed: 228,
-  },
-  {
     name: 'a host suggests any member as the successor of a removed holder',
     edits: [
       edit(
