@@ -334,6 +334,21 @@ describe('the removal of a user', () => {
     expect(revoked()).toEqual([]);
   });
 
+  it('spares a server certificate if all hosts list a client certificate with its serial', async () => {
+    const { a, b, c, issue, remove, revoked } = await setUp();
+    const serial = await issue('bob', ['server']);
+    for (const { ca } of [a, b, c]) {
+      const search = ca.search.bind(ca);
+      ca.search = async (...args) => {
+        const { entries, ...rest } = await search(...args);
+        const twin = { ...entries[0]!, id: 'f'.repeat(64), role: 'client' as const };
+        return { ...rest, entries: [...entries, twin] };
+      };
+    }
+    expect((await remove('bob')).problems).toEqual([expect.stringContaining(serial)]);
+    expect(revoked()).toEqual([]);
+  });
+
   it("revokes nothing on the word of a host that makes the others' searches fail", async () => {
     const { a, b, c, lies, issue, remove, revoked } = await setUp();
     const [real] = a.ca.state.inventory.bySerial(await issue('eve', ['server']));
