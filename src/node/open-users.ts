@@ -1,6 +1,6 @@
 /**
  * Opens the components that serve users: the access lists, the verification of users' statements,
- * and logins.
+ * and logins. Their network listener is in open-cas.ts, because it serves the CAs' certificates.
  * @module
  */
 import { decodeSignedList } from '../access/list.ts';
