@@ -98,9 +98,14 @@ export class ArchivedCluster {
 
   static async unpack(archive: string): Promise<ArchivedCluster> {
     const cluster = await ArchivedCluster.create(expectedOf(archive));
-    execFileSync('tar', ['-xzf', archive, '-C', cluster.home]);
-    for (const [i, { folder }] of HOSTS.entries()) {
-      renameSync(join(cluster.home, folder), cluster.node(i).dataDir);
+    try {
+      execFileSync('tar', ['-xzf', archive, '-C', cluster.home]);
+      for (const [i, { folder }] of HOSTS.entries()) {
+        renameSync(join(cluster.home, folder), cluster.node(i).dataDir);
+      }
+    } catch (thrown) {
+      await cluster.stop();
+      throw thrown;
     }
     return cluster;
   }

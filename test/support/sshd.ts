@@ -9,7 +9,6 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
-  rmdirSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
@@ -73,7 +72,6 @@ export class Sshd {
   readonly user = userInfo().username;
   #port = 0;
   #child: ChildProcess | undefined;
-  #createdPrivsepDir = false;
 
   /** @param authorities the trusted certificate authorities, one public key per line. */
   static async start(authorized: string, authorities = '', place?: SshdPlace): Promise<Sshd> {
@@ -111,10 +109,8 @@ export class Sshd {
     };
     const lines = Object.entries(settings).map(([name, value]) => `${name} ${value}\n`);
     writeFileSync(file('settings'), lines.join(''));
-    if (process.getuid?.() === 0 && !existsSync(PRIVSEP_DIR)) {
-      mkdirSync(PRIVSEP_DIR, { mode: 0o755 });
-      this.#createdPrivsepDir = true;
-    }
+    // The folder is never removed, because the servers of other test files may be using it.
+    if (process.getuid?.() === 0) mkdirSync(PRIVSEP_DIR, { recursive: true, mode: 0o755 });
     const args = ['-D', '-f', file('settings'), '-E', file('log')];
     const [command = '', ...rest] = [...(place?.prefix ?? []), PROGRAM, ...args];
     this.#child = spawn(command, rest, { stdio: 'ignore' });
@@ -191,11 +187,5 @@ export class Sshd {
   stop(): void {
     this.#child?.kill();
     rmSync(this.dir, { recursive: true, force: true });
-    if (!this.#createdPrivsepDir) return;
-    try {
-      rmdirSync(PRIVSEP_DIR);
-    } catch {
-      // Another server has started using it.
-    }
   }
 }
