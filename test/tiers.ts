@@ -15,14 +15,19 @@ import { RECORDED_TIMES, type Times } from './support/times/times.ts';
 const TIERS = ['quick', 'ci', 'release', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** The most CPU seconds that the files of a tier may have in `times.json`, in total. */
-export const BUDGETS = { quick: 300, ci: 3_000, release: 4_000 } as const;
+/** The most minutes that the files of a tier may cost in total. See {@link costOf}. */
+export const BUDGETS = { quick: 5, ci: 40, release: 60 } as const;
 
 /** A file that takes longer than either limit, in seconds, is left to the ci tier. */
 const QUICK_FILE = { cpu: 2, wall: 8 };
 
-/** Quick whatever their times: the main job on real daemons, and the check of the budgets. */
-const ALWAYS_QUICK = ['daemons/main-job', 'structure/tiers'];
+/** Quick whatever their times: the main job, and the checks that any edit can break. */
+export const ALWAYS_QUICK: readonly string[] = [
+  'daemons/main-job',
+  'sim/mutant-snippets',
+  'structure/structure',
+  'structure/tiers',
+];
 
 /** The regression tests that do not fit into the budget of `.ci/run`. */
 export const RELEASE_ONLY: readonly string[] = [
@@ -35,7 +40,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/ca-restore',
   'cluster/churn',
   'cluster/clocks',
-  'cluster/consent',
+  'daemons/consent',
   'cluster/dev',
   'cluster/disk-rollback',
   'cluster/ecdsa-wallet',
@@ -46,7 +51,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faulty-member',
   'cluster/health',
   'cluster/host-keys',
-  'cluster/key-lifecycle',
+  'daemons/key-lifecycle',
   'cluster/key-rotation',
   'cluster/large-files',
   'cluster/login',
@@ -69,7 +74,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/user-listener',
   'cluster/user-outages',
   'cluster/user-recovery',
-  'cluster/uses',
+  'daemons/uses',
   'cluster/week',
   'daemons/client',
   'daemons/faults',
@@ -87,15 +92,13 @@ export const RELEASE_ONLY: readonly string[] = [
   'ucxl/versions/contents.long',
 ];
 
-/** Files that load the machine on purpose, or that compare latencies. Nothing runs beside them. */
+/** Files that compare latencies or count elections. Nothing runs beside them. */
 export const ALONE: readonly string[] = [
-  'cluster/acme-abuse',
-  'cluster/churn',
-  'cluster/election',
   'cluster/failover',
   'cluster/faulty-member',
+  'cluster/greedy-writer',
   'cluster/load.soak',
-  'cluster/week',
+  'lan/leader-run',
   'lan/partition',
 ];
 
@@ -130,6 +133,19 @@ export function excludedFrom(selection: string | undefined): readonly string[] {
   return testFiles().filter((name) => !tiers.includes(tierOf(name)));
 }
 
+/**
+ * Estimates the seconds that a file adds to a run on two cores. That is half of its CPU time, unless
+ * it mostly waits: then it keeps one of three workers busy, or the whole run if it has no neighbors.
+ */
+function costOf(name: string, times: Times): number {
+  const { cpu, wall } = times[name] ?? { cpu: 0, wall: 0 };
+  const isSerial = ALONE.includes(name) || name.startsWith('daemons/');
+  return Math.max(cpu / 2, isSerial ? wall : wall / 3);
+}
+
+export const totalCost = (names: readonly string[], times: Times = RECORDED_TIMES): number =>
+  names.reduce((sum, name) => sum + costOf(name, times), 0);
+
 /** Describes each file without a recorded time, and each tier that exceeds its budget. */
 export function budgetProblems(names: readonly string[], times: Times): readonly string[] {
   const problems = names
@@ -137,10 +153,10 @@ export function budgetProblems(names: readonly string[], times: Times): readonly
     .map((name) => `no time is recorded for ${name}; run: npm run test:record -- ${pathOf(name)}`);
   for (const [tier, budget] of Object.entries(BUDGETS)) {
     const files = names.filter((name) => tierOf(name, times) === tier);
-    const seconds = Math.round(files.reduce((sum, name) => sum + (times[name]?.cpu ?? 0), 0));
-    if (seconds <= budget) continue;
+    const minutes = totalCost(files, times) / 60;
+    if (minutes <= budget) continue;
     problems.push(
-      `the ${tier} tier takes ${seconds} CPU seconds, but its budget is ${budget}; ` +
+      `the ${tier} tier costs ${minutes.toFixed(1)} minutes, but its budget is ${budget}; ` +
         'see "Time budgets" in CONTRIBUTING.md',
     );
   }
@@ -148,14 +164,7 @@ export function budgetProblems(names: readonly string[], times: Times): readonly
 }
 
 /** The seconds that the first shard spends on lint, the type check and coverage. */
-const CHECK_SECONDS = 180;
-
-/** Estimates the seconds that a file adds to a run with two cores and three workers. */
-export function costOf(name: string, times: Times = RECORDED_TIMES): number {
-  const { cpu, wall } = times[name] ?? { cpu: 0, wall: 0 };
-  const isSerial = ALONE.includes(name) || name.startsWith('daemons/');
-  return Math.max(cpu / 2, isSerial ? wall : wall / 3);
-}
+export const CHECK_SECONDS = 240;
 
 /**
  * Splits the regression tests into shards of similar duration, by adding the longest remaining file
@@ -168,7 +177,7 @@ export function shardsOf(
 ): readonly (readonly string[])[] {
   const inTier = (tier: Tier) => names.filter((name) => tierOf(name, times) === tier);
   const quick = inTier('quick');
-  const quickSeconds = quick.reduce((sum, name) => sum + costOf(name, times), 0);
+  const quickSeconds = totalCost(quick, times);
   const shards = Array.from({ length: count }, (_, i): { files: string[]; seconds: number } =>
     i === 0 ? { files: quick, seconds: CHECK_SECONDS + quickSeconds } : { files: [], seconds: 0 },
   );

@@ -36,6 +36,9 @@ export const SEARCHES: readonly Search[] = [
   { simulator: 'versions', batch: 200, range: HIGH },
 ];
 
+/** A batch that takes this long has a seed that never ends. */
+const HANG_MS = 5 * 60_000;
+
 /** Matches a simulator's report of a violation, and the command that repeats it. */
 const VIOLATION = /^(seed \d+: .*)$[\s\S]*?^(npm run sim .*)$/m;
 
@@ -46,9 +49,11 @@ export class SeedSearch {
   readonly failures: string[] = [];
   readonly #searches: readonly Search[];
   readonly #print: (line: string) => void;
+  readonly #hangMs: number;
   #turn = 0;
 
-  constructor(searches: readonly Search[], print: (line: string) => void) {
+  constructor(searches: readonly Search[], print: (line: string) => void, hangMs = HANG_MS) {
+    this.#hangMs = hangMs;
     this.#searches = searches;
     this.#print = print;
   }
@@ -74,6 +79,8 @@ export class SeedSearch {
       env: { ...process.env, ...COMPILE_CACHE },
       stdio: ['ignore', 'pipe', 'inherit'],
       detached: true,
+      timeout: this.#hangMs,
+      killSignal: 'SIGKILL',
     });
     const stop = (): void => void child.kill('SIGKILL');
     signal.addEventListener('abort', stop);
@@ -85,7 +92,7 @@ export class SeedSearch {
     const hasViolations = /[1-9]\d* violations$/m.test(output);
     if (code === 0) this.passed.set(name, (this.passed.get(name) ?? 0) + batch);
     else if (violation !== undefined) this.#fail(`${name}, ${violation}\n  ${repeat}`);
-    else if (hasViolations || !child.killed) this.#fail(`${name} did not finish\n  ${command}`);
+    else if (hasViolations || !signal.aborted) this.#fail(`${name} did not finish\n  ${command}`);
   }
 
   #fail(failure: string): void {

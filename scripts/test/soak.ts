@@ -1,9 +1,9 @@
 /**
  * Usage: npm run test:soak -- [--minutes N] [SIMULATOR...]
  *
- * Runs the simulators on fresh random seeds until the time limit (default: 30 minutes). Beside them,
- * it runs the files named `*.soak.test.ts`: the simulators' mutants, a year of a CA, and signing
- * during crashes. With names from `npm run sim -- --help`, it only searches with those simulators.
+ * Runs the files named `*.soak.test.ts`: the simulators' mutants, a year of a CA, and signing during
+ * crashes. Then it runs the simulators on fresh random seeds until the time limit (default: 45
+ * minutes). With names from `npm run sim -- --help`, it only searches with those simulators.
  *
  * Prints the command that repeats each failing seed. Exits with 1 if a seed or a test fails, or if
  * the tests do not finish in time.
@@ -48,7 +48,7 @@ async function runTests(signal: AbortSignal): Promise<string | undefined> {
 await runMain(import.meta, async () => {
   const { values, positionals: names } = parseArgs({
     allowPositionals: true,
-    options: { minutes: { type: 'string', default: '30' } },
+    options: { minutes: { type: 'string', default: '45' } },
   });
   const minutes = Number(values.minutes);
   if (!(minutes > 0 && minutes <= MAX_MINUTES)) {
@@ -67,16 +67,10 @@ await runMain(import.meta, async () => {
     SEARCHES.filter(({ simulator }) => names.length === 0 || names.includes(simulator)),
     progress,
   );
-  // The search uses one core while the tests run, and all cores afterwards.
-  const tests = names.length === 0 ? runTests(limit.signal) : Promise.resolve(undefined);
-  await Promise.all(
-    Array.from({ length: availableParallelism() }, async (_, core) => {
-      if (core > 0) await tests;
-      await search.run(limit.signal);
-    }),
-  );
+  const tests = names.length === 0 ? await runTests(limit.signal) : undefined;
+  await Promise.all(Array.from({ length: availableParallelism() }, () => search.run(limit.signal)));
 
-  const failures = [...search.failures, await tests].filter((failure) => failure !== undefined);
+  const failures = [...search.failures, ...(tests === undefined ? [] : [tests])];
   if (search.passed.size === 0 && failures.length === 0) failures.push('no seed finished in time');
   for (const [name, seeds] of search.passed) console.log(`${name}: ${seeds} seeds passed`);
   for (const failure of failures) console.log(`FAIL ${failure}`);

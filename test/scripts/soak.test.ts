@@ -12,12 +12,13 @@ const script = (path: string, ...args: readonly string[]) =>
 afterEach(() => vi.unstubAllEnvs());
 
 /** Runs whole batches, and interrupts the next one. */
-async function search(what: Search, batches: number) {
+async function search(what: Search, batches: number, hangMs?: number) {
   const limit = new AbortController();
   const commands: string[] = [];
-  const seeds = new SeedSearch([what], (line) => {
+  const print = (line: string): void => {
     if (line.startsWith('npm') && commands.push(line) > batches) setImmediate(() => limit.abort());
-  });
+  };
+  const seeds = new SeedSearch([what], print, hangMs);
   await seeds.run(limit.signal);
   return { commands, passed: [...seeds.passed], failures: seeds.failures };
 }
@@ -40,6 +41,11 @@ it('reports a failing seed with the command that repeats it', async () => {
 it('reports a simulator that crashes', async () => {
   const { failures } = await search({ simulator: 'roster', batch: 1, flags: ['--wrong'] }, 1);
   expect(failures).toEqual([expect.stringContaining('npm run sim -- roster --wrong --seeds 1')]);
+});
+
+it('reports a batch that does not end', async () => {
+  const { failures } = await search({ simulator: 'roster', batch: 1_000_000 }, 1, 200);
+  expect(failures[0]).toContain('roster did not finish');
 });
 
 it('searches with every simulator', () => {

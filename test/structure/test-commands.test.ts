@@ -39,6 +39,13 @@ it('gives Vitest the files of the numbered shard', async () => {
   );
 });
 
+it('runs the ci tier for every commit, and the release tier too in the release check', () => {
+  const [release, commit] = read('.ci/run').split('\nif $release; then\n')[1]!.split('\nelse\n');
+  expect(commit).toMatch(/counted_step npm test\n +TEST_TIER=ci counted_step npx vitest run\n/);
+  expect(release).toContain('counted_step npm test -- --coverage');
+  expect(release).toContain('TEST_TIER=ci,release counted_step npx vitest run --shard "$shard"');
+});
+
 it('runs every shard of the release check in the hosted workflow', () => {
   const { strategy, steps } = parse(read('.github/workflows/ci.yml')).jobs.release;
   const { shard } = strategy.matrix;
@@ -47,7 +54,9 @@ it('runs every shard of the release check in the hosted workflow', () => {
 });
 
 it.each(['0/4', '5/4', '1/0', '1/99', '2', 'a/b', ''])('refuses the shard "%s"', async (shard) => {
-  await expect(run(join(root, '.ci/run'), ['--release', '--shard', shard])).rejects.toMatchObject({
+  // Without a PATH, the script cannot install or test anything if it accepts the shard.
+  const args = ['.ci/run', '--release', '--shard', shard];
+  await expect(run('/bin/bash', args, { cwd: root, env: { PATH: '' } })).rejects.toMatchObject({
     code: 2,
     stderr: expect.stringContaining('--shard'),
   });

@@ -1,16 +1,18 @@
 /** Checks the tiers, their time budgets and the shards of `test/tiers.ts`. */
 import { describe, expect, it } from 'vitest';
-import { RECORDED_TIMES } from '../support/times/times.ts';
+import { RECORDED_TIMES, type Spent } from '../support/times/times.ts';
 import {
   ALONE,
+  ALWAYS_QUICK,
   BUDGETS,
   budgetProblems,
-  costOf,
+  CHECK_SECONDS,
   excludedFrom,
   RELEASE_ONLY,
   shardsOf,
   testFiles,
   tierOf,
+  totalCost,
 } from '../tiers.ts';
 
 const files = testFiles();
@@ -27,20 +29,32 @@ describe('the time budgets', () => {
     ]);
   });
 
-  it('refuse a file that takes its tier over the budget', () => {
-    const problems = (cpu: number) =>
-      budgetProblems(['cluster/a', 'cluster/b'], {
-        'cluster/a': seconds(BUDGETS.ci - 10),
-        'cluster/b': seconds(cpu),
-      });
-    expect(problems(10)).toEqual([]);
-    expect(problems(11)).toEqual([expect.stringContaining('the ci tier')]);
+  const ciProblems = (name: string, spent: Spent) =>
+    budgetProblems(['cluster/old', name], {
+      'cluster/old': seconds(2 * 60 * (BUDGETS.ci - 1)),
+      [name]: spent,
+    });
+
+  it.each([
+    ['cluster/new', seconds(120, 180)],
+    ['daemons/new', seconds(120, 60)],
+  ])('accept %s with the times %j in the last minute of a tier', (name, spent) => {
+    expect(ciProblems(name, spent)).toEqual([]);
+  });
+
+  it.each([
+    ['cluster/new', seconds(121, 1)],
+    ['cluster/new', seconds(1, 181)],
+    ['daemons/new', seconds(1, 61)],
+  ])('refuse %s with the times %j in the last minute of a tier', (name, spent) => {
+    expect(ciProblems(name, spent)).toEqual([expect.stringContaining('the ci tier')]);
   });
 });
 
 describe('the tiers', () => {
   it('list only files that exist', () => {
-    expect([...RELEASE_ONLY, ...ALONE].filter((name) => !files.includes(name))).toEqual([]);
+    const listed = [...ALWAYS_QUICK, ...RELEASE_ONLY, ...ALONE];
+    expect(listed.filter((name) => !files.includes(name))).toEqual([]);
   });
 
   it.each([
@@ -79,7 +93,7 @@ describe('the tiers', () => {
   });
 });
 
-describe.each([1, 2, 4, 8])('%i shards', (count) => {
+describe.each([2, 4, 8])('%i shards', (count) => {
   const shards = shardsOf(count);
 
   it('have every regression test once, and the quick tier in the first shard', () => {
@@ -89,7 +103,7 @@ describe.each([1, 2, 4, 8])('%i shards', (count) => {
   });
 
   it('take about the same time', () => {
-    const costs = shards.map((shard) => shard.reduce((sum, name) => sum + costOf(name), 0));
+    const costs = shards.map((shard, i) => totalCost(shard) + (i === 0 ? CHECK_SECONDS : 0));
     const mean = costs.reduce((sum, cost) => sum + cost) / count;
     expect(Math.max(...costs)).toBeLessThan(1.1 * mean);
   });

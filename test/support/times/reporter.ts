@@ -1,7 +1,7 @@
 /** The reporter behind `npm run test:record`, which saves the duration of each test file. */
 import { existsSync, writeFileSync } from 'node:fs';
 import type { Reporter, TestModule } from 'vitest/node';
-import { testFiles } from '../../tiers.ts';
+import { testFiles, tierOf } from '../../tiers.ts';
 import { nameOf, readTimes } from './times.ts';
 
 /** A failing file may have waited for a timeout, and a skipped test took no time. */
@@ -23,13 +23,20 @@ export class TimesReporter implements Reporter {
     for (const module of modules) {
       const { spent } = module.meta();
       const name = nameOf(module.moduleId);
-      if (spent !== undefined && ranInFull(module)) times[name] = spent;
-      else console.warn(`not recorded: ${name} has failed or skipped tests`);
+      if (spent === undefined || !ranInFull(module)) {
+        console.error(`error: ${name} is not recorded, because it has failed or skipped tests`);
+        process.exitCode = 1;
+        continue;
+      }
+      const before = times[name] && tierOf(name, times);
+      times[name] = { wall: rounded(spent.wall), cpu: rounded(spent.cpu) };
+      const tier = tierOf(name, times);
+      if (tier !== before) console.log(`${name} is now in the ${tier} tier`);
     }
     const lines = testFiles().flatMap((name) => {
       const spent = times[name];
       if (spent === undefined) return [];
-      return `  "${name}": { "wall": ${rounded(spent.wall)}, "cpu": ${rounded(spent.cpu)} }`;
+      return `  "${name}": { "wall": ${spent.wall}, "cpu": ${spent.cpu} }`;
     });
     writeFileSync(this.#path, `{\n${lines.join(',\n')}\n}\n`);
   }
