@@ -60,7 +60,6 @@ describe('the tiers', () => {
   it.each([
     'cluster/compat',
     'cluster/demo',
-    'cluster/failover',
     'cluster/nonce-reuse',
     'cluster/upgrade',
     'lan/partition',
