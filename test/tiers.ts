@@ -177,7 +177,7 @@ export function excludedFrom(selection: string | undefined): readonly string[] {
  * Estimates the seconds that a file adds to a run on two cores. That is half of its CPU time, unless
  * it mostly waits: then it keeps one of three workers busy, or the whole run if it has no neighbors.
  */
-function costOf(name: string, times: Times): number {
+function costOf(name: string, times: Times = RECORDED_TIMES): number {
   const { cpu, wall } = times[name] ?? { cpu: 0, wall: 0 };
   const isSerial = ALONE.includes(name) || name.startsWith('daemons/');
   return Math.max(cpu / 2, isSerial ? wall : wall / 3);
@@ -210,22 +210,19 @@ export const CHECK_SECONDS = 240;
  * Splits the regression tests into shards of similar duration, by adding the longest remaining file
  * to the shortest shard. The first shard has the whole quick tier, because it measures coverage.
  */
-export function shardsOf(
-  count: number,
-  names: readonly string[] = testFiles(),
-  times: Times = RECORDED_TIMES,
-): readonly (readonly string[])[] {
-  const inTier = (tier: Tier) => names.filter((name) => tierOf(name, times) === tier);
+export function shardsOf(count: number): readonly (readonly string[])[] {
+  const names = testFiles();
+  const inTier = (tier: Tier) => names.filter((name) => tierOf(name) === tier);
   const quick = inTier('quick');
-  const quickSeconds = totalCost(quick, times);
+  const quickSeconds = totalCost(quick);
   const shards = Array.from({ length: count }, (_, i): { files: string[]; seconds: number } =>
     i === 0 ? { files: quick, seconds: CHECK_SECONDS + quickSeconds } : { files: [], seconds: 0 },
   );
   const others = [...inTier('ci'), ...inTier('release')];
-  for (const name of others.sort((a, b) => costOf(b, times) - costOf(a, times))) {
+  for (const name of others.sort((a, b) => costOf(b) - costOf(a))) {
     const shortest = shards.reduce((a, b) => (b.seconds < a.seconds ? b : a));
     shortest.files.push(name);
-    shortest.seconds += costOf(name, times);
+    shortest.seconds += costOf(name);
   }
   return shards.map(({ files }) => files);
 }
