@@ -17,6 +17,9 @@ const KILLS = 6;
 /** Errors that call for another host: the daemon is down, or the command needs a voter. */
 const FAILOVER_CODES: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_A_VOTER']);
 
+/** The host that is being restarted. Its API is up before it has connected to the other holders. */
+let victim: TestNode | undefined;
+
 /** Sends requests with failover: if a daemon is killed, the request is retried on another host. */
 class Requests {
   #requestCount = 0;
@@ -38,10 +41,13 @@ class Requests {
       const candidates = nodes().filter((node) => node.running);
       const node = candidates[(this.#requestCount + tries) % candidates.length];
       if (node === undefined) throw new Error(`nobody to ask for ${what}`);
+      const isRestarting = node === victim;
       try {
         return await request(node);
       } catch (thrown) {
-        const elsewhere = thrown instanceof BzzzError && FAILOVER_CODES.has(thrown.code);
+        const code = thrown instanceof BzzzError ? thrown.code : '';
+        const elsewhere =
+          FAILOVER_CODES.has(code) || (isRestarting && code === 'INSUFFICIENT_PARTIES');
         if (!elsewhere || tries >= 20) {
           this.failures.push(`${what} on ${node.name}: ${thrown}`);
           return undefined;
@@ -89,7 +95,6 @@ it('E8, S3: two hosts join and two are removed during signing and leader crashes
   const gone = new Set<TestNode>();
   const staying = (): TestNode[] =>
     cluster.nodes.filter((node) => !gone.has(node) && node.peerId !== '');
-  let victim: TestNode | undefined;
   let going = true;
 
   const signing = async (): Promise<void> => {
