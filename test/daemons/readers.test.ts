@@ -132,12 +132,14 @@ describe('encrypted content', () => {
 describe('unencrypted content', () => {
   it('does not replace an encrypted version unless that is explicit', async () => {
     await put('mixed', 'one', '--for', 'n2');
-    const refused = await on(writer).cli(['put', at('mixed'), '-'], 'two');
+    // Other files share the cluster, and must not have stored the same content.
+    const plaintext = 'refused at readers/mixed';
+    const refused = await on(writer).cli(['put', at('mixed'), '-'], plaintext);
     expect(refused.code).toBe(7);
     expect(refused.stderr).toMatch(
       /^try: +use --for n[12],n[12] to keep the same readers, or --for all to disable encryption$/m,
     );
-    const { code } = await on(writer).cli(['get', contentPin(Buffer.from('two'))]);
+    const { code } = await on(writer).cli(['get', contentPin(Buffer.from(plaintext))]);
     expect(code, 'nothing was stored on the way').toBe(4);
     const other = await until('n3 knows it', async () => {
       const ran = await on(outsider).cli(['put', at('mixed'), '-', '--if-version', '1'], 'two');
