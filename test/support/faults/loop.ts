@@ -3,6 +3,7 @@
  * asks the surviving holders to sign. Then it restores the node and checks that the cluster
  * converges.
  */
+import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { type TestNode, until } from '../cluster.ts';
@@ -26,6 +27,8 @@ export interface Outcome {
   readonly signed: readonly number[];
   /** Baseline: the duration of a signature just before the fault, in ms. */
   readonly paceMs: number;
+  /** How long the survivors and this process waited for a CPU during those signatures, in ms. */
+  readonly starvedMs: number;
   /** Time from the node's return until the cluster converged, in ms. */
   readonly restMs: number;
 }
@@ -102,17 +105,20 @@ async function run(rig: FaultRig, each: Case): Promise<Outcome> {
   if (fired === undefined) {
     const { code, why } = await request;
     const restMs = await checkConverged(rig, protocol, id, code);
-    return { fired, request: code, why, signed: [], paceMs, restMs };
+    return { fired, request: code, why, signed: [], paceMs, starvedMs: 0, restMs };
   }
   const victim = rig.named(fired.name);
+  const pids = [process.pid, ...rig.nodes.filter((node) => node !== victim).map(({ pid }) => pid)];
+  const queuedBefore = runQueueMs(pids);
   const signed = await signatures(rig, protocol, victim, fired, { id, ttlMs });
+  const starvedMs = Math.round(runQueueMs(pids) - queuedBefore);
   const end = (): Promise<unknown> => Promise.race([request, sleep(ttlMs + LATE_MS)]);
   await waitOutOutage(fault, each, victim === rig.node(0), end);
   await rig.restore(victim, fault);
   const { code, why } = await request;
   expect(asked.endedMs, `S1: ${what}: the request has ended`).toBeLessThan(ttlMs + LATE_MS);
   const restMs = await checkConverged(rig, protocol, id, code);
-  return { fired, request: code, why, signed, paceMs, restMs };
+  return { fired, request: code, why, signed, paceMs, starvedMs, restMs };
 }
 
 /**
@@ -131,8 +137,19 @@ async function measureLatency(rig: FaultRig, id: string): Promise<number> {
 
 /** The guarantee: a surviving holder gets a signature within this time after a fault. */
 export const GUARANTEE_MS = 1_500;
-/** The guarantee plus a margin for a busy machine, which scales with the baseline latency. */
-export const limitOf = ({ paceMs }: Outcome): number => GUARANTEE_MS + 500 + 10 * paceMs;
+/**
+ * The guarantee plus a margin for a busy machine. Other tests' load raises the margin, but a daemon
+ * that waits for a timeout does not.
+ */
+export const limitOf = ({ paceMs, starvedMs }: Outcome): number =>
+  GUARANTEE_MS + 500 + 10 * paceMs + starvedMs;
+
+/** The total time that the processes' main threads were ready to run but had no CPU. Linux only. */
+function runQueueMs(pids: readonly number[]): number {
+  const files = pids.map((pid) => `/proc/${pid}/schedstat`).filter((file) => existsSync(file));
+  const nanoseconds = files.map((file) => Number(readFileSync(file, 'utf8').split(' ')[1]));
+  return nanoseconds.reduce((sum, one) => sum + one, 0) / 1e6;
+}
 
 /** The factor by which session lifetimes are extended on a busy machine. */
 const slowness = (paceMs: number): number => Math.min(6, Math.max(1, paceMs / BASELINE_LATENCY_MS));

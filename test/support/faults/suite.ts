@@ -133,21 +133,14 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
       all.push(...outcomes);
       printOutcomes(size, name, outcomes);
       expect(failures.map(({ message }) => message)).toEqual([]);
+      for (const outcome of outcomes) {
+        const { signed, fault, role, step } = outcome;
+        const late = signed.filter((ms) => ms > limitOf(outcome));
+        expect(late, `S3: ${name}: ${fault} of ${role} at step ${step}`).toEqual([]);
+      }
     },
     3 * 3_600_000,
   );
-
-  // Each case has already required a signature while the failed host was still down. One latency
-  // says little here, because other test files can take the CPU for seconds. The limit for every
-  // step is checked in virtual time, in test/mpc/protocols/sign/crash.test.ts.
-  it('S3: after each kind of fault, the median signature is within the limit', () => {
-    expect(all).not.toEqual([]);
-    for (const [fault, outcomes] of Map.groupBy(all, (outcome) => outcome.fault)) {
-      const ratios = outcomes.flatMap((each) => each.signed.map((ms) => ms / limitOf(each)));
-      // Below the threshold, the surviving holders cannot sign.
-      if (ratios.length > 0) expect(quantiles(ratios).p50, fault).toBeLessThan(1);
-    }
-  });
 
   it.skipIf(ASKED !== undefined || size !== 3)(`covers at least ${listed} faults`, () => {
     expect(tried).toBeGreaterThanOrEqual(listed);
