@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
+import { LIMITS } from '../../src/base/limits.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, HeadWatch, haveVoters, oneChain } from '../support/election.ts';
 
@@ -17,7 +18,10 @@ const KILLS = 6;
 /** Errors that call for another host: the daemon is down, or the command needs a voter. */
 const FAILOVER_CODES: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_A_VOTER']);
 
-/** The host that is being restarted. Its API is up before it has connected to the other holders. */
+/**
+ * The host that is being restarted. Its API is up before it has connected to the other holders, and
+ * on a busy machine it may wait for them in vain.
+ */
 let victim: TestNode | undefined;
 
 /** Sends requests with failover: if a daemon is killed, the request is retried on another host. */
@@ -42,12 +46,14 @@ class Requests {
       const node = candidates[(this.#requestCount + tries) % candidates.length];
       if (node === undefined) throw new Error(`nobody to ask for ${what}`);
       const isRestarting = node === victim;
+      const since = performance.now();
       try {
         return await request(node);
       } catch (thrown) {
         const code = thrown instanceof BzzzError ? thrown.code : '';
+        const hasWaited = isRestarting && performance.now() - since >= LIMITS.connectingMs;
         const elsewhere =
-          FAILOVER_CODES.has(code) || (isRestarting && code === 'INSUFFICIENT_PARTIES');
+          FAILOVER_CODES.has(code) || (hasWaited && code === 'INSUFFICIENT_PARTIES');
         if (!elsewhere || tries >= 20) {
           this.failures.push(`${what} on ${node.name}: ${thrown}`);
           return undefined;
