@@ -266,6 +266,18 @@ describe('a roster change', () => {
     await until('it is gone', () => leader.roster.view.statusOf(eve.peerId) === 'removed');
   });
 
+  it('is refused if it has an invitation but admits nobody, and the leader keeps working', async () => {
+    const [, , , dov] = await started(3, {}, 4);
+    if (dov === undefined) throw new Error('four nodes');
+    const leader = await lab.leader();
+    const leave: Change = { kind: 'remove', peer: dov.peerId, reason: 'left' };
+    await expect(dov.election.propose(leave, new Uint8Array(16))).rejects.toMatchObject({
+      code: 'BAD_MESSAGE',
+    });
+    await leader.election.propose(leave);
+    expect(leader.roster.view.statusOf(dov.peerId)).toBe('removed');
+  });
+
   it('is made once by the next leader if the first one dies', async () => {
     const nodes = await started(5);
     const first = await lab.leader();
