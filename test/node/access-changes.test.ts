@@ -111,3 +111,20 @@ it('revokes the invitations of a user who may no longer invite', async () => {
   await start();
   expect(revoke).toHaveBeenCalledWith('id1');
 });
+
+it('revokes the invitations of a user who loses a credential, but not for a new one', async () => {
+  const { start, store, revoke, rows } = await fixture();
+  const bob = admin('bob');
+  store(bob);
+  await (await start()).invitedBy('bob', 'id1');
+  store({ ...bob, credentials: [...bob.credentials, ...user('thief').credentials] });
+  await start();
+  expect(revoke).not.toHaveBeenCalled();
+  store(bob);
+  await start();
+  expect(revoke).toHaveBeenCalledWith('id1');
+  expect(rows.find(({ action }) => action === 'invitation.revoke')?.details).toEqual({
+    id: 'id1',
+    reason: 'user bob lost a credential',
+  });
+});

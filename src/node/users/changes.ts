@@ -1,6 +1,7 @@
 /**
  * Applies each adopted access list to the rest of this host: it audits the change, and revokes the
- * host tokens of removed users, and the invitations of users who may no longer invite.
+ * host tokens of removed users, and the invitations of users who may no longer invite or have lost a
+ * credential.
  *
  * It follows the log of lists with a durable cursor, so every list is applied at least once, even
  * after a crash. A restored host has no cursor, and applies all lists again, because its tokens may
@@ -55,6 +56,18 @@ const describe = (list: AccessList, user: User): Record<string, Detail> => ({
   keyIds: [...new Set(keyNamesOf(user))].flatMap((name) => keyIdIn(list, name) ?? []),
   ...(user.expires !== undefined && { expiresAt: isoTime(user.expires) }),
 });
+
+/**
+ * Returns why a change of a user ends the user's invitations, or undefined if it does not. A removed
+ * credential may have been stolen, and an invitation does not record which credential created it.
+ */
+function whyInvitationsEnd(before: User | undefined, after: User | undefined): string | undefined {
+  if (after === undefined) return 'was removed';
+  if (!after.admin && !after.may.includes('operate')) return 'lost the permission operate';
+  const kept = after.credentials.map(credentialText);
+  const hasLost = before?.credentials.some((one) => !kept.includes(credentialText(one)));
+  return hasLost ? 'lost a credential' : undefined;
+}
 
 export class AccessChanges {
   readonly #deps: AccessChangesDeps;
@@ -134,7 +147,7 @@ export class AccessChanges {
     const removed = (previous?.users ?? []).flatMap(({ name }) =>
       findUser(list, name) ? [] : name,
     );
-    await this.#revoke(removed, list);
+    await this.#revoke(removed, previous, list);
     const signedBy = previous === undefined || installed ? [] : signersOf(previous, next);
     const added: string[] = [];
     const changed: string[] = [];
@@ -154,20 +167,22 @@ export class AccessChanges {
     this.#deps.emit('access.changed', summary);
   }
 
-  async #revoke(users: readonly string[], list: AccessList): Promise<void> {
+  async #revoke(
+    removed: readonly string[],
+    previous: AccessList | undefined,
+    list: AccessList,
+  ): Promise<void> {
     const { kv, tokens, invitations, log } = this.#deps;
-    const reason = (user: string): string =>
-      `user ${user} ${users.includes(user) ? 'was removed' : 'lost the permission operate'}`;
-    for (const { id, name } of await tokens.revokeNamed(users))
-      this.#record('token.revoke', { id, name, reason: reason(name.toLowerCase()) });
+    for (const { id, name } of await tokens.revokeNamed(removed))
+      this.#record('token.revoke', { id, name, reason: `user ${name.toLowerCase()} was removed` });
     for await (const [key, row] of kv.entries(INVITATION)) {
       const user = decode('inviter', z.string(), row, ROW_BYTES);
-      const inviter = findUser(list, user);
-      if (inviter?.admin || inviter?.may.includes('operate')) continue;
+      const reason = whyInvitationsEnd(previous && findUser(previous, user), findUser(list, user));
+      if (reason === undefined) continue;
       const id = key.slice(INVITATION.length);
       try {
         await invitations.revoke(id);
-        this.#record('invitation.revoke', { id, reason: reason(user) });
+        this.#record('invitation.revoke', { id, reason: `user ${user} ${reason}` });
       } catch (thrown) {
         const { code, message, hint } = toBzzzError(thrown);
         if (code === 'LEADERSHIP_LOST') log.warn({ hint }, message);
