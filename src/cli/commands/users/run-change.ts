@@ -12,6 +12,7 @@ import { findUser } from '../../../access/permissions.ts';
 import { signAsUser } from '../../../auth/credentials/ssh-keys.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { BzzzError, ERRORS } from '../../../base/errors.ts';
+import { witnessesOf } from '../../../client/node/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readLine } from '../../terminal/input.ts';
@@ -41,9 +42,18 @@ export async function requireLogin(context: Context): Promise<Login> {
   });
 }
 
-/** The link has the pins that this client has verified, not those that one host reports. */
-export const linkOf = ({ link }: Login, { list }: SignedList): Link => ({
+/**
+ * The link to pass on to another user. It has only this client's witnesses, because every host in a
+ * link becomes a witness, and one voter can admit hosts of its own.
+ */
+export const trustedLink = ({ link, linkedHosts }: Login): Link => ({
   ...link,
+  hosts: witnessesOf(linkedHosts, link.hosts),
+});
+
+/** Like {@link trustedLink}, with the identity providers of `list`. */
+export const linkOf = (login: Login, { list }: SignedList): Link => ({
+  ...trustedLink(login),
   providers: providersOf(list),
 });
 

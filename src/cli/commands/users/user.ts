@@ -31,7 +31,14 @@ import {
   type UserOptions,
   usage,
 } from './options.ts';
-import { type ChangeOptions, DRY_RUN, linkOf, requireLogin, runChange } from './run-change.ts';
+import {
+  type ChangeOptions,
+  DRY_RUN,
+  linkOf,
+  requireLogin,
+  runChange,
+  trustedLink,
+} from './run-change.ts';
 import { listUsers } from './show.ts';
 
 type AddOptions = UserOptions & ChangeOptions;
@@ -78,7 +85,7 @@ async function changeUser(
 ): Promise<number> {
   const login = await requireLogin(context);
   const { out } = options;
-  const key = out === undefined ? undefined : await loginFileAt(context, out, login.link);
+  const key = out === undefined ? undefined : await loginFileAt(context, out, trustedLink(login));
   const own = key ? [{ type: 'ssh', fingerprint: key.fingerprint } as const] : [];
   const edit: Edit = async (found, deps) => {
     // A repeated command finds its own file. Any other key may have been withdrawn.
