@@ -145,7 +145,7 @@ async function headOf(path: string): Promise<string | undefined> {
   try {
     await using file = await open(path, 'r');
     const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(HEAD_BYTES) });
-    return buffer.toString('latin1', 0, bytesRead);
+    return await buffer.toString('latin1', 0, bytesRead);
   } catch (thrown) {
     if (systemCode(thrown) === 'EACCES') return undefined;
     throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, { cause: thrown });

@@ -121,7 +121,7 @@ export async function readSnapshot(
   }
   const manifest = await reader.manifest();
   await verifying(() => files.finish(manifest.files));
-  return verifying(() => parse(file, manifest, entries, options));
+  return await verifying(() => parse(file, manifest, entries, options));
 }
 
 async function* watched(

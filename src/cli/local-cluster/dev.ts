@@ -62,7 +62,7 @@ export async function runDev(
   try {
     context.inform('Starting three hosts...');
     const started = await Promise.race([start(cluster, port), signals.received]);
-    if (typeof started === 'string') return exitCodeOf({ code: null, signal: started });
+    if (typeof started === 'string') return await exitCodeOf({ code: null, signal: started });
     if (file !== undefined) {
       context.inform(`${summary(cluster)}\nThe cluster is deleted when ${visible(file)} exits.`);
       return await runProgram(file, args, { ...env, ...started }, signals);

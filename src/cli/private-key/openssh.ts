@@ -97,7 +97,7 @@ export async function readOpenSshKey(bytes: Uint8Array, source: Source): Promise
     bcrypt.pbkdf(passphrase, passphrase.length, salt, salt.length, key, key.length, rounds);
     return decrypt(cipher, key, body);
   });
-  return readBody(reveal(plain), blob, source);
+  return await readBody(reveal(plain), blob, source);
 }
 
 const cannotDecrypt = (source: Source, why: string): Error =>

@@ -124,7 +124,7 @@ export async function readOpenSslKey(
   const point = y === undefined ? [decode(x)] : [Uint8Array.of(4), decode(x), decode(y)];
   const scalar = decode(d);
   using _owned = new Secret(scalar);
-  return checkedKey(source, curve, scalar, Buffer.concat(point));
+  return await checkedKey(source, curve, scalar, Buffer.concat(point));
 }
 
 /** Returns undefined for a wrong passphrase or a damaged key, which OpenSSL cannot tell apart. */

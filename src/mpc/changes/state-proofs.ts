@@ -354,7 +354,7 @@ export class StateProofs implements ProtectionChecks {
     const share = due.length === 0 ? undefined : await this.#deps.shares.openAny(entry.key);
     if (share === undefined) return [];
     using _owned = share.signingShare;
-    return due.map((one) => proveState(currentLink(entry.state), one, share, this.#deps));
+    return await due.map((one) => proveState(currentLink(entry.state), one, share, this.#deps));
   }
 
   #index({ key }: KeyEntry): number | undefined {

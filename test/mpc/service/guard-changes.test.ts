@@ -211,6 +211,14 @@ describe('G4: a host with the list of its inviter', () => {
   });
 });
 
+it('imports a private key with a guard', async () => {
+  const { a, b } = await start();
+  const participants = idsOf([a, b]);
+  const request = { name: 'imported', suite: 'ed25519', threshold: 2, participants, guard };
+  await a.party.importPrivateKey(request, new Secret(sha256('a private key')), forever());
+  expect(a.party.key('imported')).toMatchObject({ guard, imported: true });
+});
+
 it("refuses to import a user's SSH key", async () => {
   const { a, b } = await start();
   const request = { name: 'ssh', suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) };

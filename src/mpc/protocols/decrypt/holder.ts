@@ -134,7 +134,7 @@ export class Holder {
     deps.emit('key.decrypted', { ...eventOf(request), ...user });
     this.counters.add('answered');
     this.#approvals.markAnswered(request);
-    return compute(request, share);
+    return await compute(request, share);
   }
 
   /**

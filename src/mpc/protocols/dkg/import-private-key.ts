@@ -60,7 +60,7 @@ export async function importPrivateKey(
   );
   await imports.checkRetry({ imported: { groupKey }, parties: dkgPeers(plan.signed.proposal) });
   await clearEarlierImports(plan.signed.sid, groupKey, context);
-  return runKeygen(plan, signal, context, scalar);
+  return await runKeygen(plan, signal, context, scalar);
 }
 
 /** A recovery key is an age identity. Once imported, it would let requesters open a host's seals. */

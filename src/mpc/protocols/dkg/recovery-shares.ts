@@ -121,7 +121,7 @@ export class RecoveryShares {
     if (share === undefined) return undefined;
     using _owned = share.signingShare;
     const digest = inventoryDigest(challenge, source, share.index);
-    return suiteOf(key.suite, suites).proveShare(share, digest, random);
+    return await suiteOf(key.suite, suites).proveShare(share, digest, random);
   }
 
   #supplied(keyId: KeyId): Supply['shares'] {
