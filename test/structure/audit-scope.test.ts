@@ -3,6 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
 import { describe, expect, it } from 'vitest';
+import { isNode, type Node } from './syntax-tree.ts';
 
 /** The files that may import `reveal`, and why each needs the bytes. */
 const REVEALERS: Readonly<Record<string, string>> = {
@@ -35,14 +36,6 @@ const REVEALERS: Readonly<Record<string, string>> = {
 const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const glob = (pattern: string): string[] => globSync(pattern, { cwd: root });
-
-interface Node {
-  readonly type: string;
-  readonly [key: string]: unknown;
-}
-
-const isNode = (value: unknown): value is Node =>
-  typeof value === 'object' && value !== null && 'type' in value;
 
 function walk(parent: Node, visit: (node: Node, parent: Node) => void): void {
   for (const child of Object.values(parent).flat().filter(isNode)) {

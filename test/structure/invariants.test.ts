@@ -5,6 +5,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
 import { expect, it } from 'vitest';
+import { isNode, type Node } from './syntax-tree.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -21,14 +22,6 @@ function idsIn(text: string): readonly string[] {
   );
   return [...ranges, ...(text.match(ID) ?? [])];
 }
-
-interface Node {
-  readonly type: string;
-  readonly [key: string]: unknown;
-}
-
-const isNode = (value: unknown): value is Node =>
-  typeof value === 'object' && value !== null && 'type' in value;
 
 /** Matches calls such as `it`, `it.skipIf(…)` and `describe.each(…)`. */
 function isTest(callee: unknown): boolean {

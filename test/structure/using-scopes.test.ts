@@ -6,16 +6,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
 import { expect, it } from 'vitest';
-
-interface Node {
-  readonly type: string;
-  readonly start: number;
-  readonly end: number;
-  readonly [key: string]: unknown;
-}
-
-const isNode = (value: unknown): value is Node =>
-  typeof value === 'object' && value !== null && 'type' in value;
+import { isNode, type Node } from './syntax-tree.ts';
 
 /** Without types, any call may return a promise, unless it is awaited or part of a literal. */
 function mayBePromise(node: unknown): boolean {
