@@ -88,7 +88,7 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
 function needsText(needs: number, isSignature: boolean): string {
   if (needs > 1) return `This request needs ${needs} more approvals, including yours.`;
   return isSignature
-    ? 'If you approve, the message is signed immediately. If you deny, other holders can still sign it.'
+    ? 'If you approve, the message is signed immediately. If you deny, other holders may still sign it.'
     : 'Your approval is the last one required.';
 }
 

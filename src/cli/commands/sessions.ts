@@ -118,7 +118,9 @@ async function cancel(context: Context, id: string): Promise<void> {
   if (user && pending) return user.deny(pending, id, 'canceled');
   const client = await hostToCancel(context, id);
   const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
-  if (session.state !== 'cancelled' && !context.json) {
+  const isOwn = async (): Promise<boolean> =>
+    session.initiator === (await client.invoke('GET /v1/status')).peerId;
+  if (session.state !== 'cancelled' && !context.json && !(await isOwn())) {
     const initiator = (await fetchNames(context, client))(session.initiator);
     context.io.err.write(
       `warning: only this host has withdrawn; to stop the request, cancel it on ${initiator}\n`,

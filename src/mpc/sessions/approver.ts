@@ -5,7 +5,7 @@
  *
  * Tokens are valid on one host only, so a person with tokens for several hosts is recognized by
  * the name that the tokens share. The token that made a request cannot approve it under any name,
- * because a host never asks for approval of its own request. Pure.
+ * because a host asks for no approval of a request from its own token. Pure.
  * @module
  */
 import { z } from 'zod';

@@ -83,6 +83,16 @@ describe('a request to a managed CA', () => {
     expect(await propose(a, b, plan(a))).toBe('ca');
   });
 
+  it("G5: is recorded on a user's serving host only once its operator approves", async () => {
+    const { a, b } = await start({ policy: 'approve' });
+    const failed = sign(a, { requestedBy: 'login dev' }).catch((error: unknown) => error);
+    await running(1, a, b);
+    expect(authorityOf(a).steps).toEqual(['review']);
+    authorityOf(a).before.record = refuse('ca-outdated');
+    await expect(approve(a)).rejects.toEqual(refusedBy('ca-outdated'));
+    expect(await failed).toEqual(refusedBy('ca-outdated'));
+  });
+
   it('is reviewed again after a restart, and recorded only once approved', async () => {
     const { a, b, c, fixture } = await start({ policy: 'approve' });
     const signing = sign(a, REVOCATION);

@@ -12,6 +12,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import { needsList, reportedUser } from '../../policy/guard.ts';
+import { wantsApproval } from '../../policy/host-approval.ts';
 import { type PolicyInput, runProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import { ensureKey, openOwnShare, ownParticipant } from '../../runtime/admit.ts';
@@ -26,6 +27,7 @@ import {
   checkMayDecrypt,
   createRequest,
   type DecryptionRequest,
+  sourceOf,
   summaryOf,
 } from './request.ts';
 import type { DecryptMessage, RequestMessage, ResponseMessage } from './wire.ts';
@@ -139,19 +141,17 @@ export class Holder {
 
   /**
    * Checks a request against this host's current state.
-   * @returns false if the request still needs the operator's approval. A request from this host's
-   * own client needs none, because a compromised host could approve it anyway.
+   * @returns false if the request still needs the operator's approval.
    * @throws the errors of `checkMayDecrypt` and `checkEpoch`; REFUSED_BY_POLICY after a denial.
    */
   #isAllowed(request: DecryptionRequest): boolean {
     const { self, deps } = this.#services;
-    const { key, requester } = request;
+    const { key } = request;
     const current = checkMayDecrypt(key.keyId, request, this.#services);
     checkEpoch(current, key.epoch, key.sid);
     ownParticipant(self, current.parties);
     checkDecryptingUser(current, request, deps);
-    if (current.policy !== 'approve' || requester === self) return true;
-    return this.#approvals.isApproved(request);
+    return !wantsApproval(current, sourceOf(request), self) || this.#approvals.isApproved(request);
   }
 }
 

@@ -14,8 +14,10 @@ import {
   type KeyRequest,
   needsList,
   type Operation,
+  reportedUser,
   type VerifiedEvidence,
 } from '../../policy/guard.ts';
+import type { RequestSource } from '../../policy/host-approval.ts';
 import { checkAge } from '../../policy/max-age.ts';
 import { checkCaller, checkMember, checkRequester } from '../../policy/policy.ts';
 import { decryptionSummary } from '../../review/decryption.ts';
@@ -128,6 +130,11 @@ export const checkDecryptingUser = (
   deps: Services['deps'],
 ): Attribution | undefined =>
   needsList(key, request.requestedBy) ? checkUser(keyRequestOf(key, request), deps) : undefined;
+
+export const sourceOf = ({ requester, requestedBy }: Client): RequestSource => ({
+  requester,
+  isUser: reportedUser(requestedBy) !== undefined,
+});
 
 export const summaryOf = ({ points, label }: DecryptionRequest): RequestSummary =>
   decryptionSummary(points.length, label);

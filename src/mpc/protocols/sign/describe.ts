@@ -62,13 +62,16 @@ function waitingOf(
   refusals: ReadonlyMap<PeerId, Refusal>,
 ): Pick<SessionResponse, 'waitingFor' | 'needs'> {
   if (key?.policy !== 'approve' || isTerminal(view.state)) return {};
-  const approved = new Set(
-    view.events.flatMap(({ event }) => (event.data.what === 'approved' ? [event.author] : [])),
-  );
+  const authorsOf = (what: string): ReadonlySet<PeerId> =>
+    new Set(view.events.flatMap(({ event }) => (event.data.what === what ? [event.author] : [])));
+  const [approved, asked] = [authorsOf('approved'), authorsOf('waiting')];
   const available = key.parties
     .map(({ peerId }) => peerId)
     .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
-  const isYes = (peer: PeerId): boolean => peer === proposal.proposer || approved.has(peer);
+  // The proposer counts unless it reports that it asks its operator. Release 0.4 never does, even for
+  // a user's request, and an approver must not expect a further approval that nobody will be asked for.
+  const isYes = (peer: PeerId): boolean =>
+    approved.has(peer) || (peer === proposal.proposer && !asked.has(peer));
   const waitingFor = available.filter((peer) => !isYes(peer));
   const needs = Math.max(0, key.threshold - available.filter(isYes).length);
   return waitingFor.length === 0 ? {} : { waitingFor, needs };

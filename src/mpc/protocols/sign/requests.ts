@@ -7,7 +7,7 @@
  */
 
 import { loginNameOf } from '../../../access/types.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import { sameHolders } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
@@ -21,8 +21,8 @@ import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
-import type { SignatureResult } from '../../types.ts';
-import { checkMaySign } from './admit.ts';
+import type { KeyShare, SignatureResult } from '../../types.ts';
+import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
@@ -272,7 +272,7 @@ export class SignRequests {
     leaveQueue?: () => void,
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, ecdsa, requestId, meta } = request;
-    const { deps, self, options, shares } = this.#context;
+    const { deps, options } = this.#context;
     // Only the request's first session checks that enough holders are connected. A long-running
     // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
@@ -289,15 +289,10 @@ export class SignRequests {
     }
     const { signed, body, origin } = plan;
     await checkProgram(deps.policyProgram, signed, request);
-    const holders = key.parties.map(({ peerId }) => peerId);
-    const { clearance } = request;
-    if (clearance && holders.includes(self)) await clearance.record();
-    const share =
-      request.share !== undefined
-        ? readReturnedShare(request.share, key, self, deps.suites)
-        : holders.includes(self)
-          ? await shares.open(key)
-          : undefined;
+    const share = await this.#ownShare(
+      request,
+      awaitsOperator(signed.proposal, { key, origin }, deps),
+    );
     const start = {
       signed,
       boot: options.boot,
@@ -310,7 +305,7 @@ export class SignRequests {
       requestId,
       meta,
       origin,
-      clearance,
+      clearance: request.clearance,
       evidence: request.evidence,
       ...(share === undefined ? {} : { share }),
     };
@@ -320,6 +315,30 @@ export class SignRequests {
     if (distribution !== undefined)
       session.onEnd(distribution.onHolderReady(() => session.replicateProposal()));
     return session;
+  }
+
+  /**
+   * Opens this host's share, if it has one and need not wait for its operator.
+   * @throws REFUSED_BY_POLICY if a share came with a request that must wait; the errors of
+   * `readReturnedShare` and `Clearance.record`.
+   */
+  async #ownShare(
+    { key, share, clearance }: CheckedRequest,
+    isWaiting: boolean,
+  ): Promise<KeyShare | undefined> {
+    const { deps, self, shares } = this.#context;
+    if (isWaiting) {
+      if (share === undefined) return undefined;
+      throw new BzzzError('REFUSED_BY_POLICY', `a user cannot supply a share of key ${key.name}`, {
+        why: "the key requires approval by hosts, and a user's request does not count as one",
+        hint: 'run the command on the host that exported the share, without a login',
+        details: { rule: 'approval' },
+      });
+    }
+    const holds = isHolder(key, self);
+    if (clearance && holds) await clearance.record();
+    if (share !== undefined) return readReturnedShare(share, key, self, deps.suites);
+    return holds ? shares.open(key) : undefined;
   }
 
   /** @throws INSUFFICIENT_PARTIES, INTERRUPTED. */

@@ -115,8 +115,12 @@ export function noSignature(
   const { sid } = session;
   const connected = connectedPeers(context.deps);
   const problems = [...otProblems(session, context)].filter(([peer]) => connected.has(peer));
+  const isUndecided = session.approval !== undefined && session.approval.by === undefined;
   const [present, away] = [
-    silent.filter((p) => connected.has(p) && !problems.some(([peer]) => peer === p)),
+    [
+      ...(isUndecided ? [context.self] : []),
+      ...silent.filter((p) => connected.has(p) && !problems.some(([peer]) => peer === p)),
+    ],
     silent.filter((p) => !connected.has(p)),
   ];
   const needsApproval = key.policy === 'approve';
