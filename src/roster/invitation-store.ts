@@ -41,6 +41,8 @@ export interface IssueOptions {
   readonly role: Role;
   readonly noVoter: boolean;
   readonly ttlMs: number;
+  /** Shortens the lifetime, so that it ends by this time, in Unix ms. */
+  readonly notAfter?: number | undefined;
   /** The number of hosts that the string admits. */
   readonly hosts: number;
   /** Multiaddrs where this node can be reached, best first. */
@@ -109,7 +111,15 @@ export class InvitationStore {
    */
   async issue(options: IssueOptions): Promise<IssuedInvitation & { readonly text: string }> {
     const { roster, signer, random, clock } = this.#deps;
-    const { role, noVoter, ttlMs, hosts, addresses, accessList } = options;
+    const {
+      role,
+      noVoter,
+      ttlMs,
+      notAfter = Number.POSITIVE_INFINITY,
+      hosts,
+      addresses,
+      accessList,
+    } = options;
     if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.invitationTtlMs)) {
       throw new BzzzError('BAD_USAGE', `invalid invitation lifetime: ${durationText(ttlMs)}`, {
         hint: 'specify a --ttl between 1 second and 30 days, such as 1h',
@@ -125,7 +135,7 @@ export class InvitationStore {
       }
       await this.#ensureCapacity(hosts);
       const { genesis, view } = chain;
-      const expiresAt = Math.floor(clock.wallMs() + ttlMs);
+      const expiresAt = Math.floor(Math.min(clock.wallMs() + ttlMs, notAfter));
       const [first, ...further] = issueTickets(
         signer,
         { clusterId: view.clusterId, role, noVoter, expiresAt },

@@ -6,6 +6,7 @@ import type { AuditEvent } from '../../src/audit/row.ts';
 import { TokenStore } from '../../src/auth/token-store.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { AccessChanges } from '../../src/node/users/changes.ts';
+import type { IssuedInvitation } from '../../src/roster/invitation-store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { admin, firstList, signedBy, user } from '../access/support.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../support/world.ts';
@@ -26,6 +27,7 @@ async function fixture() {
   const rows: AuditEvent[] = [];
   const kv = memoryKeyValue();
   const revoke = vi.fn(async (id: string) => id);
+  const issued: IssuedInvitation[] = [];
   /** Starts the host with the lists that it has stored. */
   function start() {
     const log = chain.map(({ hash, list }, i) => ({
@@ -40,7 +42,7 @@ async function fixture() {
       tokens,
       lists: { replica, onChange: () => () => {} },
       readList: async (hash) => chain.find((list) => list.hash === hash) ?? expect.fail(hash),
-      invitations: { list: async () => [], revoke },
+      invitations: { list: async () => issued, revoke },
       record: (row) => void rows.push(row),
       flushAudit: async () => {},
       emit: vi.fn(),
@@ -52,6 +54,7 @@ async function fixture() {
   }
   return {
     revoke,
+    issued,
     start,
     store,
     issue,
@@ -127,4 +130,18 @@ it('revokes the invitations of a user who loses a credential, but not for a new 
     id: 'id1',
     reason: 'user bob lost a credential',
   });
+});
+
+it('revokes the invitations that would outlast their user', async () => {
+  const { start, store, revoke, issued } = await fixture();
+  const expires = Date.now() + 60_000;
+  store(admin('bob'));
+  const changes = await start();
+  for (const [id, expiresAt] of Object.entries({ short: expires, long: expires + 1 })) {
+    issued.push({ id, expiresAt, role: 'persistent', noVoter: false, state: 'open' });
+    await changes.invitedBy('bob', id);
+  }
+  store(admin('bob', { expires }));
+  await start();
+  expect(revoke.mock.calls).toEqual([['long']]);
 });

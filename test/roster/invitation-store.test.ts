@@ -36,6 +36,16 @@ const storeOf = (node: TestNode, seed = 'book'): InvitationStore =>
   });
 
 describe('issuing an invitation', () => {
+  test.each([
+    [HOUR / 2, HOUR / 2],
+    [2 * HOUR, HOUR],
+  ])('with a deadline in %d ms lasts %d ms', async (leftMs, lifetimeMs) => {
+    const node = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
+    const now = node.clock.wallMs();
+    const { text } = await storeOf(node).issue({ ...options, notAfter: now + leftMs });
+    expect(parseInvitation(text).token.expiresAt).toBe(now + lifetimeMs);
+  });
+
   test('returns a string with the head of the roster as checkpoint', async () => {
     const node = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
     const issued = await storeOf(node).issue({ ...options, role: 'observer', noVoter: true });

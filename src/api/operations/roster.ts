@@ -133,12 +133,13 @@ const createInvitation = operation({
     await node.listening;
     const addresses = node.network.addresses();
     const accessList = listToInherit(node.accessLists);
+    const login = loginOf(grant);
     const { text, expiresAt, id } = await node.invitations.issue({
       ...body,
+      notAfter: login?.user.expires,
       addresses,
       accessList,
     });
-    const login = loginOf(grant);
     if (login !== undefined) {
       await node.accessChanges.invitedBy(login.user.name, id);
       // A user who was removed in the meantime must not get the secret.

@@ -1,7 +1,9 @@
 /**
  * Applies each adopted access list to the rest of this host: it audits the change, and revokes the
- * host tokens of removed users, and the invitations of users who may no longer invite or have lost a
- * credential.
+ * host tokens of removed users, and the invitations that would outlast their creator's right to invite.
+ *
+ * Invitations are the only right that a user can store on a host. Logins, running requests, streams
+ * and approvals keep their proof of identity, and check it against each new list themselves.
  *
  * It follows the log of lists with a durable cursor, so every list is applied at least once, even
  * after a crash. A restored host has no cursor, and applies all lists again, because its tokens may
@@ -58,12 +60,18 @@ const describe = (list: AccessList, user: User): Record<string, Detail> => ({
 });
 
 /**
- * Returns why a change of a user ends the user's invitations, or undefined if it does not. A removed
+ * Returns why a change of a user ends an invitation by that user, or undefined if it does not. A removed
  * credential may have been stolen, and an invitation does not record which credential created it.
  */
-function whyInvitationsEnd(before: User | undefined, after: User | undefined): string | undefined {
+function whyInvitationEnds(
+  before: User | undefined,
+  after: User | undefined,
+  expiresAt = 0,
+): string | undefined {
   if (after === undefined) return 'was removed';
   if (!after.admin && !after.may.includes('operate')) return 'lost the permission operate';
+  if (after.expires !== undefined && after.expires < expiresAt)
+    return 'expires before the invitation';
   const kept = after.credentials.map(credentialText);
   const hasLost = before?.credentials.some((one) => !kept.includes(credentialText(one)));
   return hasLost ? 'lost a credential' : undefined;
@@ -175,11 +183,14 @@ export class AccessChanges {
     const { kv, tokens, invitations, log } = this.#deps;
     for (const { id, name } of await tokens.revokeNamed(removed))
       this.#record('token.revoke', { id, name, reason: `user ${name.toLowerCase()} was removed` });
+    let expiries: ReadonlyMap<string, number> | undefined;
     for await (const [key, row] of kv.entries(INVITATION)) {
-      const user = decode('inviter', z.string(), row, ROW_BYTES);
-      const reason = whyInvitationsEnd(previous && findUser(previous, user), findUser(list, user));
-      if (reason === undefined) continue;
+      expiries ??= new Map((await invitations.list()).map((one) => [one.id, one.expiresAt]));
       const id = key.slice(INVITATION.length);
+      const user = decode('inviter', z.string(), row, ROW_BYTES);
+      const before = previous && findUser(previous, user);
+      const reason = whyInvitationEnds(before, findUser(list, user), expiries.get(id));
+      if (reason === undefined) continue;
       try {
         await invitations.revoke(id);
         this.#record('invitation.revoke', { id, reason: `user ${user} ${reason}` });

@@ -153,6 +153,12 @@ function setUp() {
       list = listOf(USERS.filter(({ name }) => !names.includes(name)));
       onChange();
     },
+    /** Leaves a user only the credential with another name. */
+    rotate(name: string, credential: string): void {
+      const { credentials } = user(credential);
+      list = listOf(list.users.map((one) => (one.name === name ? { ...one, credentials } : one)));
+      onChange();
+    },
   };
 }
 
@@ -233,6 +239,16 @@ describe('a pending request', () => {
     remove('alice');
     expect(await approve('bob')).toMatchObject({ state: 'waiting', needs: 1 });
     remove('alice', 'carol');
+    expect(state()).toBe('cancelled');
+  });
+
+  it("loses what a removed credential signed, although the credential's user stays", async () => {
+    const { request, approve, rotate, state } = setUp();
+    await request();
+    await approve('alice');
+    rotate('alice', 'alice2');
+    expect(await approve('bob')).toMatchObject({ needs: 1, waitingFor: ['alice', 'carol'] });
+    rotate('dev', 'dev2');
     expect(state()).toBe('cancelled');
   });
 

@@ -1,11 +1,13 @@
 /** The advice that users and administrators get after common mistakes. */
 import { Command, CommanderError } from 'commander';
 import { expect, it } from 'vitest';
+import { credentialText } from '../../../src/access/list-rules.ts';
 import { userLacks } from '../../../src/auth/scope.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import {
   addUser,
   applyFile,
+  editUser,
   removeUsers,
   setQuorum,
 } from '../../../src/cli/commands/users/edits.ts';
@@ -83,4 +85,26 @@ it('warns if a removal leaves too few approvers, and removes even if no host lis
     expect.stringContaining('leaves 1 approver;'),
   ]);
   expect(users()).toBe('ada,bob,max');
+});
+
+it("warns that a user's certificates outlast a removed credential", async () => {
+  const { ada, hosts } = lab();
+  const cy = user('cy', { may: ['sign:release'] });
+  const none = { may: [], allow: [], credentials: [] };
+  const rotate = (from: string, to: string) =>
+    ada.run(
+      editUser('cy', {
+        add: { ...none, credentials: user(to).credentials },
+        remove: { ...none, credentials: user(from).credentials.map(credentialText) },
+      }),
+    );
+  await ada.run(addUser(cy));
+  await rotate('cy', 'cy2');
+  for (const host of hosts) host.clusterKeys = [{ ...RELEASE, ca: {} }];
+  await rotate('cy2', 'cy3');
+  expect(ada.reviewed.map(({ warnings }) => warnings)).toEqual([
+    [],
+    [],
+    [expect.stringContaining('bzzz cert revoke --ca release --user cy')],
+  ]);
 });

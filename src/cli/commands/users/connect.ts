@@ -51,6 +51,7 @@ const keysSchema = z.array(
     suite: z.enum(SUITES),
     publicKey: name,
     guard: z.object({ approvals: z.int() }).optional(),
+    ca: z.object({}).optional(),
   }),
 );
 

@@ -64,7 +64,11 @@ export async function resolveDraft(
   const losingApprovers = [...before].filter(
     ([name]) => approvers(draft.users, name) < approvers(current?.list.users ?? [], name),
   );
-  const wantsKeys = needsKeys || losingApprovers.length > 0;
+  const losingCredentials = (current?.list.users ?? []).filter((old) => {
+    const user = draft.users.find(({ name }) => name === old.name);
+    return user !== undefined && additions(user, old).credentials.length > 0;
+  });
+  const wantsKeys = needsKeys || losingApprovers.length + losingCredentials.length > 0;
   const { answers, failures } = await askAll(deps, wantsKeys ? hosts : [], (host, signal) =>
     host.keys(signal),
   );
@@ -96,6 +100,14 @@ export async function resolveDraft(
     warnings.push(
       `key ${name} requires ${counted(needed, 'approval')}, but this change leaves ${counted(left, 'approver')}; give more users the permission approve:${name}`,
     );
+  }
+  for (const user of losingCredentials) {
+    for (const name of new Set(keyNamesOf(user))) {
+      if (!findKey(answers, name, before.get(name))?.ca) continue;
+      warnings.push(
+        `the certificates that CA ${name} issued to ${user.name} remain valid; if the removed credential was lost or stolen, run \`bzzz cert revoke --ca ${name} --user ${user.name}\``,
+      );
+    }
   }
   return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
 }

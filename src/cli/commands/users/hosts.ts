@@ -30,6 +30,8 @@ export interface ClusterKey {
   /** Set if the key can act as an SSH key. */
   readonly fingerprint?: string;
   readonly guard?: { readonly approvals: number } | undefined;
+  /** Set for a managed CA. */
+  readonly ca?: object | undefined;
 }
 
 /** One host, without failover. */
