@@ -1,5 +1,5 @@
 /**
- * Generates the client's types from the OpenAPI document. `npm run generate client-types`
+ * Generates the client's types and declarations from the OpenAPI document. `npm run generate client-types`
  * writes them, and a test checks that they are up to date.
  */
 import { execFileSync } from 'node:child_process';
@@ -37,6 +37,8 @@ interface Operation {
   readonly parameters?: readonly (Field & { readonly in: string })[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<string, Content>>;
+  readonly 'x-retry': string;
+  readonly 'x-trust': string;
 }
 
 const nameOf = (key: string): string => (/^[A-Za-z_$][\w$]*$/.test(key) ? key : `'${key}'`);
@@ -121,17 +123,38 @@ function routeSchema({ parameters = [], requestBody, responses }: Operation): Sc
   );
 }
 
-/** Returns the routes by `METHOD /path`. Text and streams are left to dedicated client functions. */
-function jsonRoutes(): ReadonlyMap<string, Schema> {
+/** Returns the operations by `METHOD /path`. */
+function operations(): readonly (readonly [route: string, operation: Operation])[] {
   const { paths } = openApiDocument(ROUTES, '') as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   };
-  const routes = Object.entries(paths).flatMap(([path, methods]) =>
+  return Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(
-      ([method, operation]) => [`${method.toUpperCase()} ${path}`, routeSchema(operation)] as const,
+      ([method, one]) => [`${method.toUpperCase()} ${path}`, one] as const,
     ),
   );
+}
+
+/** Text and streams are left to dedicated client functions. */
+function jsonRoutes(): ReadonlyMap<string, Schema> {
+  const routes = operations().map(([route, one]) => [route, routeSchema(one)] as const);
   return new Map(routes.filter(([, { properties }]) => properties?.result !== undefined));
+}
+
+function declarations(): readonly [path: string, text: string] {
+  const rows = operations().map(
+    ([route, one]) => `'${route}': ['${one['x-retry']}', '${one['x-trust']}'],`,
+  );
+  const safe = operations().filter(
+    ([route, one]) => one['x-retry'] === 'always' && !route.startsWith('GET '),
+  );
+  return sourceFile(
+    'declared',
+    `export const DECLARED = {\n${rows.join('\n')}\n} as const;
+
+/** The routes other than GET with \`always\`. The browser's bundle omits the table. */
+export const ALWAYS_RETRIED: readonly string[] = ${JSON.stringify(safe.map(([route]) => route))};`,
+  );
 }
 
 /** The output files and the route prefixes that each one covers. The first match wins. */
@@ -208,7 +231,7 @@ export function clientTypes(): ReadonlyMap<string, string> {
     ([name, schema]) =>
       `${imported.has(name) ? 'export ' : ''}type ${name} = ${definitionOf(schema, names)};`,
   );
-  return new Map([sourceFile('shared', `\n${aliases.join('\n\n')}`), ...areas]);
+  return new Map([sourceFile('shared', `\n${aliases.join('\n\n')}`), declarations(), ...areas]);
 }
 
 const HEAD = '/** Generated from /openapi.json by `npm run generate client-types`. @module */';

@@ -99,8 +99,9 @@ export class Api {
     try {
       await this.#limiter.admit(operation.budget, request);
     } catch (thrown) {
-      this.reportRejection(operation, request, toBzzzError(thrown));
-      throw thrown;
+      const error = toBzzzError(thrown);
+      this.reportRejection(operation, request, error);
+      throw error.withDetails({ route: request.name });
     }
     return runAs(request.sender, async () => {
       const progress: Progress = {};
@@ -139,10 +140,7 @@ export class Api {
     const { grant, signal } = request;
     const token = typeof grant === 'string' ? undefined : grant;
     // The scope comes first, so that a refusal reveals nothing about the rest of the request.
-    const why =
-      operation.scope === 'owner' && grant !== 'anyone' ? ownerReason(request.name) : undefined;
-    if (why !== undefined) checkOwner(grant, request.label, why);
-    const scope = admitCaller(operation, grant, request.label);
+    const scope = admit(operation, request);
     request.checkSyntax?.();
     const query = validate('query', operation.query ?? NO_QUERY, request.query ?? {});
 
@@ -160,7 +158,7 @@ export class Api {
       stream: stream && token ? abortable(stream, token.ended) : stream,
       streamBytes,
       onProgress: request.onProgress,
-      idempotencyKey: operation.isIdempotent ? request.idempotencyKey : undefined,
+      idempotencyKey: operation.retry === 'with-key' ? request.idempotencyKey : undefined,
       ...(REQUESTED.includes(operation.audit?.action ?? '') && {
         operationId: operationIdOf(value, request.query, request.identity?.operationId),
       }),
@@ -256,4 +254,15 @@ async function* abortable(
     yield chunk;
   }
   signal.throwIfAborted();
+}
+
+/** Checks the scope. A refusal names the route in its details, as it does in its message. */
+function admit(operation: Operation, { grant, name, label }: ApiRequest) {
+  try {
+    const why = operation.scope === 'owner' && grant !== 'anyone' ? ownerReason(name) : undefined;
+    if (why !== undefined) checkOwner(grant, label, why);
+    return admitCaller(operation, grant, label);
+  } catch (thrown) {
+    throw toBzzzError(thrown).withDetails({ route: label });
+  }
 }

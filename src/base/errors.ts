@@ -3,6 +3,7 @@
  * match on the code, so a code must never be removed or change its meaning. The texts may change.
  * @module
  */
+import type { ErrorDetails } from './error-details.ts';
 import { CHECK_VERSIONS, SETTLE_FORK } from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
@@ -277,9 +278,6 @@ export const ERRORS = {
 
 /** A stable error code. */
 export type ErrorCode = keyof typeof ERRORS;
-
-/** Machine-readable details, such as numbers, names and lists. They must never contain secrets. */
-export type ErrorDetails = Readonly<Record<string, unknown>>;
 
 /** The serialized form of an error, used in peer messages and in the control API. */
 export interface ErrorShape {

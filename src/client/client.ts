@@ -3,6 +3,7 @@
  * points in `node/` and `browser/` supply the transport and the storage for queued writes.
  * @module
  */
+
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
@@ -14,6 +15,7 @@ import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
 import { type QueryValues, queryText, readJson } from './responses.ts';
 import { type CallKind, isUnavailable } from './retry-policy.ts';
+import { ALWAYS_RETRIED } from './routes/declared.ts';
 import { checkRecipient } from './secrets.ts';
 import { Signatures } from './signatures.ts';
 import { EventStream } from './streams.ts';
@@ -319,8 +321,6 @@ const noDaemonError = (): BzzzError =>
     details: { sent: false },
   });
 
-/** Routes that are safe to retry although they are not GET. */
-const READS: ReadonlySet<string> = new Set(['POST /v1/keys/{name}/verify']);
-
+/** A token has its own rights on each host, so `call` repeats only what changes nothing. */
 const kindOf = (route: string): CallKind =>
-  route.startsWith('GET ') || READS.has(route) ? 'read' : 'other';
+  route.startsWith('GET ') || ALWAYS_RETRIED.includes(route) ? 'read' : 'other';

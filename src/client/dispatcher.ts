@@ -75,7 +75,7 @@ export interface AnyHostPolicy {
   /** @throws if a request is meant for a particular host. */
   check(method: string, path: string, body?: unknown): void;
   kindOf(method: string, path: string, body: unknown): CallKind;
-  isRefusal(path: string, error: BzzzError): boolean;
+  isRefusal(method: string, path: string, error: BzzzError): boolean;
 }
 
 export interface DispatcherDeps {
@@ -230,7 +230,7 @@ export class Dispatcher {
       // error about the request itself.
       if (!isHostError(last) || isHostError(error)) error = last;
       allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
-      if (!shouldFailOver(kind, last) && !anyHost?.isRefusal(call.path, last))
+      if (!shouldFailOver(kind, last) && !anyHost?.isRefusal(call.method, call.path, last))
         return { error: last, allRefused };
       if (!isUnavailable(last) && clock.now() >= expiry) return { error: last, allRefused };
     }

@@ -76,12 +76,15 @@ export function decodeError(status: number, text: string): BzzzError {
       `the daemon returned HTTP status ${status} without an error message`,
     );
   }
+  // Daemons before 0.5 report an unknown route only in the message.
+  const [, unknownRoute] = /^unknown route \w+ (\/v1\/\S*)$/.exec(String(error.message)) ?? [];
+  const details = error.details ?? (unknownRoute && { unknownRoute });
   return BzzzError.fromShape({
     code: plainCode(String(error.code)),
     message: String(error.message),
     ...(typeof error.why === 'string' ? { why: error.why } : {}),
     ...(typeof error.try === 'string' ? { try: error.try } : {}),
-    ...(isRecord(error.details) ? { details: error.details } : {}),
+    ...(isRecord(details) ? { details } : {}),
   });
 }
 

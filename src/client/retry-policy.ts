@@ -1,6 +1,6 @@
 /**
- * The client's retry policy: which errors cause a failover, and which calls are safe to retry.
- * Pure.
+ * The client's retry policy: which errors cause a failover, and which calls are safe to retry. The
+ * kind of a call follows from its route's declaration (declarations.ts). Pure.
  *
  * | error                                                             | action               |
  * | ----------------------------------------------------------------- | -------------------- |
@@ -23,6 +23,7 @@
  */
 import { BzzzError, type ErrorCode } from '../base/errors.ts';
 import { usesSelf } from './addresses.ts';
+import { retryOf, routeOf } from './declarations.ts';
 import { checkRecipient, checkRemoteBody } from './secrets.ts';
 
 export type CallKind = 'read' | 'sign' | 'write' | 'other';
@@ -76,42 +77,43 @@ export const isTransient = (error: BzzzError): boolean =>
 export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);
 
-// In the following functions, a path may have a query string. test/client/route-lists.test.ts
-// compares their routes with those of the daemon.
+// In the following functions, a path may have a query string.
 
 /** Whether a request makes the holders of a key sign or decrypt. */
-export const isKeyOperation = (path: string): boolean =>
-  /^\/v1\/(?:sign|decrypt|decrypt\/age|ca\/[^/]+\/revoke)(?:\?|$)/.test(path);
+export const isKeyOperation = (method: string, path: string): boolean =>
+  retryOf(routeOf(method, path)) === 'joined';
 
 /** Whether a route accepts an idempotency key. */
 export const isWrite = (method: string, path: string): boolean =>
-  /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
-
-/** These POST routes change nothing, or nothing more when they are repeated. */
-const IDEMPOTENT_POST =
-  /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal|ca\/[^/]+\/lists)(?:\?|$)/;
-/** These routes act on the serving host alone. */
-const HOST_SPECIFIC =
-  /^(?:GET \/v1\/leader\/lease|POST \/v1\/(?:backends|keys\/[^/]+\/(?:stop|start)))\b/;
+  retryOf(routeOf(method, path)) === 'with-key';
 
 const parametersOf = (path: string, body: unknown): Readonly<Record<string, unknown>> => ({
   ...Object.fromEntries(new URLSearchParams(path.split('?')[1])),
   ...Object(body),
 });
 
-/** Classifies a login's request. A decryption is retried like a signature. */
+/** Classifies a request to interchangeable hosts. A decryption is retried like a signature. */
 export function kindOfRequest(method: string, path: string, body: unknown): CallKind {
-  if (method === 'GET' || IDEMPOTENT_POST.test(path)) return 'read';
   const { fresh, request } = parametersOf(path, body);
-  if (isKeyOperation(path)) return ['1', 'true'].includes(String(fresh)) ? 'other' : 'sign';
-  return isWrite(method, path) && request !== undefined ? 'write' : 'other';
+  switch (retryOf(routeOf(method, path))) {
+    case 'always':
+      return 'read';
+    case 'joined':
+      return ['', '1', 'true'].includes(String(fresh)) ? 'other' : 'sign';
+    case 'with-key':
+      return request === undefined ? 'other' : 'write';
+    case 'same-host':
+      return method === 'GET' ? 'read' : 'other';
+    case 'if-unsent':
+      return 'other';
+  }
 }
 
 /** @throws BAD_REQUEST if the request is meant for a particular host. */
 export function checkAnyHost(method: string, path: string, body?: unknown): void {
   const { address, share } = parametersOf(path, body);
   const isSelf = typeof address === 'string' && usesSelf(address);
-  if (isSelf || share !== undefined || HOST_SPECIFIC.test(`${method} ${path}`)) {
+  if (isSelf || share !== undefined || retryOf(routeOf(method, path)) === 'same-host') {
     const subject = isSelf ? `the address ${address}` : 'this operation';
     throw new BzzzError('BAD_REQUEST', `${subject} needs a particular host`, {
       why: 'a login uses any host of the cluster',
@@ -119,7 +121,7 @@ export function checkAnyHost(method: string, path: string, body?: unknown): void
     });
   }
   checkRemoteBody(`${method} ${path}`, body);
-  // Any host may encrypt a plaintext, because any may also serve its decryption.
+  // Only a transit agent with host tokens sends a plaintext, and its user has chosen those hosts.
   checkRecipient({ ...Object(body), plaintext: undefined }, Number.POSITIVE_INFINITY);
 }
 
@@ -128,21 +130,24 @@ export function checkAnyHost(method: string, path: string, body?: unknown): void
  * or it is not a voter, a key's requester, an encrypted file's reader, an address's writer or an
  * invitation's issuer.
  */
-export function isHostRefusal(path: string, error: BzzzError): boolean {
+export function isHostRefusal(method: string, path: string, error: BzzzError): boolean {
   const { code, details } = error;
   if (isDenied(error)) return false;
   if (details.sent === false || (details.access ?? details.own) !== undefined) return true;
   if (code === 'UNAUTHORISED') return details.scope !== 'owner';
+  // The path or the ciphertext names a key, a session or an invitation that this host may lack.
   if (code === 'NOT_FOUND')
-    return isKeyOperation(path) || /^\/v1\/(?:keys|invitations|ca)\//.test(path);
+    return isKeyOperation(method, path) || routeOf(method, path).includes('{');
   if (code === 'NOT_A_VOTER') return true;
   if (code === 'REFUSED_BY_POLICY' && details.rule === 'stopped') return failedBeforeHolders(error);
   return code === 'NOT_A_READER' || code === 'NOT_A_MEMBER' || isRequesterRejected(error);
 }
 
 /** Errors of a decryption that depend on the host or its token. */
-const BEFORE_HOLDERS =
-  /^(?:DRAINING|BUSY|NOT_INITIALISED|NOT_A_MEMBER|NO_TOKEN|UNAUTHORISED|NOT_FOUND|REFUSED_BY_POLICY)$/;
+const BEFORE_HOLDERS: readonly ErrorCode[] = [
+  ...(['DRAINING', 'BUSY', 'NOT_INITIALISED', 'NOT_A_MEMBER'] as const),
+  ...(['NO_TOKEN', 'UNAUTHORISED', 'NOT_FOUND', 'REFUSED_BY_POLICY'] as const),
+];
 
 /**
  * Whether a host failed before it asked the holders. With API tokens their verdict is final: the
@@ -152,7 +157,7 @@ export function failedBeforeHolders({ code, details }: BzzzError): boolean {
   // A connection can also break while the request waits for approval.
   if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
   return (
-    BEFORE_HOLDERS.test(code) && details.waitingFor === undefined && details.rule !== 'retired'
+    BEFORE_HOLDERS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired'
   );
 }
 
@@ -168,7 +173,10 @@ export function mostTelling(errors: readonly BzzzError[]): BzzzError {
   return new BzzzError('DAEMON_UNREACHABLE', 'cannot reach any host of the cluster', {
     why: errors.map(({ message, why }) => (why ? `${message}: ${why}` : message)).join('; '),
     hint: 'check the network; if the hosts were replaced, run `bzzz login LINK` with a new link',
-    details: { sent: errors.some(({ details }) => details.sent !== false) },
+    details: {
+      sent: errors.some(({ details }) => details.sent !== false),
+      ...(errors.some(({ details }) => details.connectionRefused) && { connectionRefused: true }),
+    },
     cause: best?.cause,
   });
 }

@@ -36,7 +36,7 @@ export function checkRemoteBody(request: string, body: unknown): void {
   throw new BzzzError('UNAUTHORISED', `${request} is restricted to the user that runs the daemon`, {
     why: 'the request contains key material or a passphrase, so it was not sent to the remote host',
     hint: 'run the command locally on the host',
-    details: { scope: 'owner', byToken: true },
+    details: { scope: 'owner', byToken: true, route: request },
   });
 }
 

@@ -8,7 +8,8 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
-import { BzzzError, type ErrorDetails } from '../base/errors.ts';
+import type { ErrorDetails } from '../base/error-details.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { Acknowledgement, PutOptions, PutOutcome } from './store.ts';
 
 export interface QuorumSizes {

@@ -5,9 +5,9 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { clockOffsetText } from '../base/duration-text.ts';
+import { shortNameOf } from '../roster/reference.ts';
 import type { ClockSkew } from './clock-skew.ts';
 import type { MemberNames } from './members/names.ts';
-import { shortNameOf } from './members/reference.ts';
 import type { Offender } from './members/violations.ts';
 import type { PeerStatus } from './peer-status.ts';
 import type { Peering } from './peering/peering.ts';

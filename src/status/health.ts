@@ -9,9 +9,9 @@ import { type HealthCheck, toHealthStatus } from '../dht/health.ts';
 import type { Announcer } from '../net/announcer.ts';
 import type { GossipProbe } from '../net/gossip-probe.ts';
 import type { MemberNames } from '../net/members/names.ts';
-import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
+import { shortNameOf } from '../roster/reference.ts';
 
 type Finding = Pick<HealthCheck, 'status' | 'reason'>;
 

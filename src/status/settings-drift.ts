@@ -9,8 +9,8 @@ import {
   type HostSettings,
   type SettingComparison,
 } from '../config/shared.ts';
-import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
+import { shortNameOf } from '../roster/reference.ts';
 import type { ClusterSettingsResponse } from '../schemas/setting-schemas.ts';
 
 type NodeView = Pick<Node, 'network'>;

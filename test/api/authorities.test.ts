@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
+import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
-import type { AuthorityView, CertificatePage } from '../../src/schemas/ca-schemas.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';

@@ -19,6 +19,8 @@ it.each([
   const failing = operation({
     scope: 'read',
     budget: UNKNOWN_BUDGET,
+    retry: 'always',
+    trust: { oneHost: 'ownState' },
     run() {
       node.isClosed = closes;
       throw new BzzzError(thrown, 'failed');

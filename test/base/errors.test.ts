@@ -12,7 +12,7 @@ describe('the error catalogue', () => {
   });
 
   it('round-trips an error through JSON with its code, message, reason, hint and details', () => {
-    const error = new BzzzError('CONFLICT', 'name in use', { why: 'w', details: { a: 1 } });
+    const error = new BzzzError('CONFLICT', 'name in use', { why: 'w', details: { epoch: 1 } });
     const back = BzzzError.fromShape(JSON.parse(JSON.stringify(error.toShape())));
     expect(back.toShape()).toEqual(error.toShape());
     expect(back.exit).toBe(8);

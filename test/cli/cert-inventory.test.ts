@@ -1,12 +1,12 @@
 /** Reading a CA and its inventory from hosts of which one lies. */
 import { expect, it } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
+import type { CertificateEntry } from '../../src/ca/api-schemas.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
 import { findCertificates } from '../../src/cli/commands/certificates/inventory.ts';
 import { describeCa } from '../../src/cli/commands/certificates/show.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
-import type { CertificateEntry } from '../../src/schemas/ca-schemas.ts';
 import { testCa } from '../ca/support.ts';
 
 const id = (n: number): string => n.toString(16).padStart(64, '0');

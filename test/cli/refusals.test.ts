@@ -25,20 +25,23 @@ it("`token ls` tells a member of the daemon's group why it is refused", async ()
 });
 
 it.each([
-  ['the token ci does not allow GET /v1/audit', 'the token ci does not allow `bzzz audit`'],
-  ['ci exceeded the rate limit for GET /v1/audit', 'ci exceeded the rate limit for `bzzz audit`'],
-  ['/v1/audit requires an API token', '`bzzz audit` requires an API token'],
-  ['cannot read /v1/audit', 'cannot read /v1/audit'],
-])('"%s" is shown as "%s"', (message, shown) => {
+  [
+    'the token ci does not allow GET /v1/audit',
+    'GET /v1/audit',
+    'the token ci does not allow `bzzz audit`',
+  ],
+  ['cannot read GET /v1/audit', undefined, 'cannot read GET /v1/audit'],
+])('"%s" for the route %s is shown as "%s"', (message, route, shown) => {
   const command = new Command('bzzz').command('audit');
-  expect(toCliError(new BzzzError('UNAUTHORISED', message), command, []).message).toBe(shown);
+  const error = new BzzzError('UNAUTHORISED', message, { details: route ? { route } : {} });
+  expect(toCliError(error, command, []).message).toBe(shown);
 });
 
 it('a refused purge does not claim that `rm` itself is restricted', () => {
   const command = new Command('bzzz').command('rm').setOptionValue('purge', true);
-  const refusal = new BzzzError(
-    'UNAUTHORISED',
-    'POST /v1/records/purge is restricted to the owner',
-  );
+  const route = 'POST /v1/records/purge';
+  const refusal = new BzzzError('UNAUTHORISED', `${route} is restricted to the owner`, {
+    details: { route },
+  });
   expect(toCliError(refusal, command, []).message).toMatch(/^`bzzz rm --purge` is restricted/);
 });

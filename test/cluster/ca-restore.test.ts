@@ -2,8 +2,8 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
-import type { AuthorityView, CertificatePage } from '../../src/schemas/ca-schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';

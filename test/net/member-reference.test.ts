@@ -1,6 +1,6 @@
 /** Tests that a name or abbreviated id never resolves to the wrong member. */
 import { describe, expect, it } from 'vitest';
-import { resolveMember, shortNameOf } from '../../src/net/members/reference.ts';
+import { resolveMember, shortNameOf } from '../../src/roster/reference.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 
 /** A peer id that shares its first 11 and last 6 characters with PEER_B. */

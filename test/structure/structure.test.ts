@@ -8,7 +8,6 @@ const root = resolve(import.meta.dirname, '../..');
 const LAYERS = [
   'base',
   'access',
-  'client',
   'formats',
   'roster',
   'dht',
@@ -16,6 +15,7 @@ const LAYERS = [
   'election',
   'mpc',
   'ca',
+  'client',
   'system',
   'config',
   'storage',
@@ -262,8 +262,9 @@ it('the daemon imports nothing on demand, because an upgrade deletes its files w
     (file) =>
       layerOf(file) >= LAYERS.indexOf('formats') &&
       layerOf(file) <= LAYERS.indexOf('frontends') &&
-      // Only clients load this file.
+      // Only clients load these files.
       file !== 'src/auth/credentials/saved-login.ts' &&
+      !file.startsWith('src/client/') &&
       !file.startsWith('src/frontends/age-plugin/'),
   );
   // The daemon loads the YAML parser at startup, and the age library with its recovery list.

@@ -96,6 +96,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/api/',
     'src/frontends/http/',
     'src/schemas/',
+    'src/ca/api-schemas.ts',
   ],
 };
 

@@ -2,8 +2,8 @@
  * Defines operations and their HTTP bindings. An operation is one thing that a client can ask the
  * daemon to do. It declares its scope (the permission that it needs), its budget (size and rate
  * limits), its input schemas and its action name in the audit log. `Api.invoke` enforces these for
- * every front end, such as HTTP and ssh-agent. A binding adds what only HTTP needs: method, path,
- * status and response envelope.
+ * every front end, such as HTTP and ssh-agent. It also tells clients how to retry it, and how to trust
+ * its response. A binding adds what only HTTP needs: method, path, status and response envelope.
  * @module
  */
 import type { z } from 'zod';
@@ -12,7 +12,9 @@ import type { Detail, Outcome } from '../../audit/row.ts';
 import type { Grant, Scope, Target, UserScope } from '../../auth/scope.ts';
 import type { ViewOf } from '../../base/api-schemas.ts';
 import type { Budget } from '../../base/budgets.ts';
+import type { Retry } from '../../client/declarations.ts';
 import type { DaemonContext, NodeContext } from './context.ts';
+import type { Trust } from './trust.ts';
 
 /** The validated input of an operation. */
 export interface Call<Query = unknown, Body = unknown> {
@@ -29,7 +31,7 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly streamBytes?: number | undefined;
   /** Tells the client how many bytes of its content have been replicated, if it asked for that. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  /** Makes a retry of a write return the result of the first attempt. */
+  /** Makes a retry return the result of the first attempt. Set only if `retry` is `with-key`. */
   readonly idempotencyKey: string | undefined;
   /** Correlates the audit entries of a signature or decryption (operation-id.ts). */
   readonly operationId?: string;
@@ -111,6 +113,9 @@ interface Properties<Query, Body, Response, Needs> {
   readonly summary?: string;
   /** Size and rate limits. */
   readonly budget: Budget;
+  /** When a client may send the request again, or to another host. */
+  readonly retry: Retry;
+  readonly trust: Trust;
   /**
    * What must be running for the operation to work. With `node`, it fails with NOT_INITIALISED
    * until the host has joined a cluster. With `daemon`, it also works before the host has joined,
@@ -135,8 +140,6 @@ interface Properties<Query, Body, Response, Needs> {
    * `stream` as `Call.stream`, and `message` as bytes up to 1 MiB and as a stream above that.
    */
   readonly binary?: 'buffer' | 'stream' | 'message';
-  /** Whether the operation honours `Call.idempotencyKey`. */
-  readonly isIdempotent?: boolean;
   /** Schema of the result, if it is JSON. It gives types and documentation, and is not enforced. */
   readonly response?: Response;
 }

@@ -9,11 +9,11 @@ import { loginOf } from '../../auth/scope.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { pendingContent, pendingRequest } from '../../mpc/api/approval-schemas.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';
 import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
 import type { Node } from '../../node/node.ts';
-import { pendingContent, pendingRequest } from '../../schemas/approval-schemas.ts';
 import { decodeField } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 
@@ -66,6 +66,8 @@ const listRequests = operation({
   summary: 'List the requests on this host that the user made or may approve',
   ...FOR_USERS,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'statements' },
   response: z.array(pendingRequest),
   run: ({ node }, call) => node.pendingRequests.list(requireUser(call)),
 });
@@ -74,6 +76,8 @@ const getMessage = operation({
   summary: 'Get the message of a request that is waiting for approval by users',
   ...FOR_USERS,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'statements' },
   auditRead: 'session.message',
   response: pendingContent,
   run: ({ node }, call) => {
@@ -87,6 +91,8 @@ const approveRequest = operation({
   summary: "Add the user's signed approval to a request",
   ...FOR_USERS,
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'statements' },
   audit: 'session.approve',
   body: denyRequest.extend({ approval: statement.meta({ description: 'Base64' }) }),
   response: pendingRequest,
@@ -101,6 +107,8 @@ const denyPending = operation({
   summary: 'End a request that is waiting for approval by users',
   ...FOR_USERS,
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'statements' },
   audit: 'session.deny',
   body: denyRequest,
   response: pendingRequest,

@@ -14,7 +14,7 @@ import {
 } from '../../audit/schemas.ts';
 import { scoreOf, scoreResponse } from '../../audit/score.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { matchesMember, resolveMember } from '../../roster/reference.ts';
 import { postureOf } from '../../status/posture.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -27,6 +27,8 @@ const listAuditEvents = operation({
   scope: 'operate',
   users: { with: 'audit' },
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'listing' },
   query: auditQuery,
   response: auditPage,
   run: ({ node }, { query }) => {
@@ -53,6 +55,8 @@ const verifyAuditLog = operation({
   scope: 'operate',
   users: { with: 'audit' },
   budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   query: z.strictObject({ since: z.iso.datetime().optional() }),
   response: auditVerified,
   run: ({ node }, { query: { since } }) =>
@@ -64,6 +68,8 @@ const getSecurityScore = operation({
   scope: 'operate',
   users: { with: 'audit' },
   budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: scoreResponse,
   run: async ({ node, settings }) => scoreOf(await postureOf(node, settings.effective.config)),
 });
@@ -73,6 +79,8 @@ const exportAuditPart = operation({
     'Export audit log entries older than a given time as a signed archive, without deleting them',
   scope: 'owner',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'owner' },
   query: auditPartRequest,
   response: auditPart,
   run: ({ node }, { query }) => node.audit.reader.part(Date.parse(query.before)),
@@ -82,6 +90,8 @@ const deleteArchivedEvents = operation({
   summary: 'Delete archived audit log entries up to a given entry',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'audit.archive',
   body: auditArchivedRequest,
   response: auditArchived,

@@ -11,6 +11,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import * as s from '../../ca/api-schemas.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
 import { isLasting } from '../../ca/state/revocations.ts';
@@ -19,7 +20,6 @@ import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../schemas/ca-schemas.ts';
 import type { NodeContext } from '../core/context.ts';
 import { countParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
@@ -115,6 +115,8 @@ const listAuthorities = operation({
   scope: 'read',
   users: { with: 'key' },
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'listing' },
   response: z.array(s.authority),
   run: ({ node }, { grant }) =>
     node.authorities
@@ -127,6 +129,8 @@ const getAuthority = operation({
   summary: "Get a managed CA's configuration, certificate and status",
   ...READS_CA,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: 'confirmed',
   response: s.authority,
   run: async ({ node }, call) => authorityView(await calledAuthority(node, call)),
 });
@@ -137,6 +141,8 @@ const listCertificates = operation({
   summary: "Search a managed CA's inventory on all holders",
   ...READS_CA,
   budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'listing' },
   query: z.strictObject({
     name: text(256).optional(),
     user: text(64).optional(),

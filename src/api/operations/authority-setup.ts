@@ -8,6 +8,7 @@ import { text, type ViewOf } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
+import * as s from '../../ca/api-schemas.ts';
 import { differingField, planCa } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { PAGE } from '../../ca/service/messages.ts';
@@ -21,7 +22,6 @@ import { caUrlOf } from '../../mpc/policy/ca-config.ts';
 import { valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
 import type { Node } from '../../node/node.ts';
-import * as s from '../../schemas/ca-schemas.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { decodeField } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -173,6 +173,8 @@ const init = operation({
   summary: 'Create a managed CA, with its key, root certificate and first revocation list',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: 'confirmed',
   audit: { action: 'ca.init', describe: describeSetup },
   body: initRequest,
   response: setupResponse,
@@ -195,6 +197,8 @@ const adopt = operation({
   summary: "Propose to make a key a managed CA, which is permanent, or to change a CA's URL",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: { action: 'ca.adopt', describe: describeSetup },
   body: createKeyRequest.pick({ allow: true, timeoutMs: true }).extend({ ca }),
   response: setupResponse,
@@ -222,6 +226,8 @@ const addChain = operation({
   summary: "Store a managed CA's own certificate, unless the stored one lasts longer",
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'ca.chain',
   body: certificatesBody(CA_LIMITS.chainLength, 'From the CA up to its root, as DER in base64'),
   response: s.authority,
@@ -236,6 +242,8 @@ const addCertificates = operation({
   summary: "Add certificates from before a CA's adoption to its inventory",
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'ca.import',
   body: certificatesBody(PAGE.items, 'DER or SSH certificates in base64'),
   response: s.authority,

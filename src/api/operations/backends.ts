@@ -25,6 +25,8 @@ const listBackends = operation({
   summary: 'List the selected backend of each component',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(s.backendState),
   run: ({ node }) => node.backends.list(),
 });
@@ -33,6 +35,8 @@ const rollBackBackend = operation({
   summary: 'Roll back the last backend change',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'same-host',
+  trust: { oneHost: 'action' },
   audit: 'backend.rollback',
   body: s.rollbackRequest,
   response: s.backendState,
@@ -43,6 +47,8 @@ const setBackend = operation({
   summary: 'Set the backend of a component, for all records or for a percentage of them',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'same-host',
+  trust: { oneHost: 'action' },
   audit: 'backend.set',
   body: s.backendRequest,
   response: s.backendState,
@@ -54,6 +60,8 @@ const isolateBackend = operation({
   summary: 'Switch a component to its local backend until the next change or rollback',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'same-host',
+  trust: { oneHost: 'action' },
   audit: 'backend.isolate',
   response: s.backendState,
   run: ({ node }, { params }) => node.backends.isolate(params.component ?? ''),
@@ -63,6 +71,8 @@ const getBackendMetrics = operation({
   summary: 'Get request counts, latencies, errors and fallbacks for each backend',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(backendMetrics),
   run: ({ node, settings }) => {
     requireMetrics(settings.effective.config);
@@ -74,6 +84,8 @@ const getBackendMetrics = operation({
 export const getPrometheusMetrics = operation({
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   query: z.object({}),
   run: ({ node, settings }) => {
     requireMetrics(settings.effective.config);

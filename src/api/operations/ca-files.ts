@@ -22,6 +22,8 @@ const download = (
     summary: `Download the ${what} of a managed CA`,
     scope: 'open',
     budget: API_BUDGETS.caFile,
+    retry: 'always',
+    trust: { oneHost: 'otherProtocol' },
     query: z.object({}),
     async run({ node }, { params }) {
       const { state } = await node.authorities.get(params.keyId as KeyId);

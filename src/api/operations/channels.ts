@@ -27,6 +27,8 @@ const publish = operation({
   summary: 'Publish a message to the current subscribers of a channel on all hosts',
   scope: 'write',
   budget: API_BUDGETS.work,
+  retry: 'if-unsent',
+  trust: { oneHost: 'files' },
   target: (_, { body }) => ({ address: addressOf(body.channel) }),
   audit: 'channel.publish',
   body: z.strictObject({ channel, message: z.string() }),
@@ -55,6 +57,8 @@ export const subscribeToChannel = operation({
     check: (context, { grant, query }) => checkReadable(context, grant, addressOf(query.channel)),
   },
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'files' },
   auditRead: 'channel.subscribe',
   query: z.strictObject({ channel }),
   run: ({ node }, { query, signal }) => {

@@ -114,6 +114,8 @@ export const encrypt = operation({
   users: NAMED_KEY,
   keyScope: 'decrypt',
   budget: API_BUDGETS.work,
+  retry: 'always',
+  trust: 'confirmed',
   target: ({ node }, { params: { name = '' } }) => ({
     key: node.party.findKey(name).keyId as KeyId,
     name,
@@ -149,6 +151,8 @@ export const decrypt = operation({
   summary: 'Decrypt a tdh2 ciphertext with the key that it was encrypted to',
   scope: 'decrypt',
   budget: API_BUDGETS.work,
+  retry: 'joined',
+  trust: { oneHost: 'plaintext' },
   audit: {
     action: 'key.decrypt',
     findKeyId: keyOfCiphertext,
@@ -194,6 +198,8 @@ const decryptAge = operation({
   summary: 'Unwrap the file key of an age file from its X25519 stanzas',
   scope: 'decrypt',
   budget: API_BUDGETS.work,
+  retry: 'joined',
+  trust: { oneHost: 'plaintext' },
   audit: {
     action: 'key.decrypt-age',
     findKeyId: keyOfIdentity,

@@ -15,6 +15,8 @@ const listContacts = operation({
   summary: "List this host's Kademlia routing table",
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(contact),
   run: ({ node }) => contactsOf(node),
 });
@@ -23,6 +25,8 @@ const findReplicas = operation({
   summary: 'Ask every member for its replica of an address, without repairing or caching anything',
   scope: 'read',
   budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   query: z.strictObject({ address: s.address }),
   response: replicas,
   isExpensive: true,

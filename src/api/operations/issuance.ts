@@ -111,6 +111,8 @@ async function openIssuer(
 
 const issue = operation({
   summary: 'Issue an X.509 certificate from a certificate signing request',
+  retry: 'if-unsent',
+  trust: { oneHost: 'signature' },
   ...SIGNS,
   body: signing.extend({
     csr: pem,
@@ -132,6 +134,8 @@ const issue = operation({
 
 const renew = operation({
   summary: 'Renew an X.509 certificate now, unless it is revoked',
+  retry: 'if-unsent',
+  trust: { oneHost: 'signature' },
   ...SIGNS,
   body: signing.extend({ certificate: pem }),
   async run(context, call) {

@@ -11,7 +11,7 @@ import { quoteIfOdd } from '../../base/escape.ts';
 import * as s from '../../mpc/api/requests.ts';
 import { forgotten, key, recoveryReview, resolution } from '../../mpc/api/responses.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
-import { shortNameOf } from '../../net/members/reference.ts';
+import { shortNameOf } from '../../roster/reference.ts';
 import { firstNames } from '../../roster/rollback.ts';
 import { keyUsage } from '../../schemas/key-usage-schemas.ts';
 import { usageReport } from '../../status/key-usage-report.ts';
@@ -22,6 +22,8 @@ const refreshKey = operation({
   summary: 'Rotate the key shares without changing the holders or the public key',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: 'confirmed',
   audit: 'key.refresh',
   body: s.refreshRequest,
   response: key,
@@ -33,6 +35,8 @@ const reshareKey = operation({
   summary: 'Change the holders and threshold of a key without changing the public key',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.reshare',
   body: s.reshareRequest,
   response: key,
@@ -47,6 +51,8 @@ const changeKeyRules = operation({
   summary: 'Propose new requesters, approval policy or limits for a key',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.rules',
   body: s.rulesRequest,
   response: key,
@@ -62,6 +68,8 @@ const stopKey = operation({
   summary: 'Stop using a key on this host until it is started again',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'same-host',
+  trust: { oneHost: 'action' },
   audit: 'key.stop',
   response: key,
   run: ({ node }, { params }) => node.party.stopKey(params.name ?? ''),
@@ -72,6 +80,8 @@ const startKey = operation({
     'Resume using a stopped key on this host (owner only, unless it was stopped with `key stop`)',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'same-host',
+  trust: { oneHost: 'action' },
   audit: 'key.start',
   response: key,
   run: ({ node }, { params: { name = '' }, grant }) =>
@@ -82,6 +92,8 @@ const repairKey = operation({
   summary: 'Rebuild the lost key share of a holder',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: 'confirmed',
   audit: 'key.repair',
   body: s.repairRequest,
   response: key,
@@ -95,6 +107,8 @@ const getKeyUsage = operation({
   summary: 'Report what still depends on a key (the audit logs are read only with `operate`)',
   scope: 'read',
   budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: keyUsage,
   run: async ({ node, clock }, { params, grant }) => {
     const view = node.party.key(params.name ?? '');
@@ -119,6 +133,8 @@ const retireKey = operation({
     "Stop a key on this host and propose to retire it (`wipe` also destroys this host's share)",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.retire',
   body: s.retireRequest,
   response: key,
@@ -130,6 +146,8 @@ const resolveKey = operation({
   summary: "Resolve a key conflict by consenting to one host's key configuration",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.resolve',
   body: s.resolveRequest,
   response: resolution,
@@ -146,6 +164,8 @@ const reviewRecovery = operation({
   summary: 'Show which shares and rules a recovery of a key would use',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.recover-review',
   body: s.recoveryReviewRequest,
   response: recoveryReview,
@@ -165,6 +185,8 @@ const recoverKey = operation({
   summary: 'Consent to a reviewed recovery of a key, which runs once all participants consent',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.recover',
   body: s.recoverRequest,
   response: resolution,
@@ -179,6 +201,8 @@ const trustKey = operation({
     "Replace this host's key state with the state from another host that matches a given hash",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.trust',
   body: s.trustRequest,
   response: key,
@@ -190,6 +214,8 @@ const forgetKeys = operation({
   summary: 'Delete and block a key, or all keys from one creator, except keys that this host holds',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.forget',
   body: s.forgetRequest,
   response: forgotten,

@@ -108,6 +108,8 @@ const createKey = operation({
   summary: 'Create a key with distributed key generation',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: 'confirmed',
   audit: 'key.create',
   body: r.createKeyRequest,
   response: s.key,
@@ -123,6 +125,8 @@ const listKeys = operation({
   scope: 'read',
   users: { with: 'key' },
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'listing' },
   query: z.strictObject({ signable: flagParam }),
   response: z.array(s.key),
   run: ({ node }, { query, grant }) => {
@@ -147,6 +151,8 @@ export const getKey = operation({
     return { key: keyId as KeyId, name, scope: 'decrypt' };
   },
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: 'confirmed',
   response: s.key,
   run: ({ node }, { params }) => node.party.key(params.name ?? ''),
 });
@@ -156,6 +162,8 @@ const exportKey = operation({
   scope: 'read',
   users: NAMED_KEY,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: 'confirmed',
   query: z.strictObject({
     format: s.exportFormat,
     path: z
@@ -175,6 +183,8 @@ const takeShare = operation({
   summary: "Return a delegate's share as a key package and wipe it from this host",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.take-share',
   response: s.exportedShare,
   run: ({ node }, { params }) => ({
@@ -188,6 +198,8 @@ const lendShare = operation({
     "Start moving a delegate's share to the client, and keep a disabled copy until the move ends",
   scope: 'owner',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.lend-share',
   response: s.lentShare,
   run: ({ node }, { params }) => ({
@@ -201,6 +213,8 @@ const settleShare = operation({
     "End the move of a share: erase this host's copy if the client saved it, or else re-enable it",
   scope: 'owner',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.settle-share',
   body: r.settleShareRequest,
   response: z.strictObject({ written: z.boolean() }),
@@ -214,6 +228,8 @@ const exportShare = operation({
   summary: "Export this host's share as an unencrypted Zcash Foundation FROST key package",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.export-share',
   response: s.exportedShare,
   run: async ({ node }, { params }) => ({
@@ -227,6 +243,8 @@ const importKey = operation({
     "Import this host's key share (the key is created once all holders have imported theirs)",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.import',
   body: r.importKeyRequest,
   response: s.imported,
@@ -240,6 +258,8 @@ const importPrivateKey = operation({
   summary: 'Split an existing private key among its holders, with this host as the dealer',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'key.import-private',
   body: r.importPrivateKeyRequest,
   response: s.key,
@@ -254,6 +274,8 @@ export const verify = operation({
   scope: 'read',
   users: NAMED_KEY,
   budget: API_BUDGETS.work,
+  retry: 'always',
+  trust: 'confirmed',
   audit: {
     action: 'key.verify',
     describe: (_call, result) => (result?.valid === false ? { outcome: 'failed' } : undefined),
@@ -277,6 +299,8 @@ export const sign = operation({
   summary: 'Create a threshold signature (send JSON, or the raw message with ?key=NAME)',
   scope: 'sign',
   budget: API_BUDGETS.work,
+  retry: 'joined',
+  trust: { oneHost: 'signature' },
   target: ({ node }, { query, body }: SignCall) => {
     const name = requireKey(body?.key ?? query.key);
     return { key: node.party.findKey(name).keyId as KeyId, name };

@@ -30,6 +30,8 @@ const getLeader = operation({
   summary: 'Get the current leader (returns 503 NO_LEADER if there is no leader)',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: s.leader,
   run: ({ node }) => leaderOf(node),
 });
@@ -38,6 +40,8 @@ const listTerms = operation({
   summary: 'List past election terms and their leaders, oldest first',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(s.term),
   run: ({ node }) =>
     node.leadership.election
@@ -61,6 +65,8 @@ const getLease = operation({
   summary: "Get this host's leader lease (count `remainingMs` from when the request was sent)",
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'same-host',
+  trust: { oneHost: 'ownState' },
   response: z.strictObject({
     durationMs: z.int(),
     voter: z.boolean(),
@@ -78,6 +84,8 @@ const transferLeadership = operation({
   summary: 'Transfer leadership to a given voter or, by default, to the highest-ranked voter',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'leader.transfer',
   body: s.transferRequest,
   response: s.transferred,
@@ -89,6 +97,8 @@ const stepDown = operation({
   summary: 'Make the leader step down and give it the lowest priority in the next election',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'leader.step-down',
   response: s.steppedDown,
   run: ({ node }) => node.leadership.election.stepDown(),
@@ -98,6 +108,8 @@ const listJobs = operation({
   summary: 'List background jobs',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(jobViewSchema),
   run: ({ node }) => node.leadership.jobs.list(),
 });
@@ -106,6 +118,8 @@ const submitJob = operation({
   summary: 'Submit a job to the leader (requests with the same ID refer to the same job)',
   scope: 'operate',
   budget: API_BUDGETS.work,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'job.submit',
   body: s.jobRequest,
   response: jobViewSchema,

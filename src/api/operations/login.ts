@@ -52,6 +52,8 @@ export const logIn = operation({
   summary: "Exchange a user's signed login for a bearer token that is valid on this host",
   scope: 'open',
   budget: API_BUDGETS.login,
+  retry: 'if-unsent',
+  trust: { oneHost: 'ownState' },
   body: s.loginRequest,
   response: s.login,
   isSecret: true,
@@ -68,6 +70,8 @@ const whoami = operation({
   scope: 'authenticated',
   whileForked: true,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'listing' },
   response: s.whoami,
   run: ({ node }, { grant, caller }) => whoamiOf(node, grant, caller),
 });
@@ -77,6 +81,8 @@ const logOut = operation({
   scope: 'authenticated',
   whileForked: true,
   budget: API_BUDGETS.login,
+  retry: 'if-unsent',
+  trust: { oneHost: 'ownState' },
   response: z.strictObject({ loggedOut: z.boolean() }),
   run: ({ node }, { grant }) => ({ loggedOut: node.logins.logOut(grant) }),
 });

@@ -11,6 +11,8 @@ const testWebhook = operation({
   summary: "Send a test notification to this host's webhook, and wait for the response",
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: { action: 'notify.test' },
   response: z.strictObject({ id: z.string(), format: z.string(), status: z.int() }),
   run: ({ node }, { signal }) => sendTestNotification(node, signal),

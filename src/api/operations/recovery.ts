@@ -21,6 +21,8 @@ const showList = operation({
   summary: "This host's recovery list",
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: s.recoveryListResponse,
   run: ({ node }) => recoveryListView(node),
 });
@@ -29,6 +31,8 @@ const setList = operation({
   summary: "Replace this host's recovery list; an empty list ends the protection of its keys",
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'recovery.set',
     describe: (call) => ({
@@ -44,6 +48,8 @@ const unlock = operation({
   summary: 'Give this host a pass, with which it can receive shares of protected keys for an hour',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'recovery.unlock',
   body: s.unlockRequest,
   response: s.unlockResponse,
@@ -60,6 +66,8 @@ const listSeals = operation({
   summary: "Collect a key's seal sets from this host and the connected hosts",
   scope: 'owner',
   budget: API_BUDGETS.session,
+  retry: 'always',
+  trust: { oneHost: 'owner' },
   response: s.sealsResponse,
   run: async ({ node: { party } }, { params, signal }) => {
     const sets = await party.collectSeals(params.name ?? '', signal);
@@ -71,6 +79,8 @@ const installShares = operation({
   summary: 'Give this host its shares of one key, from seals that its recovery key has opened',
   scope: 'owner',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'recovery.share',
   body: s.openedSealsRequest,
   response: s.openedSealsResponse,

@@ -14,8 +14,8 @@ import { BzzzError } from '../../base/errors.ts';
 import * as s from '../../mpc/api/replacements.ts';
 import type { HostPair } from '../../mpc/replacement/plan.ts';
 import { checkMember } from '../../mpc/selection.ts';
-import { resolvePreferring } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
+import { resolvePreferring } from '../../roster/reference.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
 
@@ -69,6 +69,8 @@ const listReplacements = operation({
   summary: 'List the host replacements that have keys left to move',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(s.replacement),
   run: ({ node }) => node.party.replacements.list(),
 });
@@ -77,6 +79,8 @@ const planReplacement = operation({
   summary: 'Show what replacing a host does to each key, and the progress so far',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   query: s.replacementHosts,
   response: s.replacement,
   run: ({ node }, { query }) => node.party.replacements.review(resolveHosts(node, query)),
@@ -86,6 +90,8 @@ const startReplacement = operation({
   summary: 'Remove a host from the roster, and request and approve moving its keys to a new host',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: { action: 'replacement.start', describe },
   body: s.startReplacementRequest,
   response: s.replacement,
@@ -101,6 +107,8 @@ const approveReplacement = operation({
   summary: 'Approve the listed key changes of a host replacement on behalf of this host',
   scope: 'replace',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: { action: 'replacement.approve', describe },
   body: s.approveReplacementRequest,
   response: s.replacement,
@@ -114,6 +122,8 @@ const denyReplacement = operation({
   summary: "Deny a host replacement, or withdraw this host's approval",
   scope: 'replace',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: { action: 'replacement.deny', describe },
   body: s.denyReplacementRequest,
   response: s.replacement,

@@ -31,6 +31,8 @@ const listSuspended = operation({
   summary: 'List what a restore left suspended, and the progress of the restore',
   scope: 'owner',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'owner' },
   response: z.strictObject({
     suspended: z.array(item),
     warnings: z.array(z.string()),
@@ -52,6 +54,8 @@ const resume = operation({
   summary: 'Reactivate suspended items, such as restored API tokens',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'node.resume',
     describe: (_call, result) => ({ details: result ? { items: result.resumed.length } : {} }),
@@ -95,6 +99,8 @@ const applyLists = operation({
   summary: 'Apply later signed access lists, even while the list is suspended',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'access.catch-up',
   body: z.strictObject({ lists: z.array(z.base64()).min(1).max(PAGE_LISTS) }),
   response: z.strictObject({ hash: z.string() }),

@@ -32,6 +32,8 @@ const REVOKES = {
 
 const revoke = operation({
   summary: 'Revoke certificates of a managed CA, and get its confirmed revocation list',
+  retry: 'joined',
+  trust: 'verified',
   ...REVOKES,
   body: z.strictObject({
     serials: serialsField,
@@ -101,6 +103,8 @@ const getLists = operation({
   summary: "Get a managed CA's signed revocation lists on this host",
   ...READS_CA,
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'signature' },
   response: z.strictObject({
     newest: listField.nullable(),
     unmerged: z.array(listField).meta({ description: 'Lists with entries that the newest lacks' }),
@@ -116,6 +120,8 @@ const getLists = operation({
 
 const addList = operation({
   summary: 'Merge a revocation list that a managed CA has signed',
+  retry: 'always',
+  trust: { oneHost: 'statements' },
   ...REVOKES,
   body: z.strictObject({ list: listField, serials: serialsField }),
   response: z.strictObject({

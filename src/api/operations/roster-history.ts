@@ -9,9 +9,9 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LAST_INSTANT_MS } from '../../base/limits.ts';
-import { resolvePreferring } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
 import type { Entry } from '../../roster/entry.ts';
+import { resolvePreferring } from '../../roster/reference.ts';
 import {
   chainAt,
   firstNames,
@@ -74,6 +74,8 @@ const getHistory = operation({
   summary: 'List up to 1,000 roster entries, oldest first',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   query: s.rosterHistoryQuery,
   response: z.array(s.rosterEntry),
   run: ({ node }, { query: { after = 0 } }) =>
@@ -86,6 +88,8 @@ const rollBack = operation({
   summary: 'Undo the roster entries after an epoch, and consent to a new set of voters',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'roster.rollback',
     describe: (_call: unknown, result: s.RollbackResponse | undefined) => {
@@ -131,6 +135,8 @@ const cancelRollback = operation({
   summary: 'Cancel a roster rollback that is still waiting for other hosts',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: 'roster.cancel-rollback',
   response: s.changed,
   run: async ({ node }) => ({ epoch: await node.roster.cancelRollback() }),

@@ -40,6 +40,8 @@ const listEnrollments = operation({
   summary: 'List key generations that are waiting for holders to enroll because discovery failed',
   scope: 'operate',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(s.enrollment),
   run: ({ node }) => node.party.enrollments(),
 });
@@ -48,6 +50,8 @@ const joinEnrollment = operation({
   summary: 'Enroll in a key generation on another host, using the token that it printed',
   scope: 'operate',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'session.join',
   body: z.strictObject({ token: text(2 * MAX_TOKEN_LENGTH) }),
   response: s.joined,
@@ -58,6 +62,8 @@ const listSessions = operation({
   summary: 'List current and past sessions on this host',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: z.array(s.session),
   run: ({ node }) => node.party.sessions.list(),
 });
@@ -66,6 +72,8 @@ const getSession = operation({
   summary: 'Get a session by ID or unique prefix (key sessions are also looked up on other hosts)',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: s.session,
   run: ({ node }, { params: { id = '' } }) => {
     if (node.pendingRequests.isWaiting(id)) throw loginRequired();
@@ -77,6 +85,8 @@ const getSessionMessage = operation({
   summary: 'Get the message of a signing request, if this host still has it',
   scope: 'approve',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   auditRead: 'session.message',
   response: s.content,
   run: ({ node }, { params }) => {
@@ -90,6 +100,8 @@ const reviewSession = operation({
   // The scope `read` is not enough, because the details contain the message itself.
   scope: 'approve',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   auditRead: 'session.review',
   response: s.review,
   run: ({ node }, { params }) => node.party.sessions.review(params.id ?? ''),
@@ -99,6 +111,8 @@ const cancelSession = operation({
   summary: 'Cancel a session that this host proposed',
   scope: 'operate',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'session.cancel',
   response: s.session,
   run: ({ node }, { params, caller }) => node.party.sessions.cancel(params.id ?? '', caller),
@@ -108,6 +122,8 @@ const approveSession = operation({
   summary: 'Approve a signing request or key change on behalf of this host',
   scope: 'approve',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'session.approve',
   // These are query parameters because released clients send this request without a body.
   query: z.strictObject({
@@ -143,6 +159,8 @@ const denySession = operation({
   summary: 'Deny a signing request or key change and send the reason to the requester',
   scope: 'approve',
   budget: API_BUDGETS.session,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
   audit: 'session.deny',
   body: denyRequest.extend({ request: requestIdentity.optional() }),
   response: s.session,

@@ -11,6 +11,8 @@ import { operation, type RouteTable } from '../core/operation.ts';
 export const downloadSnapshot = operation({
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'always',
+  trust: { oneHost: 'owner' },
   audit: 'snapshot.make',
   run: ({ node }, { signal }): AsyncIterable<Uint8Array> => {
     // A removed host may have the last copy of the seals, but one that never joined has nothing.
@@ -25,6 +27,8 @@ const confirmSnapshot = operation({
   summary: 'Confirm that a complete snapshot was stored, by the digest that its manifest signs',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: { action: 'snapshot.keep', describe: (call) => ({ details: { ...call?.body } }) },
   body: identified,
   response: identified,

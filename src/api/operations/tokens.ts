@@ -45,6 +45,8 @@ const createToken = operation({
   summary: 'Create an API token (the secret is returned only once)',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'token.make',
     describe: (_call, token) => ({
@@ -71,6 +73,8 @@ const rotateToken = operation({
   summary: 'Give an API token a new secret, while the old one works until the overlap ends',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'token.rotate',
     describe: (_call, token) => ({
@@ -97,6 +101,8 @@ const getCertificate = operation({
   summary: 'Get the TLS certificate and addresses that identify this host to API clients',
   scope: 'read',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   response: s.certificate,
   run: ({ node }) => {
     const { pin, authority, endpoints } = accessPointOf(node.deps.access);
@@ -108,6 +114,8 @@ const listTokens = operation({
   summary: 'List the API tokens of this host, with `all` also expired and rotated ones',
   scope: 'owner',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'owner' },
   query: z.strictObject({ all: flagParam }),
   response: z.array(s.token),
   run: ({ node: { tokens, deps } }, { query }) =>
@@ -120,6 +128,8 @@ const revokeToken = operation({
   summary: 'Revoke an API token by ID or name, or with `undo` revert the rotation that created it',
   scope: 'owner',
   budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
   audit: {
     action: 'token.revoke',
     describe: (call, token) => ({

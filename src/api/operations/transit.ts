@@ -135,6 +135,8 @@ export const rewrap = (
 export const lookUpToken = operation({
   scope: 'open',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   run(_context, { grant }) {
     const token = tokenOfGrant(grant);
     if (token !== undefined) return { ...token, policies: token.may.map(permissionText) };
@@ -148,6 +150,8 @@ export const lookUpToken = operation({
 export const getState = operation({
   scope: 'open',
   budget: API_BUDGETS.read,
+  retry: 'always',
+  trust: { oneHost: 'ownState' },
   needs: 'daemon',
   run: ({ node, version }, { grant }) => ({
     initialized: node !== undefined,

@@ -7,13 +7,13 @@
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BzzzError, errorText, systemCode, toBzzzError } from '../../base/errors.ts';
+import { checkPrivate } from '../../base/secret-file-shell.ts';
 import { savedLoginPath } from '../../client/node/home.ts';
 import { fieldsOf, isLink, matches } from '../../client/node/known-hosts.ts';
 import { Login, type LoginDeps, type LoginProfile } from '../../client/node/login.ts';
 import type { Prover } from '../../client/node/login-keys.ts';
 import { LoginStore, parseJson, writePrivate } from '../../client/node/login-store.ts';
 import { makeDirs } from '../../client/node/make-dirs.ts';
-import { checkPrivate } from '../../client/node/secret-file.ts';
 import type { ProverIo } from './ssh-keys.ts';
 
 const LOG_IN = 'run `bzzz login LINK`; an administrator gets the link from `bzzz access link`';

@@ -15,7 +15,7 @@ import {
 import { readFile } from 'node:fs/promises';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
-import { checkPrivate, readSecret } from '../../client/node/secret-file.ts';
+import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
 import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import { encodeHostKey, encryptedFor, readHostKey } from '../../storage/host-keys.ts';

@@ -26,7 +26,7 @@ import {
   type PendingView,
   pendingId,
   pendingRequest,
-} from '../../schemas/approval-schemas.ts';
+} from '../../mpc/api/approval-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 export type ApprovalHost = Pick<ControlClient, 'name' | 'peerId' | 'invoke' | 'until'>;

@@ -12,12 +12,12 @@ import { LIMITS } from '../../base/limits.ts';
 import { describeRaw, rawMessage } from '../../formats/raw.ts';
 import type { RequestSummary } from '../../formats/types.ts';
 import { ECDSA_HASHES } from '../../formats/types.ts';
+import { pendingContent } from '../../mpc/api/approval-schemas.ts';
 import { parseEcdsaOptions } from '../../mpc/policy/ecdsa-request.ts';
 import { hashRequest } from '../../mpc/policy/request.ts';
 import { decryptionSummary } from '../../mpc/review/decryption.ts';
 import { type Detail, listRow, row } from '../../mpc/review/detail.ts';
 import { requestDetails } from '../../mpc/review/message.ts';
-import { pendingContent } from '../../schemas/approval-schemas.ts';
 import { falseResponse, type Pending, parseResponse, type Reviewed } from './requests.ts';
 
 interface Content {

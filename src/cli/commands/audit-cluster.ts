@@ -11,7 +11,7 @@ import { field } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type Named, resolveMember } from '../../net/members/reference.ts';
+import { type Named, resolveMember } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';

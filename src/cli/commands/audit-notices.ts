@@ -7,7 +7,7 @@ import { loginOf } from '../../audit/labels.ts';
 import type { AuditPage } from '../../audit/schemas.ts';
 import { quoted } from '../../base/escape.ts';
 import { nearest } from '../../config/nearest.ts';
-import { matchesMember } from '../../net/members/reference.ts';
+import { matchesMember } from '../../roster/reference.ts';
 import type { RosterResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 

@@ -8,7 +8,7 @@ import { actionMeaning, explainedDetails } from '../../audit/labels.ts';
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { Named } from '../../net/members/reference.ts';
+import type { Named } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

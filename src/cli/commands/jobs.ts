@@ -5,7 +5,7 @@
  */
 
 import type { JobView } from '../../election/jobs/types.ts';
-import type { Named } from '../../net/members/reference.ts';
+import type { Named } from '../../roster/reference.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';

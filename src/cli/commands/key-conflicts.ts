@@ -7,7 +7,7 @@
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { resolveMember } from '../../net/members/reference.ts';
+import { resolveMember } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, type Prompt, YES } from '../terminal/confirm.ts';

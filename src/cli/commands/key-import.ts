@@ -5,7 +5,7 @@
  */
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { isStdin, sourceName } from '../../client/node/secret-file.ts';
+import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
 import { readPassphrase } from '../../mpc/keys/keyfile.ts';
 import { reveal, Secret } from '../../mpc/secret.ts';
 import type { SuiteName } from '../../mpc/types.ts';

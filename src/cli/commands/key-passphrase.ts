@@ -7,8 +7,8 @@
 import { readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
+import { isStdin } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { isStdin } from '../../client/node/secret-file.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

@@ -8,7 +8,7 @@ import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, RecoveryReview, ResolveResponse } from '../../mpc/api/responses.ts';
-import { resolveMember } from '../../net/members/reference.ts';
+import { resolveMember } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';

@@ -8,7 +8,7 @@ import { backendAlias, componentName } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
-import type { Named } from '../../net/members/reference.ts';
+import type { Named } from '../../roster/reference.ts';
 import type { SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

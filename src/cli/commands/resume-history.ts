@@ -13,8 +13,8 @@ import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { ListGraph } from '../../client/admin/list-graph.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import { ListGraph } from './users/list-graph.ts';
 
 /** The lists in each file. */
 type Histories = ReadonlyMap<string, readonly SignedList[]>;

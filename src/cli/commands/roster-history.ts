@@ -4,8 +4,8 @@
  * @module
  */
 import { COMPARE_HASHES } from '../../base/hints.ts';
-import type { Named } from '../../net/members/reference.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
+import type { Named } from '../../roster/reference.ts';
 import type { RollbackResponse, RosterEntryView } from '../../schemas/schemas.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

@@ -8,7 +8,7 @@ import { HIDDEN } from '../../base/setting-values.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { SETTING_LIST, SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
-import { shortNameOf } from '../../net/members/reference.ts';
+import { shortNameOf } from '../../roster/reference.ts';
 import type { SettingChangeResponse } from '../../schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

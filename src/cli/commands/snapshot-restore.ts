@@ -22,7 +22,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
-import { resolveCurrentOrFormer } from '../../net/members/reference.ts';
+import { resolveCurrentOrFormer } from '../../roster/reference.ts';
 import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
 import { systemClock, systemRandom } from '../../system/system.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';

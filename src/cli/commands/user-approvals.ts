@@ -7,9 +7,9 @@
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Login } from '../../client/node/login.ts';
+import { PENDING_ID_DIGITS } from '../../mpc/api/approval-schemas.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
-import { PENDING_ID_DIGITS } from '../../schemas/approval-schemas.ts';
 import {
   approveRequest,
   checkApprovable,

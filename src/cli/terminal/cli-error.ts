@@ -6,7 +6,6 @@
 import type { Command } from 'commander';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
-import { CLIENT_PACKAGE } from '../../system/version.ts';
 import { pathOf } from './examples.ts';
 
 export const toCliError = (
@@ -44,9 +43,7 @@ function withPermission(error: BzzzError, command: Command): BzzzError {
 
 /** The client package tries a local socket last, which is not what its user needs to hear about. */
 function withMissingLogin(error: BzzzError, command: Command): BzzzError {
-  const lacksLogin =
-    error.details.socket !== undefined && error.hint.includes(`(${CLIENT_PACKAGE})`);
-  if (error.code !== 'DAEMON_UNREACHABLE' || !lacksLogin) return error;
+  if (error.details.loginMissing !== true) return error;
   if (pathOf(command) === 'access init')
     return changed(error, { hint: 'run this command on each host of the cluster' });
   return changed(error, {
@@ -55,24 +52,22 @@ function withMissingLogin(error: BzzzError, command: Command): BzzzError {
   });
 }
 
-/** Matches the request in the daemon's refusals, such as `GET /v1/tokens`. */
-const REFUSED_ROUTE =
-  /^(?:[A-Z]+ )?\/v1\/\S+(?= is restricted | requires an API token)|(?<=does not allow |no permission for |rate limit for )[A-Z]+ \/\S+$/;
-
 function withCommandName(error: BzzzError, command: Command): BzzzError {
+  const { route } = error.details;
+  if (typeof route !== 'string') return error;
   // `rm --purge` needs more rights than `rm`.
   const option = command.getOptionValue('purge') === true ? ' --purge' : '';
-  const message = error.message.replace(REFUSED_ROUTE, `\`${nameOf(command)}${option}\``);
+  const message = error.message.replace(route, `\`${nameOf(command)}${option}\``);
   return message === error.message ? error : changed(error, { message });
 }
 
 /**
- * Commands call only routes of their own release, so a daemon that lacks one is older. The pattern
- * excludes paths with an empty segment, which result from an empty argument.
+ * Commands call only routes of their own release, so a daemon that lacks one is older. A path with
+ * an empty segment results from an empty argument instead.
  */
 function withOldDaemon(error: BzzzError, command: Command): BzzzError {
-  const isUnknown = /^unknown route \w+ \/v1(?:\/[^/]+)+$/.test(error.message);
-  if (error.code !== 'NOT_FOUND' || !isUnknown) return error;
+  const { unknownRoute: path } = error.details;
+  if (typeof path !== 'string' || path.split('/').includes('', 1)) return error;
   return new BzzzError(
     'NOT_SUPPORTED',
     `the running daemon is too old for \`${nameOf(command)}\``,

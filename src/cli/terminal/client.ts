@@ -59,6 +59,8 @@ export interface ClientOptions {
   readonly connectRetryMs?: number;
   /** Replaces the default hint when no daemon is running. */
   readonly startHint?: string;
+  /** Whether a failure to connect means that the user has not logged in. */
+  readonly isLoginMissing?: boolean;
   /** Called on the first retry. */
   readonly onWait?: () => void;
   /** Reports an outage that a call waits out, or a gap in a stream. */
@@ -608,11 +610,12 @@ export class ControlClient {
         cause: thrown,
       });
     }
-    const hint = this.#socket.access === 'group' ? GROUP_HINT : this.#options.startHint;
+    const isGroup = this.#socket.access === 'group';
+    const hint = isGroup ? GROUP_HINT : this.#options.startHint;
     return new BzzzError('DAEMON_UNREACHABLE', `cannot connect to the daemon at ${socket}`, {
       why,
       ...(hint === undefined ? {} : { hint }),
-      details: { socket },
+      details: { socket, ...(this.#options.isLoginMissing && !isGroup && { loginMissing: true }) },
       cause: thrown,
     });
   }

@@ -2,7 +2,7 @@
  * Fetches the names of keys, hosts, sessions and settings from the daemon, for shell completion.
  * @module
  */
-import { shortNameOf } from '../../net/members/reference.ts';
+import { shortNameOf } from '../../roster/reference.ts';
 import type { SettingView } from '../../schemas/setting-schemas.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';

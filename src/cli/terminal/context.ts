@@ -282,6 +282,7 @@ export class Context {
       new ControlClient({
         ...(isNew ? { startHint } : {}),
         ...(options.startHint === undefined ? {} : { startHint: options.startHint }),
+        isLoginMissing: isNew && (options.startHint ?? startHint) === TOKEN_HINT,
         endpoint,
         failover,
         headers: {

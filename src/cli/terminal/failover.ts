@@ -103,7 +103,7 @@ export class LoginFailover implements Failover {
       const { endpoint, connection } = winner;
       left = left.filter((other) => other !== endpoint);
       // Progress reports must come from the host that has the session.
-      if (isKeyOperation(path)) this.#current = endpoint.id;
+      if (isKeyOperation(method, path)) this.#current = endpoint.id;
       const watch = left.length > 0 && kind !== 'other' ? watchLiveness(endpoint) : undefined;
       try {
         const shortened = withLessTime({ ...call, timeoutMs: limitMs }, spentMs);
@@ -117,7 +117,7 @@ export class LoginFailover implements Failover {
         connection.socket.destroy();
         if (signal?.aborted) throw interrupted();
         const error = toBzzzError(watch?.signal.aborted ? watch.signal.reason : thrown);
-        if (!shouldFailOver(kind, error) && !isHostRefusal(path, error)) {
+        if (!shouldFailOver(kind, error) && !isHostRefusal(method, path, error)) {
           if (endpoint !== first) await this.#moveTo(endpoint);
           throw error;
         }
@@ -195,7 +195,7 @@ export class TokenFailover implements Failover {
       return await send({ endpoint, call });
     } catch (thrown) {
       const isLookup = method === 'GET' && path.startsWith('/v1/keys/');
-      if (!isLookup && !isKeyOperation(path)) throw thrown;
+      if (!isLookup && !isKeyOperation(method, path)) throw thrown;
       const error = toBzzzError(thrown);
       if (others.length === 0 || signal?.aborted || !(isLookup || failedBeforeHolders(error))) {
         this.endpoints = [endpoint];

@@ -7,7 +7,7 @@
 import { BzzzError, ERRORS, toBzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { agentOf } from '../../client/agents.ts';
-import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { matchesMember, resolveMember } from '../../roster/reference.ts';
 import {
   addressOfPath,
   FILE_ROOT,

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { type Named, shortNameOf } from '../../net/members/reference.ts';
+import { type Named, shortNameOf } from '../../roster/reference.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
 import { cutMiddle, visible } from './text.ts';

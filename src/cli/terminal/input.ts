@@ -10,9 +10,9 @@ import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parsePastedHex } from '../../base/pasted-hex.ts';
+import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { limitText } from '../../base/size-text.ts';
-import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
 import { parseDuration } from '../../config/values.ts';
 
 /** The sources of a message. Exactly one must be given. */

@@ -52,8 +52,8 @@ export const isUnanswered = (code: ErrorCode): boolean =>
   code === 'DAEMON_UNREACHABLE' || code === 'BUSY' || code === 'TIMEOUT';
 
 /** Whether the host did not answer at all. A refused connection is an answer. */
-export const isNetworkFailure = ({ code, cause, why }: BzzzError): boolean =>
+export const isNetworkFailure = ({ code, cause, details }: BzzzError): boolean =>
   code === 'DAEMON_UNREACHABLE' &&
   cause !== undefined &&
   !['ECONNRESET', 'EPIPE'].includes(systemCode(cause)) &&
-  !why?.includes('ECONNREFUSED');
+  details.connectionRefused !== true;

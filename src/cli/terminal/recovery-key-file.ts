@@ -4,8 +4,8 @@
  * @module
  */
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { sourceName } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { sourceName } from '../../client/node/secret-file.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';

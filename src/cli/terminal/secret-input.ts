@@ -4,7 +4,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
-import { checkPrivate, readSecret, type SecretOptions } from '../../client/node/secret-file.ts';
+import { checkPrivate, readSecret, type SecretOptions } from '../../base/secret-file-shell.ts';
 
 /**
  * Reads a file, a pipe, or standard input for `-`. The caller wipes the result.

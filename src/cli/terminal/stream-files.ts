@@ -8,7 +8,7 @@ import { createReadStream, type Stats } from 'node:fs';
 import { access, constants, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
+import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
 import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
 import { withByteProgress } from './byte-progress.ts';
 import type { Context } from './context.ts';

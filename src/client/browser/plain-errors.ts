@@ -4,6 +4,7 @@
  * include those texts in their responses anyway.
  * @module
  */
+import type { ErrorDetails } from '../../base/error-details.ts';
 import type * as full from '../../base/errors.ts';
 
 type Options = ConstructorParameters<typeof full.BzzzError>[2];
@@ -14,7 +15,7 @@ export class BzzzError extends Error {
   readonly code: full.ErrorCode;
   readonly why: string | undefined;
   readonly hint: string;
-  readonly details: full.ErrorDetails;
+  readonly details: ErrorDetails;
 
   constructor(code: full.ErrorCode, message: string, options: Options = {}) {
     super(message, { cause: options.cause });

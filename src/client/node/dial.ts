@@ -126,11 +126,12 @@ const causesOf = (thrown: unknown): readonly unknown[] =>
 function unreachable(name: string, causes: readonly unknown[]): BzzzError {
   const [first] = causes;
   if (first instanceof BzzzError && causes.every((one) => one instanceof BzzzError)) return first;
+  const isRefused = causes.some((cause) => systemCode(cause) === 'ECONNREFUSED');
   return new BzzzError('DAEMON_UNREACHABLE', `cannot connect to ${name}`, {
     why: causes.map(errorText).join('; '),
     hint: `check \`bzzz status\` on that host, or try again; to use a different address, ${SET_ENDPOINTS}`,
     cause: causes.at(-1),
-    details: { sent: false, endpoint: name },
+    details: { sent: false, endpoint: name, ...(isRefused && { connectionRefused: true }) },
   });
 }
 

@@ -4,6 +4,7 @@
  * outgoing HTTP request alone, so every front end gets it and no host has a say in it.
  * @module
  */
+
 import { createHash, randomBytes } from 'node:crypto';
 import {
   type LoginKey,
@@ -13,6 +14,7 @@ import {
 } from '../../access/statements.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { type RouteWith, routeOf } from '../declarations.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../key-selection.ts';
 
 /** Each call of `read` must start from the beginning. */
@@ -122,13 +124,12 @@ type SubjectOf = (
   request: OutgoingRequest,
 ) => Subject | undefined | Promise<Subject | undefined>;
 
-/** The routes that accept evidence. */
-export const SUBJECTS = new Map<string, SubjectOf>([
-  ['POST /v1/sign', signSubject],
-  ['POST /v1/decrypt', decryptSubject],
-  ['POST /v1/decrypt/age', ageSubject],
-  ['POST /v1/ca/:key/revoke', revokeSubject],
-]);
+const SUBJECTS: Readonly<Record<string, SubjectOf>> = {
+  'POST /v1/sign': signSubject,
+  'POST /v1/decrypt': decryptSubject,
+  'POST /v1/decrypt/age': ageSubject,
+  'POST /v1/ca/{key}/revoke': revokeSubject,
+} satisfies Record<RouteWith<'joined'>, SubjectOf>;
 
 function jsonOf({ body }: OutgoingRequest): Fields | undefined {
   if (!(body instanceof Uint8Array)) return undefined;
@@ -157,7 +158,7 @@ export async function withEvidence<Request extends OutgoingRequest>(
 ): Promise<Request> {
   const { method, path } = request;
   const [route = ''] = path.split('?', 1);
-  const subjectOf = SUBJECTS.get(`${method} ${route.replace(CA_KEY, ':key')}`);
+  const subjectOf = SUBJECTS[routeOf(method, path)];
   if (subjectOf === undefined) return request;
   const json = isRaw(request) ? undefined : jsonOf(request);
   const fields = { ...Object.fromEntries(new URLSearchParams(path.slice(route.length))), ...json };

@@ -263,7 +263,7 @@ export class Login implements Authenticator {
     }
     const headers = { ...request.headers, authorization: `Bearer ${bearer}` };
     const outgoing = { ...request, headers };
-    if (!isKeyOperation(request.path)) return { token, outgoing };
+    if (!isKeyOperation(request.method, request.path)) return { token, outgoing };
     const { call = request } = request;
     const operationId = request.headers?.[OPERATION_HEADER];
     const nonce = operationId

@@ -5,8 +5,8 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
 import { containsToken } from '../../base/token-text.ts';
-import { checkPrivate, readSecret } from './secret-file.ts';
 
 const NAME_ANOTHER = 'specify a different file with BZZZ_TOKEN_FILE or --token-file';
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import type { Logger } from '../../base/ports.ts';
-import { readSecret } from '../../client/node/secret-file.ts';
+import { readSecret } from '../../base/secret-file-shell.ts';
 
 const POLL_MS = 1_000;
 /** Larger than any invitation. */

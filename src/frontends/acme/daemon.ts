@@ -28,6 +28,8 @@ const NAME = 'ACME requests';
 const acmeStep = operation({
   scope: 'open',
   budget: API_BUDGETS.acme,
+  retry: 'if-unsent',
+  trust: { oneHost: 'otherProtocol' },
   body: z.never(),
   binary: 'buffer',
   run({ node }, { params, bytes = new Uint8Array(), signal }) {

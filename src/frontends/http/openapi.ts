@@ -6,10 +6,16 @@
  */
 import { z } from 'zod';
 import { flagParam, NO_QUERY } from '../../api/core/input.ts';
+import type { Operation } from '../../api/core/operation.ts';
+import { trustName } from '../../api/core/trust.ts';
+import { getPrometheusMetrics } from '../../api/operations/backends.ts';
 import { CA_FILES } from '../../api/operations/ca-files.ts';
+import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
+import { followEvents, getReadiness } from '../../api/operations/node.ts';
+import { readContent, watchRecords } from '../../api/operations/records.ts';
+import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
-import type { Scope } from '../../auth/scope.ts';
 import { failure, readiness } from '../../schemas/schemas.ts';
 import { SIZE_HEADER, TYPE_HEADER } from './body.ts';
 
@@ -57,9 +63,11 @@ const SECURITY_SCHEMES = {
 };
 const WITH_TOKEN = { token: [] };
 
-/** The security fields of an operation. An empty requirement makes the token optional. */
-const accessOf = (scope: Scope): object => ({
+/** The declarations of an operation. An empty security requirement makes the token optional. */
+const declarationsOf = ({ scope, retry, trust }: Operation): object => ({
   'x-scope': scope,
+  'x-retry': retry,
+  'x-trust': trustName(trust),
   security: scope === 'open' ? [{}, WITH_TOKEN] : [WITH_TOKEN],
 });
 
@@ -101,7 +109,7 @@ function parametersOf(route: Pick<Route, 'path' | 'operation'>): object[] {
     required: query.required?.includes(name) ?? false,
     schema,
   }));
-  return [...inPath, ...inQuery, ...(route.operation.isIdempotent ? [idempotencyKey] : [])];
+  return [...inPath, ...inQuery, ...(route.operation.retry === 'with-key' ? [idempotencyKey] : [])];
 }
 
 function responseOf(route: Route): object {
@@ -115,11 +123,11 @@ function responseOf(route: Route): object {
 
 function operationOf(route: Route): object {
   const octets = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } };
-  const { summary, scope, body, binary } = route.operation;
+  const { summary, body, binary } = route.operation;
   return {
     operationId: operationIdOf(route),
     summary,
-    ...accessOf(scope),
+    ...declarationsOf(route.operation),
     parameters: parametersOf(route),
     ...(body === undefined
       ? {}
@@ -148,7 +156,7 @@ function operationOf(route: Route): object {
 const stream = {
   operationId: 'getEvents',
   summary: "Stream this host's events as server-sent events (resume with Last-Event-ID)",
-  ...accessOf('read'),
+  ...declarationsOf(followEvents),
   parameters: [
     { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
     { name: 'after', in: 'query', required: false, schema: { type: 'string' } },
@@ -170,7 +178,7 @@ const watch = {
   operationId: 'getRecordsWatch',
   summary:
     'Stream new versions of matching addresses as server-sent events (resume with Last-Event-ID)',
-  ...accessOf('read'),
+  ...declarationsOf(watchRecords),
   parameters: [
     { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
@@ -182,7 +190,7 @@ const watch = {
 const subscription = {
   operationId: 'getChannelsSubscribe',
   summary: 'Stream the messages of a channel as server-sent events',
-  ...accessOf('read'),
+  ...declarationsOf(subscribeToChannel),
   parameters: [{ name: 'channel', in: 'query', required: true, schema: { type: 'string' } }],
   responses: stream.responses,
 };
@@ -190,7 +198,7 @@ const subscription = {
 const contentOctets = {
   operationId: 'getRecordsContent',
   summary: 'Download the content at an address, regardless of its size',
-  ...accessOf('read'),
+  ...declarationsOf(readContent),
   parameters: [
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
     { name: 'fast', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
@@ -211,7 +219,7 @@ const contentOctets = {
 const snapshotOctets = {
   operationId: 'getSnapshot',
   summary: 'Download a snapshot of the cluster',
-  ...accessOf('owner'),
+  ...declarationsOf(downloadSnapshot),
   responses: {
     200: {
       description: 'A tar archive, whose manifest states whether it is complete',
@@ -224,7 +232,7 @@ const snapshotOctets = {
 const readinessProbe = {
   operationId: 'getReadyz',
   summary: 'Check that this host is ready to participate in sessions (readiness probe)',
-  ...accessOf('open'),
+  ...declarationsOf(getReadiness),
   parameters: [{ name: 'verbose', in: 'query', required: false, schema: { type: 'string' } }],
   responses: {
     200: { description: 'The host is ready', content: content(schemaOf(readiness, 'output')) },
@@ -242,7 +250,7 @@ const readinessProbe = {
 const prometheus = {
   operationId: 'getPrometheusMetrics',
   summary: 'Get metrics in the Prometheus text format',
-  ...accessOf('read'),
+  ...declarationsOf(getPrometheusMetrics),
   responses: {
     200: { description: 'Metrics', content: { 'text/plain': { schema: { type: 'string' } } } },
     404: { ...refused, description: 'Metrics are disabled' },
@@ -253,7 +261,7 @@ const prometheus = {
 const caFile = (file: (typeof CA_FILES)[number]): object => ({
   operationId: operationIdOf({ method: 'GET', path: file.path }),
   summary: file.operation.summary,
-  ...accessOf(file.operation.scope),
+  ...declarationsOf(file.operation),
   parameters: parametersOf(file),
   responses: {
     200: {

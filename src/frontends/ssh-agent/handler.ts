@@ -36,6 +36,8 @@ const evaluate = (type: AgentRequestType) =>
   operation({
     scope: 'read',
     budget: AGENT_BUDGETS[type],
+    retry: 'always',
+    trust: { oneHost: 'otherProtocol' },
     needs: 'daemon',
     body: z.custom<{ readonly request: AgentRequest; readonly server: string | undefined }>(),
     run: ({ node, log }, { body: { request, server } }): Decision =>
@@ -59,6 +61,8 @@ const EVALUATE = {
 const sign = operation({
   scope: 'sign',
   budget: AGENT_BUDGETS.sign,
+  retry: 'joined',
+  trust: { oneHost: 'otherProtocol' },
   isExpensive: true,
   body: z.custom<SignDecision>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),

@@ -14,7 +14,7 @@ import { open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
-import { readSecret } from '../../client/node/secret-file.ts';
+import { readSecret } from '../../base/secret-file-shell.ts';
 import type { KdfParameters } from './kdf.ts';
 import { passphraseCandidates } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';

@@ -18,9 +18,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
+import { shortNameOf } from '../../roster/reference.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { NetEnv } from '../common/env.ts';
-import { shortNameOf } from './reference.ts';
 
 /** A member and its names. */
 export interface NamedMember {

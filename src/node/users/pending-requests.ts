@@ -19,16 +19,16 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { Clock } from '../../base/ports.ts';
 import { limitText } from '../../base/size-text.ts';
-import type { DecisionView } from '../../mpc/api/responses.ts';
-import { approverOf } from '../../mpc/policy/guard.ts';
-import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
-import type { CollectApprovals } from '../../mpc/runtime/users.ts';
 import {
   notPending,
   PENDING_LIMITS,
   type PendingView,
   pendingId,
-} from '../../schemas/approval-schemas.ts';
+} from '../../mpc/api/approval-schemas.ts';
+import type { DecisionView } from '../../mpc/api/responses.ts';
+import { approverOf } from '../../mpc/policy/guard.ts';
+import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
+import type { CollectApprovals } from '../../mpc/runtime/users.ts';
 import type { EventLog } from '../../system/log/events.ts';
 
 interface Deps {

@@ -26,12 +26,12 @@ import {
   isHostRefusal,
   isTransient,
 } from '../../../src/client/retry-policy.ts';
+import { pendingId } from '../../../src/mpc/api/approval-schemas.ts';
 import { authorize } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { PendingApproval } from '../../../src/mpc/runtime/decisions.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { PendingRequests } from '../../../src/node/users/pending-requests.ts';
-import { pendingId } from '../../../src/schemas/approval-schemas.ts';
 import { approvalNotification } from '../../../src/status/notify/messages.ts';
 import { admin, CLUSTER, firstList, keyOf, loginKeyOf, user } from '../../access/support.ts';
 
@@ -196,7 +196,7 @@ describe('a pending request', () => {
     expect(error.message).toBe('user alice denied the request: wrong file');
     expect([
       isTransient(error),
-      isHostRefusal('/v1/sign', error),
+      isHostRefusal('POST', '/v1/sign', error),
       failedBeforeHolders(error),
     ]).toEqual([false, false, false]);
     await expect(requests.collect(need)).rejects.toThrow('was denied');

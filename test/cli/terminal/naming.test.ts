@@ -1,7 +1,7 @@
 /** How the CLI displays host names. */
 import { expect, it } from 'vitest';
 import { nameLookup } from '../../../src/cli/terminal/host-names.ts';
-import { resolveMember } from '../../../src/net/members/reference.ts';
+import { resolveMember } from '../../../src/roster/reference.ts';
 
 const peer = (end: string): string => `12D3KooW${'x'.repeat(38)}${end}`;
 const [A, B, C] = [peer('nQ7vQb'), peer('kT3mRz'), peer('aW9pLe')];

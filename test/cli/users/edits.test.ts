@@ -6,7 +6,6 @@ import { fingerprintOfKey } from '../../../src/access/ssh-signature.ts';
 import type { User } from '../../../src/access/types.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { D } from '../../../src/base/setting.ts';
-import { differences, withdrawsRights } from '../../../src/cli/commands/users/differences.ts';
 import {
   addUser,
   applyFile,
@@ -16,6 +15,7 @@ import {
 import { fileInstallation, firstInstallation } from '../../../src/cli/commands/users/install.ts';
 import { formatYaml } from '../../../src/cli/commands/users/list-yaml.ts';
 import { statusOf } from '../../../src/cli/commands/users/show.ts';
+import { differences, withdrawsRights } from '../../../src/client/admin/differences.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
 import { exported, FIRST, lab, minus, plus, RELEASE } from './lab.ts';
 

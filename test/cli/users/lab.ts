@@ -11,16 +11,16 @@ import { sshSign } from '../../../src/access/ssh-signature.ts';
 import type { User } from '../../../src/access/types.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import { formatYaml, parseListYaml } from '../../../src/cli/commands/users/list-yaml.ts';
 import {
   type ChangeDeps,
   changeList,
   checkConfirmed,
   type Edit,
   type Proposal,
-} from '../../../src/cli/commands/users/change.ts';
-import type { ClusterKey, ListHost, Member } from '../../../src/cli/commands/users/hosts.ts';
-import { formatYaml, parseListYaml } from '../../../src/cli/commands/users/list-yaml.ts';
-import { extendHistory } from '../../../src/cli/commands/users/survey.ts';
+} from '../../../src/client/admin/change.ts';
+import type { ClusterKey, ListHost, Member } from '../../../src/client/admin/hosts.ts';
+import { extendHistory } from '../../../src/client/admin/survey.ts';
 import { hostClock } from '../../../src/client/host-clock.ts';
 import { admin, firstList, keyOf, signedBy, user } from '../../access/support.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createList, nextList } from '../../../src/access/list.ts';
 import { addUser, removeUsers } from '../../../src/cli/commands/users/edits.ts';
-import { forkWarnings, survey } from '../../../src/cli/commands/users/survey.ts';
+import { forkWarnings, survey } from '../../../src/client/admin/survey.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
 import { FIRST, lab, minus, namesIn, plus } from './lab.ts';
 

@@ -100,7 +100,7 @@ describe('redaction of secrets (K3, N3)', () => {
     ['a view in a list', { list: [raw, new DataView(raw.buffer)] }],
     [
       'details of an error',
-      { err: new BzzzError('INTERNAL', 'x', { details: { share: CANARY, raw } }) },
+      { err: new BzzzError('INTERNAL', 'x', { details: { share: CANARY, raw } as object }) },
     ],
     ['the cause of an error', { err: new Error('x', { cause: { secret: CANARY, raw } }) }],
     ['an invitation in a text', { text: `bzzz join bzzz1${CANARY}` }],

@@ -6,7 +6,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { differingField, type NewCa, planCa } from '../../../ca/key/setup.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { type Named, resolveMember } from '../../../net/members/reference.ts';
+import { type Named, resolveMember } from '../../../roster/reference.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileEnrolling } from '../../terminal/enrollment.ts';
 import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';

@@ -7,12 +7,12 @@
 import { z } from 'zod';
 import { compareText } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { Filter } from '../../../ca/service/messages.ts';
 import {
   type CertificateEntry,
   certificateEntry,
   certificatePage,
-} from '../../../schemas/ca-schemas.ts';
+} from '../../../ca/api-schemas.ts';
+import type { Filter } from '../../../ca/service/messages.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { readFromWitnesses } from '../../terminal/quorum-read.ts';
 

@@ -3,10 +3,10 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import type { AuthorityView, CertificateEntry } from '../../../ca/api-schemas.ts';
 import type { Filter } from '../../../ca/service/messages.ts';
 import { isSshSerial } from '../../../ca/ssh/list.ts';
 import { isX509Serial } from '../../../ca/x509/crl.ts';
-import type { AuthorityView, CertificateEntry } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';

@@ -4,6 +4,7 @@
  */
 
 import { BzzzError } from '../../../base/errors.ts';
+import type { AuthorityView } from '../../../ca/api-schemas.ts';
 import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
 import type { CaFormat, ManagedKey } from '../../../ca/types.ts';
 import type { Path } from '../../../ca/x509/chain.ts';
@@ -13,7 +14,6 @@ import { verifiedPath } from '../../../ca/x509/profile.ts';
 import { isX509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson } from '../../../mpc/ca-json.ts';
 import { parseRules } from '../../../mpc/policy/formats/rule-text.ts';
-import type { AuthorityView } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';

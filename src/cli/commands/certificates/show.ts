@@ -7,6 +7,7 @@
 import { X509Certificate } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { AuthorityView } from '../../../ca/api-schemas.ts';
 import { servesAcme } from '../../../ca/key/setup.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { decodeCertificates, pemChain } from '../../../ca/x509/pem.ts';
@@ -15,7 +16,6 @@ import { caPublicKey, crlUrlOf, isX509Key } from '../../../ca/x509/templates.ts'
 import { sshFingerprint, sshKeyBlob } from '../../../formats/ssh-key.ts';
 import { readCertificate } from '../../../formats/x509-cert.ts';
 import { sshPublicKey } from '../../../mpc/keys/public-formats.ts';
-import type { AuthorityView } from '../../../schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';

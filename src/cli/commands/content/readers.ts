@@ -5,7 +5,7 @@
 import type { HostAddress } from '../../../access/types.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { matchesMember, type Named, resolveMember } from '../../../net/members/reference.ts';
+import { matchesMember, type Named, resolveMember } from '../../../roster/reference.ts';
 import { isRole } from '../../../roster/types.ts';
 
 type Members = readonly (Named & { readonly role?: string | undefined })[];

@@ -6,7 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import type { ReplacementKeyView, ReplacementView } from '../../../mpc/api/replacements.ts';
 import { isUnderway, replaceCommand } from '../../../mpc/replacement/underway.ts';
-import { type Named, shortNameOf } from '../../../net/members/reference.ts';
+import { type Named, shortNameOf } from '../../../roster/reference.ts';
 import { type NameLookup, nameWithId, replaceIds } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 

@@ -9,13 +9,14 @@ import type { SignedList } from '../../../access/list.ts';
 import { findUser } from '../../../access/permissions.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
+import { differences } from '../../../client/admin/differences.ts';
+import { listName, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { commaList, parseInteger } from '../../terminal/input.ts';
 import { connectOne, listRequest } from './connect.ts';
-import { differences } from './differences.ts';
 import { type ApplyOptions, applyFile, cosign, setQuorum } from './edits.ts';
 import { fileInstallation, firstInstallation, type Installation, type Target } from './install.ts';
 import { checkCluster, parseListYaml } from './list-yaml.ts';
@@ -32,7 +33,6 @@ import {
 import { SKIP_PROVIDER_CHECK } from './providers.ts';
 import { type ChangeOptions, DRY_RUN, linesText, requireLogin, runChange } from './run-change.ts';
 import { exportList, omittedHosts, printLink } from './show.ts';
-import { listName, survey } from './survey.ts';
 
 interface InitOptions
   extends Pick<UserOptions, 'sshKey' | 'may' | 'allow'>,

@@ -16,6 +16,8 @@ import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { keyFingerprint } from '../../../base/ssh-signature.ts';
+import type { AdminDeps, ListHistory, ListHost, Member } from '../../../client/admin/hosts.ts';
+import { extendHistory } from '../../../client/admin/survey.ts';
 import { hostClock } from '../../../client/host-clock.ts';
 import { stateFolder } from '../../../client/node/home.ts';
 import { hasHost, witnessesOf } from '../../../client/node/known-hosts.ts';
@@ -32,8 +34,6 @@ import type { Context } from '../../terminal/context.ts';
 import { nameLookup } from '../../terminal/host-names.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { warningLines } from '../../terminal/text.ts';
-import type { AdminDeps, ListHistory, ListHost, Member } from './hosts.ts';
-import { extendHistory } from './survey.ts';
 
 /** Longer than the ten seconds for which a starting host holds requests back. */
 const HOST_MS = 15_000;

@@ -12,11 +12,17 @@ import type { KeyId } from '../../../base/brands.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { quoteIfOdd } from '../../../base/escape.ts';
+import { rulesOf } from '../../../client/admin/differences.ts';
+import {
+  type AdminDeps,
+  askAll,
+  type ClusterKey,
+  type ListHost,
+  mainFailure,
+} from '../../../client/admin/hosts.ts';
 import { checkRules } from '../../../mpc/changes/rule-checks.ts';
 import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
-import { rulesOf } from './differences.ts';
-import { type AdminDeps, askAll, type ClusterKey, type ListHost, mainFailure } from './hosts.ts';
 
 /** `keys` may lack names that the users' permissions have. */
 export type Draft = Pick<AccessList, 'quorum' | 'keys' | 'users'>;

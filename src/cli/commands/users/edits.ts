@@ -10,12 +10,12 @@ import type { Credential, User } from '../../../access/types.ts';
 import { joinNames } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { quoteIfOdd } from '../../../base/escape.ts';
-import type { Edit, Proposal } from './change.ts';
-import { differences, type Revival, revivals } from './differences.ts';
+import type { Edit, Proposal } from '../../../client/admin/change.ts';
+import { differences, type Revival, revivals } from '../../../client/admin/differences.ts';
+import { type AdminDeps, mainFailure } from '../../../client/admin/hosts.ts';
+import { listName, type Survey } from '../../../client/admin/survey.ts';
 import { type Draft, resolveDraft } from './draft.ts';
-import { type AdminDeps, mainFailure } from './hosts.ts';
 import type { ListFile } from './list-yaml.ts';
-import { listName, type Survey } from './survey.ts';
 
 async function proposalOf(
   found: Survey,

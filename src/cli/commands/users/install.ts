@@ -8,12 +8,12 @@ import { createList, type SignedList } from '../../../access/list.ts';
 import type { User } from '../../../access/types.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { revivals } from './differences.ts';
+import { revivals } from '../../../client/admin/differences.ts';
+import type { AdminDeps } from '../../../client/admin/hosts.ts';
+import { listName } from '../../../client/admin/survey.ts';
 import { type Draft, resolveDraft } from './draft.ts';
 import { checkRevivals } from './edits.ts';
-import type { AdminDeps } from './hosts.ts';
 import { checkCluster, parseListYaml } from './list-yaml.ts';
-import { listName } from './survey.ts';
 
 export interface Target {
   readonly deps: AdminDeps;

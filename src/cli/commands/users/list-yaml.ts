@@ -12,9 +12,9 @@ import { joinNames } from '../../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { quoted, splitInvisible } from '../../../base/escape.ts';
 import { isoTime } from '../../../base/iso-time.ts';
+import { rulesOf } from '../../../client/admin/differences.ts';
 import { documentOf } from '../../../config/yaml-file.ts';
 import { sshFingerprints } from '../../terminal/ssh-key-file.ts';
-import { rulesOf } from './differences.ts';
 import { checkDraft, type Draft } from './draft.ts';
 
 /** Leaves room for comments and whole public keys. */

@@ -6,7 +6,7 @@
 import type { SignedList } from '../../../access/list.ts';
 import { fetchKeySet } from '../../../auth/oidc/provider-fetch.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { Proposal } from './change.ts';
+import type { Proposal } from '../../../client/admin/change.ts';
 
 export const SKIP_PROVIDER_CHECK = [
   '--skip-provider-check',

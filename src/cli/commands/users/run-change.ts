@@ -12,18 +12,24 @@ import { findUser } from '../../../access/permissions.ts';
 import { signAsUser } from '../../../auth/credentials/ssh-keys.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { BzzzError, ERRORS } from '../../../base/errors.ts';
+import {
+  changeList,
+  checkConfirmed,
+  type Edit,
+  type Proposal,
+  propose,
+} from '../../../client/admin/change.ts';
+import { differences } from '../../../client/admin/differences.ts';
+import { listName, survey } from '../../../client/admin/survey.ts';
 import { witnessesOf } from '../../../client/node/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readLine } from '../../terminal/input.ts';
 import { writeOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
-import { changeList, checkConfirmed, type Edit, type Proposal, propose } from './change.ts';
 import { connectAll } from './connect.ts';
-import { differences } from './differences.ts';
 import type { Offboarding } from './offboarding.ts';
 import { checkNewProviders } from './providers.ts';
-import { listName, survey } from './survey.ts';
 
 export interface ChangeOptions {
   readonly dryRun?: boolean;

@@ -12,16 +12,16 @@ import { joinNames } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { isoTime } from '../../../base/iso-time.ts';
 import { MAX_NOTICE_MS } from '../../../base/token-text.ts';
+import { rulesOf } from '../../../client/admin/differences.ts';
+import { mainFailure } from '../../../client/admin/hosts.ts';
+import { forkWarnings, listName, type Survey, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { connectAll, connectOne, listRequest, noList } from './connect.ts';
-import { rulesOf } from './differences.ts';
 import { noSuchUser } from './edits.ts';
-import { mainFailure } from './hosts.ts';
 import { formatYaml, listDocument } from './list-yaml.ts';
 import { linesText, linkOf } from './run-change.ts';
-import { forkWarnings, listName, type Survey, survey } from './survey.ts';
 
 /** @param isOfflineAllowed whether the client's own history suffices if no host responds. */
 async function read(

@@ -11,6 +11,7 @@ import { fingerprintOfKey } from '../../../access/ssh-signature.ts';
 import type { Credential } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
+import type { Edit } from '../../../client/admin/change.ts';
 import { createLoginFile, loginFromTokens } from '../../../client/node/login-file.ts';
 import { tokenLines } from '../../../client/node/token-file.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -18,7 +19,6 @@ import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { commaList, repeated } from '../../terminal/input.ts';
 import { writeOutput } from '../../terminal/output-file.ts';
-import type { Edit } from './change.ts';
 import { addUser, editUser, removeUsers } from './edits.ts';
 import {
   ALLOW,

@@ -8,14 +8,14 @@ import {
   signaturesNeeded,
   signersOf,
   whyNotSuccessor,
-} from '../../../access/list.ts';
-import { maySignLists } from '../../../access/list-rules.ts';
-import { findUser } from '../../../access/permissions.ts';
-import { sshSigner } from '../../../access/ssh-signature.ts';
-import { compareText } from '../../../base/bytes.ts';
-import { joinNames } from '../../../base/counted.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { pause } from '../../../base/pause.ts';
+} from '../../access/list.ts';
+import { maySignLists } from '../../access/list-rules.ts';
+import { findUser } from '../../access/permissions.ts';
+import { sshSigner } from '../../access/ssh-signature.ts';
+import { compareText } from '../../base/bytes.ts';
+import { joinNames } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
 import { withdrawsRights } from './differences.ts';
 import { type AdminDeps, attempt, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { contested, forkWarnings, type Survey, survey } from './survey.ts';

@@ -5,10 +5,10 @@
  * @module
  */
 
-import { FINISH_REPLACEMENT } from '../../../access/advice.ts';
-import type { SignedList } from '../../../access/list.ts';
-import { ACCESS_LIMITS, type ListHash } from '../../../access/types.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import { FINISH_REPLACEMENT } from '../../access/advice.ts';
+import type { SignedList } from '../../access/list.ts';
+import { ACCESS_LIMITS, type ListHash } from '../../access/types.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { ListGraph } from './list-graph.ts';
 

@@ -3,14 +3,14 @@
  * connect.ts implements them. Any one host may lie in every response, or never respond.
  * @module
  */
-import type { SignedList } from '../../../access/list.ts';
-import type { ListHash } from '../../../access/types.ts';
-import type { KeyId } from '../../../base/brands.ts';
-import { deadline } from '../../../base/deadline.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { unlessAborted } from '../../../base/pause.ts';
-import type { Clock } from '../../../base/ports.ts';
-import type { SuiteName } from '../../../mpc/types.ts';
+import type { SignedList } from '../../access/list.ts';
+import type { ListHash } from '../../access/types.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { deadline } from '../../base/deadline.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { unlessAborted } from '../../base/pause.ts';
+import type { Clock } from '../../base/ports.ts';
+import type { SuiteName } from '../../mpc/types.ts';
 
 export interface Member {
   readonly peerId: string;

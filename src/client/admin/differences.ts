@@ -3,12 +3,12 @@
  * lines such as `may sign:release`, so that a comparison is a set difference.
  * @module
  */
-import type { SignedList } from '../../../access/list.ts';
-import { credentialText } from '../../../access/list-rules.ts';
-import { findUser, keyIdIn } from '../../../access/permissions.ts';
-import type { AccessList, User } from '../../../access/types.ts';
-import { escapeText } from '../../../base/escape.ts';
-import { isoTime } from '../../../base/iso-time.ts';
+import type { SignedList } from '../../access/list.ts';
+import { credentialText } from '../../access/list-rules.ts';
+import { findUser, keyIdIn } from '../../access/permissions.ts';
+import type { AccessList, User } from '../../access/types.ts';
+import { escapeText } from '../../base/escape.ts';
+import { isoTime } from '../../base/iso-time.ts';
 
 export const rulesOf = ({ allow }: User): readonly string[] => allow.map((pair) => pair.join('='));
 

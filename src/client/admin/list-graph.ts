@@ -3,8 +3,8 @@
  * exists only if the parent's administrators signed the child.
  * @module
  */
-import { type SignedList, whyNotSuccessor } from '../../../access/list.ts';
-import type { ListHash } from '../../../access/types.ts';
+import { type SignedList, whyNotSuccessor } from '../../access/list.ts';
+import type { ListHash } from '../../access/types.ts';
 
 interface Vertex {
   readonly signed: SignedList;

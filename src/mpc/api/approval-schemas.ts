@@ -4,14 +4,14 @@
  * @module
  */
 import { z } from 'zod';
-import { requestHash, type UserRequest } from '../access/statements.ts';
-import { ACCESS_LIMITS, LOGIN_NAME } from '../access/types.ts';
-import { count, type ViewOf } from '../base/api-schemas.ts';
-import type { ClusterId } from '../base/brands.ts';
-import { taggedHashHex } from '../base/bytes.ts';
-import { BzzzError } from '../base/errors.ts';
-import { callerSchema, reasonSchema } from '../mpc/sessions/approver.ts';
-import { SUITES } from '../mpc/types.ts';
+import { requestHash, type UserRequest } from '../../access/statements.ts';
+import { ACCESS_LIMITS, LOGIN_NAME } from '../../access/types.ts';
+import { count, type ViewOf } from '../../base/api-schemas.ts';
+import type { ClusterId } from '../../base/brands.ts';
+import { taggedHashHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { callerSchema, reasonSchema } from '../sessions/approver.ts';
+import { SUITES } from '../types.ts';
 
 export const PENDING_LIMITS = {
   perUser: 16,

@@ -11,8 +11,8 @@ import { stat } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { addAbortSignal, Readable } from 'node:stream';
 import { promisify } from 'node:util';
-import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
-import { limitText } from '../../base/size-text.ts';
+import { BzzzError, type ErrorCode, systemCode } from './errors.ts';
+import { limitText } from './size-text.ts';
 
 type Stream = AsyncIterable<string | Uint8Array>;
 

@@ -6,7 +6,7 @@
  * members is therefore an error, and no kind of match takes precedence.
  * @module
  */
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../base/errors.ts';
 
 /** A member as the control API lists it. */
 export interface Named {

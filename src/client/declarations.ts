@@ -1,0 +1,57 @@
+/**
+ * Looks up what the daemon's operations declare: how a client may retry a request, and how it can
+ * trust the response. Pure.
+ * @module
+ */
+import { DECLARED } from './routes/declared.ts';
+
+/**
+ * - `always`: the request changes nothing, or nothing more when it is repeated.
+ * - `joined`: a key's holders sign or decrypt, and an identical request joins the running session,
+ *   unless it is `fresh`. A login adds evidence to these requests.
+ * - `with-key`: the write is applied once for each idempotency key.
+ * - `if-unsent`: the request may be repeated only if no host can have received it.
+ * - `same-host`: the request concerns the serving host alone, so a user must name that host.
+ */
+export type Retry = 'always' | 'joined' | 'with-key' | 'if-unsent' | 'same-host';
+
+type Declared = typeof DECLARED;
+
+/** The routes whose `retry` or `trust` is one of these values. */
+export type RouteWith<Value extends string> = {
+  [Route in keyof Declared]: [Extract<Declared[Route][number], Value>] extends [never]
+    ? never
+    : Route;
+}[keyof Declared];
+
+export type CheckedRoute = RouteWith<'verified' | 'confirmed'>;
+
+const isDeclared = (route: string): route is keyof Declared => Object.hasOwn(DECLARED, route);
+
+/** Whether a login must verify or confirm the response. @param route such as `GET /v1/keys/{name}`. */
+export const isChecked = (route: string): route is CheckedRoute =>
+  isDeclared(route) && DECLARED[route][1] !== 'one-host';
+
+/**
+ * Returns the route of a request, or its method and path if this release has no such route.
+ * @param path may have a query string.
+ */
+export function routeOf(method: string, path: string): string {
+  const request = `${method} ${path.split('?', 1)[0]}`;
+  if (isDeclared(request)) return request;
+  const given = request.split('/');
+  const matches = (route: string): boolean => {
+    const parts = route.split('/');
+    return (
+      parts.length === given.length &&
+      parts.every((part, i) => part === given[i] || part[0] === '{')
+    );
+  };
+  return Object.keys(DECLARED).find(matches) ?? request;
+}
+
+/** An unknown route gets the defaults of HTTP. */
+export function retryOf(route: string): Retry {
+  if (isDeclared(route)) return DECLARED[route][0];
+  return route.startsWith('GET ') ? 'always' : 'if-unsent';
+}
