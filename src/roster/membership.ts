@@ -83,7 +83,7 @@ export const mutableCopy = (from: Membership): MutableMembership => ({
  * Checks that the voters may approve this change.
  * @throws CONFLICT if it would change nothing; NOT_FOUND if the peer is not a member;
  * INVITATION_USED; REFUSED_BY_POLICY for the last voter, a full roster, a member that cannot vote,
- * or a recovery; BAD_MESSAGE for an invitation with any change but an admission.
+ * or a recovery.
  */
 export function checkChange(
   state: Membership,
@@ -100,9 +100,6 @@ export function checkChange(
       },
     );
   }
-  // The entry's schema rejects this too, but only when the leader signs, where an error is fatal.
-  if (invitationId !== undefined && change.kind !== 'admit')
-    throw new BzzzError('BAD_MESSAGE', 'only an "admit" change can have an invitation ID');
   const member = state.members.get(change.peer);
   if (change.kind === 'admit') {
     checkAdmit(state, policy, change.peer, invitationId);

@@ -214,25 +214,36 @@ function recordSignatures(step: StepContext, state: Leader, round: PendingPropos
 }
 
 /**
- * Builds the entry for a request. If the membership rules forbid it, refuses the request instead.
+ * Builds the entry for a request. If the membership rules forbid it, or it is not a valid entry,
+ * refuses the request instead.
  */
 function buildBody(
   step: StepContext,
   state: Leader,
   request: PendingChange,
 ): EntryBody | undefined {
-  const { roster } = step.context;
+  const { roster, crypto } = step.context;
   const { id, change, invitationId, time } = request;
+  const body: EntryBody = {
+    v: 1,
+    epoch: nextEpoch(roster.epoch),
+    term: state.hard.term,
+    prev: roster.head,
+    change,
+    ...(invitationId === undefined ? {} : { invitationId }),
+    time,
+  };
   try {
     roster.check(change, invitationId);
+    // Hashing validates the whole body, whose schema is stricter than the request's. If signing
+    // were the first to notice, its exception would stop the machine.
+    crypto.hash(body);
+    return body;
   } catch (thrown) {
     if (!(thrown instanceof BzzzError)) throw thrown;
     refuse(step, id, thrown);
     return undefined;
   }
-  const { term } = state.hard;
-  const body = { v: 1, epoch: nextEpoch(roster.epoch), term, prev: roster.head, change } as const;
-  return { ...body, ...(invitationId === undefined ? {} : { invitationId }), time };
 }
 
 // -- voter (acceptor)

@@ -87,6 +87,7 @@ export interface ElectionCrypto {
   signEntry(body: EntryBody, ballot: Term): Uint8Array;
   /** @returns the peer that signed this body under this ballot. */
   openSignature(body: EntryBody, ballot: Term, bytes: Uint8Array): PeerId;
+  /** @throws BAD_MESSAGE if the body does not match the schema of an entry. */
   hash(body: EntryBody): Uint8Array;
   /** Encodes the certified entry. */
   assemble(body: EntryBody, ballot: Term, signatures: readonly Uint8Array[]): Uint8Array;
