@@ -505,6 +505,13 @@ describe('an entry that voters accepted from an earlier leader', () => {
     expect(inherited(leaderBy(old, foreign))).toBeNull();
   });
 
+  it('is ignored if it breaks the membership rules, whatever its ballot', () => {
+    const source = leaderless('ABCDE');
+    const [valid, repeated] = [accepted(source, 'X', 3), accepted(source, 'B', 5)];
+    expect(inherited(leaderBy(repeated, null))).toBeNull();
+    expect(inherited(leaderBy(valid, repeated))).toBe(valid);
+  });
+
   it('is proposed before any new change, with a new ballot', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');

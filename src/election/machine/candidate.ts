@@ -21,7 +21,14 @@ import type { PeerId, Term } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { becomeLeader } from './leader.ts';
-import { higherBallot, isBehind, isPlausibleAccepted, nextEpoch, nextTerm } from './rules.ts';
+import {
+  brokenRule,
+  higherBallot,
+  isBehind,
+  isPlausibleAccepted,
+  nextEpoch,
+  nextTerm,
+} from './rules.ts';
 import {
   adoptTerm,
   asFollower,
@@ -262,7 +269,7 @@ function voteError(
   return undefined;
 }
 
-/** Returns the accepted entry if it directly extends the local roster, and null otherwise. */
+/** Returns the accepted entry if it can be the next entry of the local roster, and null otherwise. */
 function usableProposal(
   { roster }: ElectionContext,
   accepted: Accepted | null,
@@ -270,6 +277,9 @@ function usableProposal(
 ): Accepted | null {
   if (accepted === null || accepted.body.epoch !== nextEpoch(roster.epoch)) return null;
   if (!isPlausibleAccepted(accepted, term)) return null;
+  // Only a lying voter reports such an entry. It can never be certified, so every later leader would
+  // inherit it and propose nothing else.
+  if (brokenRule(roster, accepted.body) !== undefined) return null;
   return equalBytes(accepted.body.prev, roster.head) ? accepted : null;
 }
 

@@ -27,7 +27,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type EntryBody, majority } from '../../roster/entry.ts';
-import { hasAccepted, nextEpoch } from './rules.ts';
+import { brokenRule, hasAccepted, nextEpoch } from './rules.ts';
 import {
   ignore,
   isMajority,
@@ -275,11 +275,5 @@ function reasonNotToSign(step: StepContext, hash: Uint8Array, body: EntryBody): 
   const other = accepted !== null && hasAccepted(accepted, term, body.epoch);
   if (other && !equalBytes(crypto.hash(accepted.body), hash))
     return 'this host has already signed a different entry';
-  try {
-    roster.check(body.change, body.invitationId);
-    return undefined;
-  } catch (thrown) {
-    if (thrown instanceof BzzzError) return thrown.message;
-    throw thrown;
-  }
+  return brokenRule(roster, body);
 }

@@ -8,7 +8,9 @@
  * @module
  */
 import type { Epoch, Term } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { EntryBody } from '../../roster/entry.ts';
 import type { Accepted, HardState, RosterFacts, RosterPosition } from './types.ts';
 
 /**
@@ -74,3 +76,14 @@ export function higherBallot(
 export const nextTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): Term =>
   (knownTerm(hard, roster) + 1) as Term;
 export const nextEpoch = (epoch: Epoch): Epoch => (epoch + 1) as Epoch;
+
+/** Describes the membership rule that forbids an entry as the roster's next one, if there is one. */
+export function brokenRule(roster: RosterFacts, body: EntryBody): string | undefined {
+  try {
+    roster.check(body.change, body.invitationId);
+    return undefined;
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) return thrown.message;
+    throw thrown;
+  }
+}
