@@ -19,7 +19,7 @@ import { decodeMessageList } from '../../../dht/blocks/list.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
 import { HEAD_BYTES } from '../../../formats/sniffing.ts';
 import { checkSize } from '../../policy/policy.ts';
-import { frostSuiteOf } from '../../suites/index.ts';
+import { frostSuiteOf, signingSuiteOf } from '../../suites/index.ts';
 import type {
   HashedMessage,
   IncrementalHash,
@@ -262,8 +262,8 @@ export class LargeMessages {
   }
 
   #hashing({ suite: name, name: keyName }: KeyInfo): StreamingHashes {
-    const { streaming } = frostSuiteOf(name, this.#deps.suites);
-    if (streaming !== undefined) return streaming;
+    const suite = signingSuiteOf(name, this.#deps.suites);
+    if (suite.use === 'frost' && suite.streaming !== undefined) return suite.streaming;
     throw new BzzzError('NOT_SUPPORTED', `key ${keyName} cannot sign messages larger than 1 MiB`, {
       why: `only ed25519 keys can sign larger messages, and this key uses ${name}`,
       hint: 'sign a digest of the message instead, such as its SHA-256 hash',
