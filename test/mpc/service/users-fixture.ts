@@ -21,6 +21,30 @@ import { start as startHosts } from './recovery-fixture.ts';
 
 export const listsOf = ({ deps }: TestNode) => deps.access?.lists as AccessLists;
 
+/** Gives a host access lists, which stop when the test ends. The caller starts them. */
+export async function withAccessLists(
+  deps: TestNode['deps'],
+  disk: Map<string, Uint8Array> | undefined,
+  invitation?: AccessListsDeps['invitation'],
+): Promise<TestNode['deps']> {
+  const lists = await AccessLists.open({
+    ...deps,
+    clusterId,
+    invitation,
+    kv: memoryKeyValue(disk),
+    peers: () => [...deps.roster().members.keys()].filter((peer) => peer !== deps.signer.peerId),
+    ownAddress: () => undefined,
+    announce: () => {},
+    announced: () => undefined,
+    beforeFirstList: async () => {},
+  });
+  onTestFinished(() => lists.stop());
+  const verifier = new StatementVerifier(clusterId, () =>
+    Promise.reject(new Error('no ID tokens')),
+  );
+  return { ...deps, access: { lists, verifier } };
+}
+
 export async function start(
   guard?: { approvals: number },
   rules: object = {},
@@ -30,22 +54,7 @@ export async function start(
   let invitation: AccessListsDeps['invitation'];
   const patchDeps: ClusterOptions['patchDeps'] = async (name, deps) => {
     disks.set(name, disks.get(name) ?? new Map());
-    const lists = await AccessLists.open({
-      ...deps,
-      clusterId,
-      invitation,
-      kv: memoryKeyValue(disks.get(name)),
-      peers: () => [...deps.roster().members.keys()].filter((peer) => peer !== deps.signer.peerId),
-      ownAddress: () => undefined,
-      announce: () => {},
-      announced: () => undefined,
-      beforeFirstList: async () => {},
-    });
-    onTestFinished(() => lists.stop());
-    const verifier = new StatementVerifier(clusterId, () =>
-      Promise.reject(new Error('no ID tokens')),
-    );
-    const patched = { ...deps, access: { lists, verifier } };
+    const patched = await withAccessLists(deps, disks.get(name), invitation);
     return setup?.patchDeps?.(name, patched) ?? patched;
   };
   const hosts = await startHosts(4, { suite: 'ed25519', ...rules }, { ...setup, patchDeps });
