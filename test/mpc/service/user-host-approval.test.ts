@@ -9,9 +9,15 @@ import { idsOf, key } from './key-fixture.ts';
 import { call, plan, propose, running, sign, start } from './users-fixture.ts';
 
 const policy = 'approve';
+/** Reports are batched on the nodes' clock, which falls behind on a busy machine. */
+const PATIENCE = { timeout: 30_000 };
 
 async function pendingOn({ party }: TestNode): Promise<string> {
-  await until('the request waits for the operator', () => party.pendingApprovals === 1, 10_000);
+  await until(
+    'the request waits for the operator',
+    () => party.pendingApprovals === 1,
+    PATIENCE.timeout,
+  );
   return party.sessions.waiting()[0]!.sessionId;
 }
 
@@ -38,7 +44,7 @@ describe("G5: a user's signing request", () => {
     await approve(b);
     for (const { party } of [a, c])
       await expect
-        .poll(() => party.sessions.get(id))
+        .poll(() => party.sessions.get(id), PATIENCE)
         .toMatchObject({ needs: 1, waitingFor: expect.arrayContaining(idsOf([a, c])) });
     await approve(a);
     const { signature, signers } = await request;
@@ -142,7 +148,7 @@ describe("G5: a user's decryption", () => {
     const { sessionId } = await approve(a);
     expect(await decrypt(a, ciphertext, asUser())).toBe(SECRET);
     await expect
-      .poll(() => a.party.sessions.get(sessionId))
+      .poll(() => a.party.sessions.get(sessionId), PATIENCE)
       .toMatchObject({
         state: 'completed',
         decisions: [{ peerId: b.peerId }, { peerId: a.peerId }],
