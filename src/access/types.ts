@@ -104,6 +104,8 @@ export interface HostAddress {
   readonly pin: string;
   /** Each is `host:port`. */
   readonly endpoints: readonly string[];
+  /** An observer only reads records, so clients use it only if the user names it. */
+  readonly observer?: true;
 }
 
 export const TLS_PIN = /^[A-Za-z0-9+/]{43}=$/;

@@ -9,7 +9,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
-import { type Call, Dispatcher, type DispatcherDeps } from './dispatcher.ts';
+import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
 import type { Host } from './host.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
@@ -46,7 +46,7 @@ import type {
 import type { WriteStore } from './write-store.ts';
 
 /** The parts that differ between Node and browsers. */
-export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost'> {
+export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'updateHosts'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
   /** A clock for background work. Its timers do not keep the process alive. */
@@ -89,7 +89,7 @@ export class Client implements Connector {
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
-    const { hosts, race, anyHost, clock, idleClock, random, store } = platform;
+    const { hosts, race, anyHost, updateHosts, clock, idleClock, random, store } = platform;
     // Count the daemons. An API token belongs to one daemon, so each distinct token counts as one,
     // however many endpoints use it. An endpoint without tokens also counts as one.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
@@ -103,7 +103,7 @@ export class Client implements Connector {
     const report = this.#status.report.bind(this.#status);
     this.#dispatcher = new Dispatcher(
       { retryAttempts },
-      { hosts, race, anyHost, clock, jitter, report, closed: this.#closed.signal },
+      { hosts, race, anyHost, updateHosts, clock, jitter, report, closed: this.#closed.signal },
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';
@@ -127,7 +127,7 @@ export class Client implements Connector {
   async sign(
     key: string,
     message: Uint8Array | string,
-    options: SignOptions = {},
+    options: SignOptions & HostChoice = {},
   ): Promise<Signature> {
     this.#platform.anyHost?.check('POST', '', { share: options.share });
     checkRecipient({ share: options.share }, this.#daemons);
@@ -200,9 +200,15 @@ export class Client implements Connector {
     );
   }
 
-  async call<R extends keyof Routes>(
+  call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
+    return this.send(route, input);
+  }
+
+  /** @param host sends the request to this host alone, without retries. */
+  protected async send<R extends keyof Routes>(
     route: R,
     input?: RouteInput<R>,
+    host?: Host,
   ): Promise<Routes[R]['result']> {
     const given: CallOptions & Partial<Record<'path' | 'query' | 'body', unknown>> = input ?? {};
     const [method = 'GET', pattern = ''] = route.split(' ');
@@ -220,7 +226,7 @@ export class Client implements Connector {
     } = given;
     if (anyHost) anyHost.check(method, path, body);
     else checkRecipient(body, this.#daemons);
-    return this.#run({
+    const call: Call<Routes[R]['result']> = {
       kind,
       method: method as Call<unknown>['method'],
       signal,
@@ -232,7 +238,10 @@ export class Client implements Connector {
         ? {}
         : { body: toBytes(JSON.stringify(body)), headers: () => JSON_TYPE }),
       read: async (response) => (await readJson(response)) as Routes[R]['result'],
-    });
+    };
+    return host
+      ? this.#dispatcher.runOn(this.#platform.hosts.indexOf(host), call)
+      : this.#run(call);
   }
 
   pending(): Promise<readonly QueuedWrite[]> {

@@ -1,6 +1,7 @@
 /**
- * Dispatches the client's calls to daemons, with load balancing, failover and retries. A call tries
- * each eligible host once per *round*, backs off between rounds, and ends at the caller's timeout.
+ * Dispatches calls to daemons, with load balancing, failover and retries, for the client library and
+ * the command line. A call tries each eligible host once per *round*, backs off between rounds, and
+ * ends at the caller's timeout.
  * @module
  */
 import { backoff } from '../base/backoff.ts';
@@ -26,21 +27,36 @@ import {
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 
-export interface Call<T>
-  extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong' | 'onSent'> {
-  readonly kind: CallKind;
-  readonly headers?: (host: Host) => Readonly<Record<string, string>>;
-  /** Timeout of the whole call, including retries. */
-  readonly timeoutMs: number;
-  /** The timeout that the daemon was given. After it, asking another host would hide the cause. */
-  readonly daemonMs?: number | undefined;
-  /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
-  readonly idleMs?: number;
-  readonly signal?: AbortSignal | undefined;
+/** Restricts or orders the hosts of a call. */
+export interface HostChoice {
   /** Selects the hosts that may serve the call. @default all hosts */
   readonly isEligible?: (host: Host) => boolean;
   /** The id of a host to try first, unless it is cooling down after failures. */
   readonly preferred?: string | undefined;
+}
+
+/** What failover needs to know about a call. */
+interface Dispatched extends HostChoice, Pick<HostRequest, 'method' | 'path' | 'isLong'> {
+  readonly kind: CallKind;
+  /** Timeout of the whole call, including retries. */
+  readonly timeoutMs: number;
+  /** The timeout that the daemon was given. After it, asking another host would hide the cause. */
+  readonly daemonMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A call that sends its own request, and enforces its own timeout on each host. */
+interface CustomCall<T> extends Dispatched {
+  /** @param signal aborts if the host stops responding. */
+  readonly attempt: (host: Host, signal: AbortSignal) => Promise<T>;
+}
+
+type AnyCall<T> = Call<T> | CustomCall<T>;
+
+export interface Call<T> extends Dispatched, Pick<HostRequest, 'body' | 'onSent'> {
+  readonly headers?: (host: Host) => Readonly<Record<string, string>>;
+  /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
+  readonly idleMs?: number;
   /**
    * Converts a response to the call's result, or throws its error.
    * @param close closes a response that is still being read after this function has returned.
@@ -57,6 +73,11 @@ export interface Call<T>
 export interface DispatcherOptions {
   /** Number of additional rounds over all hosts if no host responds in the first. */
   readonly retryAttempts: number;
+  /**
+   * Stays with one host for as long as it works, and otherwise tries the hosts in order. A command
+   * does so, in order to read its own writes and to find its own sessions.
+   */
+  readonly isSticky?: boolean;
 }
 
 /** A race to connect to one of several hosts, which are identified by index. */
@@ -64,6 +85,8 @@ export interface HostRace {
   readonly candidates: ReadonlySet<number>;
   /** Returns the host that the call prefers among the given ones. */
   readonly pickBest: (among: ReadonlySet<number>) => number | undefined;
+  /** The host that a sticky dispatcher has used. A slow handshake must not move it elsewhere. */
+  readonly current: number | undefined;
   readonly limitMs: number;
   readonly signals: readonly (AbortSignal | undefined)[];
   /** Counts a connection attempt as a call in flight on its host, for load balancing. */
@@ -76,13 +99,22 @@ export interface AnyHostPolicy {
   check(method: string, path: string, body?: unknown): void;
   kindOf(method: string, path: string, body: unknown): CallKind;
   isRefusal(method: string, path: string, error: BzzzError): boolean;
+  /** Chooses the error to report after all hosts have failed. */
+  choose(errors: readonly BzzzError[]): BzzzError;
 }
 
 export interface DispatcherDeps {
   /** A login appends the hosts that join its cluster. */
   readonly hosts: readonly Host[];
   readonly anyHost?: AnyHostPolicy | undefined;
-  /** Returns the first host to connect. Required if any host can have `isConnected: false`. */
+  /** Updates `hosts` before a call. It returns undefined if they are current. */
+  readonly updateHosts?: (() => Promise<unknown> | undefined) | undefined;
+  /** Called when a sticky dispatcher moves to another host. */
+  readonly onMove?: (host: Host) => void;
+  /**
+   * Returns the first host to connect. Without it, connections are not raced.
+   * @throws AggregateError if all fail.
+   */
   readonly race?: ((race: HostRace) => Promise<number>) | undefined;
   readonly clock: Clock;
   /** Aborts all calls. */
@@ -99,11 +131,11 @@ export interface DispatcherDeps {
 /**
  * A call's remaining time is divided among the hosts not yet tried, but each gets at least this.
  */
-const MIN_ATTEMPT_MS = 250;
+export const MIN_ATTEMPT_MS = 250;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
-/** Interval and timeout of the liveness check during a long call. */
-const LIVENESS_MS = 5_000;
+/** The liveness check during a long call. */
+const LIVENESS = { intervalMs: 2_000, timeoutMs: 5_000 } as const;
 
 type Attempt<T> = { readonly value: T } | { readonly error: BzzzError };
 
@@ -113,6 +145,8 @@ export class Dispatcher {
   readonly #loads: HostLoad[];
   /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
+  /** The host that has served a sticky dispatcher. */
+  #current: number | undefined;
 
   constructor(options: DispatcherOptions, deps: DispatcherDeps) {
     this.#options = options;
@@ -122,6 +156,14 @@ export class Dispatcher {
 
   get hosts(): readonly Host[] {
     return this.#deps.hosts;
+  }
+
+  /** The hosts in the order in which a sticky dispatcher tries them. */
+  get ordered(): readonly Host[] {
+    const current = this.hosts[this.#current ?? 0];
+    return this.hosts
+      .filter(({ isRemoved }) => !isRemoved)
+      .sort((a, b) => Number(b === current) - Number(a === current));
   }
 
   get closed(): AbortSignal {
@@ -142,11 +184,13 @@ export class Dispatcher {
    * @throws the error that a host responded with, or the last error if no host could serve the
    * call; INTERRUPTED if the caller's signal aborts.
    */
-  async run<T>(call: Call<T>): Promise<T> {
-    const { clock, report, anyHost } = this.#deps;
+  async run<T>(call: AnyCall<T>): Promise<T> {
+    const { clock, report, anyHost, updateHosts } = this.#deps;
     anyHost?.check(call.method, call.path);
     const end = clock.now() + call.timeoutMs;
     const expiry = clock.now() + ((anyHost && call.daemonMs) ?? Number.POSITIVE_INFINITY);
+    const updating = updateHosts?.();
+    if (updating) await this.#waitFor(updating, call);
     let error: BzzzError;
     for (let round = 0, retries = 0; ; round++) {
       const attempt = await this.#round(call, end, expiry);
@@ -181,6 +225,16 @@ export class Dispatcher {
     throw attempt.error;
   }
 
+  /** Waits for at most half of the call's time. */
+  async #waitFor(work: Promise<unknown>, { timeoutMs, signal }: Dispatched): Promise<void> {
+    const { clock, closed } = this.#deps;
+    const over = new AbortController();
+    const stopListening = onAbort(() => over.abort(), signal, closed);
+    await Promise.race([work, pause(clock, timeoutMs / 2, over.signal)]);
+    over.abort();
+    stopListening();
+  }
+
   /**
    * Waits before the next round.
    * @returns false if no time is left.
@@ -195,54 +249,83 @@ export class Dispatcher {
 
   /** Tries one host after another until one responds. */
   async #round<T>(
-    call: Call<T>,
+    call: AnyCall<T>,
     end: number,
     expiry: number,
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock, anyHost } = this.#deps;
+    const { isSticky = false } = this.#options;
     for (const index of hosts.keys()) this.#loads[index] ??= UNKNOWN_LOAD;
     const { isEligible = () => true, kind } = call;
     const left = new Set(
       hosts.flatMap((host, index) => (isEligible(host) && !host.isRemoved ? [index] : [])),
     );
-    let error = noHostError(hosts);
-    let allRefused = left.size === this.loads.length;
-    while (left.size > 0) {
-      const best = this.#pick(call, left);
-      if (best === undefined || clock.now() >= end) break;
+    const isEveryHost = left.size === this.loads.length;
+    const first = this.#pick(call, left);
+    const errors: BzzzError[] = [];
+    const allRefused = (): boolean =>
+      isEveryHost &&
+      errors.every(({ code, details }) => code === 'DAEMON_UNREACHABLE' && details.sent === false);
+    for (let best = first; best !== undefined; best = this.#pick(call, left)) {
+      const last = errors.at(-1);
+      const lastStart = last && isSticky ? end - MIN_ATTEMPT_MS : end;
+      if (clock.now() >= (last && !isUnavailable(last) ? Math.min(lastStart, expiry) : lastStart)) {
+        // The previous host has used up the time, so the next call starts with another.
+        this.#stayWith(best, first);
+        break;
+      }
       const isRaced = left.size > 1 && hosts[best]?.isConnected === false;
       const winner = (isRaced && (await this.#race(call, left, end))) || { value: best };
-      let attempt: Attempt<T>;
-      if ('value' in winner) {
-        const leftMs = end - clock.now();
-        // Signing can take hours, so one host gets all the time. Other calls leave time for the
-        // next hosts.
-        const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / left.size);
-        left.delete(winner.value);
-        attempt = await this.#attempt(call, winner.value, Math.min(leftMs, share));
-      } else {
-        left.clear();
-        attempt = winner;
+      if ('errors' in winner) {
+        errors.push(...winner.errors);
+        break;
       }
-      if ('value' in attempt) return { ...attempt, allRefused: false };
-      const { error: last } = attempt;
-      // A host error only means that one host could not serve the call. Do not let it replace an
-      // error about the request itself.
-      if (!isHostError(last) || isHostError(error)) error = last;
-      allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
-      if (!shouldFailOver(kind, last) && !anyHost?.isRefusal(call.method, call.path, last))
-        return { error: last, allRefused };
-      if (!isUnavailable(last) && clock.now() >= expiry) return { error: last, allRefused };
+      const index = winner.value;
+      const leftMs = end - clock.now();
+      // Signing can take hours, so one host gets all the time. Other calls leave time for the
+      // next hosts.
+      const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / left.size);
+      left.delete(index);
+      // Progress reports must come from the host that has the session.
+      if (isSticky && kind === 'sign') this.#current = index;
+      const isWatched = call.isLong && (!isSticky || left.size > 0);
+      const attempt = await this.#attempt(call, index, Math.min(leftMs, share), isWatched);
+      if ('value' in attempt) {
+        this.#stayWith(index, first);
+        return { ...attempt, allRefused: false };
+      }
+      const { error } = attempt;
+      errors.push(error);
+      if (!shouldFailOver(kind, error) && !anyHost?.isRefusal(call.method, call.path, error)) {
+        this.#stayWith(index, first);
+        return { error, allRefused: allRefused() };
+      }
     }
-    if (error.code === 'DAEMON_UNREACHABLE') error = this.busy ?? error;
-    return { error, allRefused };
+    return { error: this.#errorOf(errors), allRefused: allRefused() };
   }
 
-  #pick(
-    { preferred }: Pick<Call<unknown>, 'preferred'>,
-    among: ReadonlySet<number>,
-  ): number | undefined {
+  #errorOf(errors: readonly BzzzError[]): BzzzError {
+    const { hosts, anyHost } = this.#deps;
+    // A host error only means that one host could not serve the call. Do not let it replace an
+    // error about the request itself.
+    const last = errors.findLast((one) => !isHostError(one)) ?? errors.at(-1);
+    const isChosen = anyHost !== undefined && last !== undefined && last.code !== 'INTERRUPTED';
+    const error = isChosen ? anyHost.choose(errors) : (last ?? noHostError(hosts));
+    return error.code === 'DAEMON_UNREACHABLE' ? (this.busy ?? error) : error;
+  }
+
+  /** A call that ends where it began must not undo the move of a concurrent call. */
+  #stayWith(index: number, first: number | undefined): void {
+    const host = this.hosts[index];
+    if (!this.#options.isSticky || host === undefined) return;
+    this.#current = index === first ? (this.#current ?? index) : index;
+    if (index !== first) this.#deps.onMove?.(host);
+  }
+
+  #pick({ preferred }: HostChoice, among: ReadonlySet<number>): number | undefined {
     const { hosts, clock } = this.#deps;
+    if (this.#options.isSticky)
+      return [this.#current, ...among].find((one) => among.has(one ?? -1));
     const now = clock.now();
     const isPreferred = (one: number): boolean =>
       hosts[one]?.id === preferred && !isCoolingDown(this.#loads[one] ?? UNKNOWN_LOAD, now);
@@ -252,11 +335,11 @@ export class Dispatcher {
     );
   }
 
-  async #race<T>(
-    call: Call<T>,
+  async #race(
+    call: Dispatched,
     candidates: ReadonlySet<number>,
     end: number,
-  ): Promise<Attempt<number> | undefined> {
+  ): Promise<{ readonly value: number } | { readonly errors: readonly BzzzError[] } | undefined> {
     const { race, clock, closed } = this.#deps;
     const track = async (index: number, connecting: Promise<unknown>): Promise<void> => {
       let outcome: 'failed' | 'cancelled' = 'failed';
@@ -274,16 +357,26 @@ export class Dispatcher {
     return race?.({
       candidates,
       pickBest: (among) => this.#pick(call, among),
+      current: this.#current,
       limitMs: end - clock.now(),
       signals: [call.signal, closed],
       track,
     }).then(
       (value) => ({ value }),
-      (thrown) => ({ error: toBzzzError(thrown) }),
+      (thrown) => ({
+        errors: (thrown instanceof AggregateError ? thrown.errors : [thrown]).map((one) =>
+          toBzzzError(one),
+        ),
+      }),
     );
   }
 
-  async #attempt<T>(call: Call<T>, index: number, limitMs: number): Promise<Attempt<T>> {
+  async #attempt<T>(
+    call: AnyCall<T>,
+    index: number,
+    limitMs: number,
+    isWatched = call.isLong,
+  ): Promise<Attempt<T>> {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
     if (host === undefined || host.isRemoved) return { error: noHostError(hosts) };
@@ -296,14 +389,14 @@ export class Dispatcher {
     };
     const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
     const wait = (ms: number) => clock.after(ms, () => end(timeoutError(host.name, ms)));
-    let timer = wait(limitMs);
+    let timer = 'attempt' in call ? undefined : wait(limitMs);
     let isOver = false;
     const progress = (): void => {
-      if (isOver || call.idleMs === undefined) return;
-      timer();
+      if (isOver || 'attempt' in call || call.idleMs === undefined) return;
+      timer?.();
       timer = wait(call.idleMs);
     };
-    const stopWatching = call.isLong ? this.#watchLiveness(host, end) : undefined;
+    const stopWatching = isWatched ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
     this.#set(index, callStarted);
     let outcome: 'responded' | 'failed' | 'cancelled' = 'responded';
@@ -314,7 +407,10 @@ export class Dispatcher {
     // rejection.
     left.catch(() => undefined);
     try {
-      const pendingRead = this.#send(call, host, abort, progress);
+      const pendingRead =
+        'attempt' in call
+          ? call.attempt(host, abort.signal)
+          : this.#send(call, host, abort, progress);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       return { value };
@@ -330,7 +426,7 @@ export class Dispatcher {
       return { error };
     } finally {
       isOver = true;
-      timer();
+      timer?.();
       stopWatching?.();
       stopListening();
       const now = clock.now();
@@ -372,7 +468,7 @@ export class Dispatcher {
     const stopped = new AbortController();
     const check = async (): Promise<void> => {
       const timeout = new AbortController();
-      const timer = clock.after(LIVENESS_MS, () => timeout.abort());
+      const timer = clock.after(LIVENESS.timeoutMs, () => timeout.abort());
       const stopListening = onAbort(() => timeout.abort(), stopped.signal);
       try {
         const request = { method: 'GET', path: '/livez', signal: timeout.signal } as const;
@@ -383,7 +479,7 @@ export class Dispatcher {
       } catch {
         // Treat any failed poll as a timeout. If the connection broke, the call fails by itself
         // anyway.
-        if (!stopped.signal.aborted) end(timeoutError(host.name, 2 * LIVENESS_MS));
+        if (!stopped.signal.aborted) end(silentHostError(host.name));
       } finally {
         timer();
         stopListening();
@@ -391,7 +487,7 @@ export class Dispatcher {
     };
     let cancel = (): void => undefined;
     const schedule = (): void => {
-      if (!stopped.signal.aborted) cancel = clock.after(LIVENESS_MS, () => void check());
+      if (!stopped.signal.aborted) cancel = clock.after(LIVENESS.intervalMs, () => void check());
     };
     schedule();
     return () => {
@@ -410,6 +506,13 @@ const timeoutError = (who: string, ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `${who} did not respond within ${Math.round(ms)} ms`, {
     why: 'the request may still complete',
     hint: 'try again, or increase the `timeoutMs` option',
+    details: { silent: true, sent: true },
+  });
+
+const silentHostError = (name: string): BzzzError =>
+  new BzzzError('TIMEOUT', `${name} has stopped responding`, {
+    why: 'the host is overloaded, suspended or cut off, and may still complete the request',
+    hint: 'check `bzzz status` on that host',
     details: { silent: true, sent: true },
   });
 

@@ -44,6 +44,8 @@ export interface Host {
   readonly id: string;
   /** The name to use in messages. */
   readonly name: string;
+  /** Known for a host of a login. */
+  readonly peerId?: string | undefined;
   /**
    * The ids of the API tokens that requests may carry. If there are several, the client learns
    * which one applies only when it connects.

@@ -93,7 +93,7 @@ const parametersOf = (path: string, body: unknown): Readonly<Record<string, unkn
 });
 
 /** Classifies a request to interchangeable hosts. A decryption is retried like a signature. */
-export function kindOfRequest(method: string, path: string, body: unknown): CallKind {
+function kindOfRequest(method: string, path: string, body: unknown): CallKind {
   const { fresh, request } = parametersOf(path, body);
   switch (retryOf(routeOf(method, path))) {
     case 'always':
@@ -110,7 +110,7 @@ export function kindOfRequest(method: string, path: string, body: unknown): Call
 }
 
 /** @throws BAD_REQUEST if the request is meant for a particular host. */
-export function checkAnyHost(method: string, path: string, body?: unknown): void {
+function checkAnyHost(method: string, path: string, body?: unknown): void {
   const { address, share } = parametersOf(path, body);
   const isSelf = typeof address === 'string' && usesSelf(address);
   if (isSelf || share !== undefined || retryOf(routeOf(method, path)) === 'same-host') {
@@ -180,3 +180,25 @@ export function mostTelling(errors: readonly BzzzError[]): BzzzError {
     cause: best?.cause,
   });
 }
+
+/** For the hosts of a login, and for the agents' host tokens. */
+export const ANY_HOST = {
+  check: checkAnyHost,
+  kindOf: kindOfRequest,
+  isRefusal: isHostRefusal,
+  choose: mostTelling,
+};
+
+/**
+ * For a command that encrypts or decrypts with the hosts of a token file. Each token has its own
+ * scopes, and may count as its host's approval, so a request that may have reached the holders stays
+ * with its host.
+ */
+export const UNTIL_HOLDERS: typeof ANY_HOST = {
+  check: () => undefined,
+  kindOf: () => 'other',
+  isRefusal: (method, path, error) =>
+    routeOf(method, path) === 'GET /v1/keys/{name}' ||
+    (isKeyOperation(method, path) && failedBeforeHolders(error)),
+  choose: (errors) => mostTelling(errors.slice(-1)),
+};

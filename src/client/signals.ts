@@ -23,3 +23,12 @@ export function onAbort(
     for (const signal of signals) signal?.removeEventListener('abort', callback);
   };
 }
+
+/** Callers take INTERRUPTED for their own abort, so one host could silently end their work on all. */
+export function withoutInterruption(thrown: unknown): unknown {
+  if (!(thrown instanceof BzzzError) || thrown.code !== 'INTERRUPTED') return thrown;
+  return new BzzzError('DAEMON_UNREACHABLE', 'the daemon did not complete the request', {
+    why: thrown.message,
+    details: { sent: true },
+  });
+}

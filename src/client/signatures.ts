@@ -8,7 +8,7 @@
 import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
-import type { Call } from './dispatcher.ts';
+import type { Call, HostChoice } from './dispatcher.ts';
 import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import type { RunCall } from './records.ts';
@@ -40,7 +40,11 @@ export class Signatures {
     this.#isHybrid = isHybrid;
   }
 
-  async sign(key: string, message: Uint8Array, options: SignOptions): Promise<Signature> {
+  async sign(
+    key: string,
+    message: Uint8Array,
+    options: SignOptions & HostChoice,
+  ): Promise<Signature> {
     if (!this.#isHybrid || options.fresh === true)
       return this.#run(signCall(key, message, options));
     const id = await cacheKey(`${key} ${options.hash} ${options.path}`, message);
@@ -62,7 +66,11 @@ async function cacheKey(prefix: string, message: Uint8Array): Promise<string | u
 
 export const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
 
-function signCall(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
+function signCall(
+  key: string,
+  message: Uint8Array,
+  options: SignOptions & HostChoice,
+): Call<Signature> {
   const { fresh = false, share, shown, meta, hash, path, publicKey, signal, timeoutMs } = options;
   const isJson = (share ?? shown) !== undefined;
   const json = {
@@ -87,6 +95,8 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
     method: 'POST',
     isLong: true,
     daemonMs: timeoutMs,
+    preferred: options.preferred,
+    ...(options.isEligible && { isEligible: options.isEligible }),
     signal,
     path: `/v1/sign${queryText({ ...query, meta, hash, path })}`,
     headers: () => ({

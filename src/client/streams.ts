@@ -35,8 +35,10 @@ export interface StreamEvent {
   readonly id: string | undefined;
 }
 
-/** Opens the connections. The command line has its own implementation, for one daemon. */
-export type StreamHosts = Pick<Dispatcher, 'run' | 'runOn' | 'hosts' | 'closed'>;
+/** Opens the connections. The command line wraps its own transport. */
+export interface StreamHosts extends Pick<Dispatcher, 'runOn' | 'hosts' | 'closed'> {
+  run<T>(call: Call<T>): Promise<T>;
+}
 
 interface Opened {
   readonly host: Host;

@@ -19,7 +19,9 @@ export type UserView = ViewOf<typeof user>;
 
 const member = z.strictObject({ peerId, name: z.string() });
 const hosts = z
-  .array(member.extend({ pin: z.string(), endpoints: names }))
+  .array(
+    member.extend({ pin: z.string(), endpoints: names, observer: z.literal(true).exactOptional() }),
+  )
   .meta({ description: 'The members whose API address is known, including offline ones' });
 
 export const whoami = z.strictObject({

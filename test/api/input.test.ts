@@ -1,7 +1,7 @@
 /** Tests that validation errors describe the expected value with a noun phrase. */
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { decodeField, validate } from '../../src/api/core/input.ts';
+import { decodeField, validate } from '../../src/base/api-input.ts';
 import { jobField } from '../../src/election/jobs/types.ts';
 import { denyRequest, trustRequest } from '../../src/mpc/api/requests.ts';
 import { mediaType, writeRequest } from '../../src/schemas/schemas.ts';

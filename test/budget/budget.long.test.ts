@@ -11,9 +11,9 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
-import { NO_QUERY } from '../../src/api/core/input.ts';
 import { AUDIT_ROWS } from '../../src/audit/recorder.ts';
 import type { Permission } from '../../src/auth/scope.ts';
+import { NO_QUERY } from '../../src/base/api-input.ts';
 import {
   AGENT_BUDGETS,
   type AgentRequestType,

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
 import type { CertificateEntry } from '../../src/ca/api-schemas.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
-import { findCertificates } from '../../src/cli/commands/certificates/inventory.ts';
 import { describeCa } from '../../src/cli/commands/certificates/show.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
+import { findCertificates } from '../../src/client/certificates/inventory.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
 import { testCa } from '../ca/support.ts';
 
@@ -39,7 +39,7 @@ function find(...hosts: readonly Host[]) {
   const witnesses = hosts.map((host) => ({
     until: () => ({
       name: 'attic',
-      invoke: async (_: string, { query }: { query: { after: string } }) => ({
+      request: async (_: string, { query }: { query: { after: string } }) => ({
         silent: [],
         isComplete: true,
         ...host(query.after),

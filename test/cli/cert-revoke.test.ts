@@ -15,14 +15,14 @@ import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
-import { findCertificates } from '../../src/cli/commands/certificates/inventory.ts';
 import {
   type RevokeFlags,
   revokeCommand,
 } from '../../src/cli/commands/certificates/revoke-managed.ts';
-import { revokeCertificatesOf } from '../../src/cli/commands/users/offboarding.ts';
+import { offboardUsers } from '../../src/cli/commands/certificates/revoke-targets.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
+import { findCertificates } from '../../src/client/certificates/inventory.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
 import { type Host, Lab, NEVER } from '../ca/lab.ts';
 import { testCa } from '../ca/support.ts';
@@ -46,7 +46,15 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number) 
     warn: () => {},
     until: (): unknown => clientOf(host),
     witnesses: async (): Promise<unknown> => hosts,
-    async invoke(route: keyof RouteTable, input: { json?: object; query?: object } = {}) {
+    allHosts: (): unknown => hosts,
+    request(route: string, { path, body, ...input }: { path?: object; body?: object } = {}) {
+      const call = { ...input, params: path, json: body };
+      return this.invoke(route.replaceAll(/\{(\w+)\}/g, ':$1') as never, call);
+    },
+    async invoke(
+      route: keyof RouteTable,
+      input: { json?: object | undefined; query?: object } = {},
+    ) {
       if (host === a && lies.has(route)) return lies.get(route);
       if (!host.handlers) throw new BzzzError('DAEMON_UNREACHABLE', 'connection refused');
       if (route === 'GET /v1/keys') return [view];
@@ -72,7 +80,7 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number) 
   return {
     ...{ lab, ca, a, b, c, lies, client: hosts[0] },
     revoked: () => [...b.lists.newest!.entries.keys()],
-    remove: (user: string) => revokeCertificatesOf(context, [user]),
+    remove: (user: string) => offboardUsers(context, [user]),
     async revoke(flags: RevokeFlags, ...paths: string[]) {
       await revokeCommand(context, paths, paths.length > 0 ? flags : { ca: 'tls', ...flags });
       return JSON.parse(printed.at(-1)!);

@@ -16,6 +16,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { keyFingerprint } from '../../src/base/ssh-signature.ts';
 import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
+import { connectCluster } from '../../src/client/node/connect.ts';
 import { connect } from '../../src/daemon/connector.ts';
 import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../src/frontends/ssh-agent/sockets.ts';
@@ -75,7 +76,10 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     for (const name of readdirSync(state, { recursive: true, encoding: 'utf8' }))
       expect(statSync(join(state, name)).mode & 0o077).toBe(0);
     expect(await bzzz('logout')).toMatchObject({ stdout: 'logged out\n', stderr: '' });
-    expect([readdirSync(state), hosts.flatMap(({ tokens }) => [...tokens])]).toEqual([[], []]);
+    const live = hosts.flatMap(({ received, tokens }) =>
+      received.filter((one) => tokens.has(one.bearer)),
+    );
+    expect([readdirSync(state), live]).toEqual([[], []]);
     expect((await bzzz('whoami --login')).stderr).toContain('you are not logged in');
   });
 
@@ -109,8 +113,9 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     rmSync(at('key'));
     expect(await bzzz('login LINK -q')).toMatchObject(BOB);
 
-    const connector = { call: vi.fn().mockResolvedValue([]), sign: vi.fn() };
-    const own = new RemoteAgent([{ name: 'a', connector }], { clock, report() {} });
+    const cluster = connectCluster({ backend: 'mock' });
+    const listHosts = vi.spyOn(cluster, 'hosts');
+    const own = new RemoteAgent(cluster, { clock, report() {} });
     const sockets = new AgentSockets({ clock, onDrop() {}, onError() {} });
     await sockets.listen({ path: at('bzzz.sock'), access: 'owner' }, () => own.createHandler());
     onTestFinished(() => sockets.close());
@@ -119,7 +124,7 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     expect(await bzzz('whoami -q')).toMatchObject(BOB);
     createKey('file', { owner: 'cy' });
     expect((await bzzz('login -q --ssh-key ~/file')).stdout).toBe('cy\n');
-    expect(connector.call).not.toHaveBeenCalled();
+    expect(listHosts).not.toHaveBeenCalled();
   });
 
   it("gives way to tokens and to the user's own daemon, unless it is selected", async () => {

@@ -3,7 +3,7 @@
  */
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { decodeField } from '../../src/api/core/input.ts';
+import { decodeField } from '../../src/base/api-input.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Line, MAX_LINE_BYTES, readLines } from '../../src/cli/mcp/lines.ts';
 import { McpServer } from '../../src/cli/mcp/protocol.ts';

@@ -78,6 +78,13 @@ export class FakeHost {
     return host;
   }
 
+  /** The paths of all requests but those with which a client logs in and learns of the hosts. */
+  get served(): readonly string[] {
+    return this.received
+      .map(({ path }) => path)
+      .filter((path) => !/^\/v1\/(?:login|whoami)$/.test(path));
+  }
+
   requests(path: string): readonly Received[] {
     return this.received.filter((one) => one.path === path);
   }

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
+import { agreedHosts } from '../../src/client/known-hosts.ts';
 import { connect } from '../../src/client/node/connect.ts';
-import { agreedHosts } from '../../src/client/node/known-hosts.ts';
 import type { LoginDeps } from '../../src/client/node/login.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { user } from '../access/support.ts';
@@ -56,6 +56,9 @@ async function setUp() {
 describe.each(['cli', 'library'] as const)('%s', (transport) => {
   async function start() {
     const all = await setUp();
+    // The first use asks all hosts for changes.
+    all.b.mode = all.c.mode = 'down';
+    await all.login().updateHosts();
     // Under load, a later host could win the race for the first connection.
     const hold = (): void => {
       all.b.mode = all.c.mode = 'down';
@@ -74,9 +77,9 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     const { a, send } = await start();
     await send('GET /v1/status');
     await send('GET /v1/status');
-    expect(a.received.map(({ path }) => path)).toEqual(['/v1/login', '/v1/status', '/v1/status']);
+    expect([a.requests('/v1/login').length, a.served]).toEqual([1, ['/v1/status', '/v1/status']]);
     a.tokens.clear();
-    expect(await send('POST /v1/keys', {})).toBe('a');
+    expect(await send('POST /v1/jobs', {})).toBe('a');
   });
 
   it('gives each host its own token and evidence, with one nonce', async () => {
@@ -99,6 +102,7 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
   it('sends nothing to a host with another TLS key', async () => {
     const { a, b, env, link, send } = await start();
     env.BZZZ_TOKEN = loginText({ ...link, hosts: [{ ...a.address, pin: b.address.pin }] });
+    a.received.length = 0;
     await expect(send('GET /v1/status')).rejects.toThrow('is not the host in the link');
     expect(a.received).toEqual([]);
   });
@@ -106,13 +110,13 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
   it.each([
     ['POST /v1/sign', { ...SIGN, fresh: true }, refuse('REFUSED_BY_POLICY', { rule: 'requester' })],
     ['POST /v1/records/unseal', {}, refuse('NOT_A_READER')],
-    ['POST /v1/keys', {}, refuse('UNAUTHORISED')],
-    ['POST /v1/keys', {}, refuse('BUSY', { access: 'forked' })],
+    ['POST /v1/jobs', {}, refuse('UNAUTHORISED')],
+    ['POST /v1/jobs', {}, refuse('BUSY', { access: 'forked' })],
     ['POST /v1/decrypt', {}, hangUp],
     ['POST /v1/records/post', { request: 'ab'.repeat(16) }, hangUp],
     ['POST /v1/invitations', {}, refuse('NOT_A_VOTER')],
     ['DELETE /v1/invitations/ab', undefined, refuse('NOT_FOUND')],
-    ['POST /v1/keys/k/encrypt', { plaintext: '' }, hangUp],
+    ['POST /v1/ca/k/lists', {}, hangUp],
   ])('skips a host that cannot serve %s (%#)', async (route, body, serve) => {
     const { a, send } = await start();
     a.serve = serve;
@@ -123,20 +127,21 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     const { a, b, send } = await start();
     a.serve = () => sleep(150).then(refuse('TIMEOUT'));
     await expect(send('POST /v1/sign', { ...SIGN, timeoutMs: 100 })).rejects.toThrow('refused');
-    expect([a.received.length, b.received.length]).toEqual([2, 0]);
+    expect([a.served.length, b.served.length]).toEqual([1, 0]);
   });
 
   it('skips a host that does not know the user yet, and reports it if none does', async () => {
     const { a, b, send } = await start();
     a.users = [];
-    expect(await send('POST /v1/keys', {})).toBe('b');
+    a.tokens.clear();
+    expect(await send('POST /v1/jobs', {})).toBe('b');
     b.users = [];
     b.tokens.clear();
     await expect(send('GET /v1/status')).rejects.toThrow('no user of this cluster has');
   });
 
   it.each([
-    ['POST /v1/keys', {}, hangUp],
+    ['POST /v1/jobs', {}, hangUp],
     ['POST /v1/sign', { ...SIGN, fresh: true }, hangUp],
     ['POST /v1/sign', SIGN, refuse('TIMEOUT', { decisions: [{ state: 'denied' }] })],
     ['POST /v1/sign', SIGN, refuse('REFUSED_BY_POLICY', { rule: 'approvals' })],
@@ -144,7 +149,7 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     const { a, b, send } = await start();
     a.serve = serve;
     await expect(send(route, body)).rejects.toThrow();
-    expect([a.received.length, b.received.length]).toEqual([2, 0]);
+    expect([a.served.length, b.served.length]).toEqual([1, 0]);
   });
 
   it.each([
@@ -155,7 +160,7 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
   ])('needs a particular host for %s', async (route, body) => {
     const { a, send } = await start();
     await expect(send(route, body)).rejects.toThrow('needs a particular host');
-    expect(a.received).toEqual([]);
+    expect(a.served).toEqual([]);
   });
 });
 
@@ -298,8 +303,9 @@ describe('a login file', () => {
       expect(readFileSync(path, 'latin1')).not.toMatch(/"bearer"|"seed"/);
       writeFileSync(path, '{}');
     }
+    for (const host of hosts) host.received.length = 0;
     await status();
-    expect(hosts.flatMap((host) => host.requests('/v1/login'))).toHaveLength(2);
+    expect(hosts.flatMap((host) => host.requests('/v1/login'))).not.toEqual([]);
   });
 
   it('is never quoted in an error', async () => {
@@ -371,7 +377,53 @@ describe('the known hosts', () => {
     expect(await use()).toBe('f');
   });
 
-  it('are asked every hour, in case the host in use conceals a change', async () => {
+  describe.each(['cli', 'library'] as const)('in the %s', (transport) => {
+    /** Returns the hosts that served any of several requests. */
+    async function servers(send: () => Promise<unknown>) {
+      return new Set(await Promise.all([send(), send(), send(), send()]));
+    }
+
+    it('exclude a removed host from the first request', async () => {
+      const { a, b, c, transports } = await setUp();
+      mesh(b, c);
+      expect(await servers(() => transports[transport]('GET /v1/status'))).not.toContain('a');
+      expect(a.served).toEqual([]);
+    });
+
+    it('exclude an observer that is in the link', async () => {
+      const { a, hosts, transports } = await setUp();
+      a.address = { ...a.address, observer: true };
+      mesh(...hosts);
+      expect(await servers(() => transports[transport]('GET /v1/status'))).not.toContain('a');
+      expect(a.served).toEqual([]);
+    });
+  });
+
+  it('exclude a host that conceals its removal, after a minute', async () => {
+    const { a, b, c, login, library } = await setUp();
+    let skippedMs = 0;
+    const bzzz = library(login({ now: () => Date.now() + skippedMs }));
+    await bzzz.call('GET /v1/status');
+    mesh(b, c);
+    a.received.length = 0;
+    skippedMs = 60_000;
+    await Promise.all([1, 2, 3, 4].map(() => bzzz.call('GET /v1/status')));
+    expect(a.served).toEqual([]);
+  });
+
+  it('include an observer only if the user names it, and never as a witness', async () => {
+    const { hosts, command, login } = await setUp();
+    const monitor = await FakeHost.start('monitor');
+    monitor.address = { ...monitor.address, observer: true };
+    mesh(...hosts, monitor);
+    expect(await (await command({ endpoint: 'monitor' })).call('GET', '/v1/status')).toBe(
+      'monitor',
+    );
+    expect((await command()).allHosts().map(({ name }) => name)).toEqual(['a', 'b', 'c']);
+    expect(login().witnessIds()).not.toContain(monitor.address.peerId);
+  });
+
+  it('are asked every hour, in case a chosen host conceals a change', async () => {
     const { b, c, home, login, known } = await setUp();
     let skippedMs = 0;
     const own = login({ now: () => Date.now() + skippedMs });

@@ -59,7 +59,7 @@ const all = [...sources('src'), ...sources('bootstrap')];
 /** Shells may perform I/O and read the clock. All other files are pure. */
 const isShell = (file: string): boolean =>
   (file.startsWith('src/') && layerOf(file) >= LAYERS.indexOf('system')) ||
-  /^src\/client\/(node|browser)\//.test(file) ||
+  /^src\/client\/(node|browser|checks|certificates)\//.test(file) ||
   file === 'src/client/host-clock.ts' ||
   file.startsWith('bootstrap/') ||
   /-shell\.ts$/.test(file) ||

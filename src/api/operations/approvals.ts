@@ -6,6 +6,7 @@
 import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
+import { decodeField } from '../../base/api-input.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -14,7 +15,6 @@ import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';
 import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
 import type { Node } from '../../node/node.ts';
-import { decodeField } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 
 const statement = z.string().max((ACCESS_LIMITS.evidenceBytes / 3) * 4);

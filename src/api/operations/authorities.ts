@@ -5,6 +5,7 @@
 
 import { z } from 'zod';
 import { maySeeKey } from '../../auth/scope.ts';
+import { countParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -21,7 +22,6 @@ import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import type { Node } from '../../node/node.ts';
 import type { NodeContext } from '../core/context.ts';
-import { countParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
 

@@ -4,6 +4,7 @@
  * @module
  */
 import { z } from 'zod';
+import { decodeField } from '../../base/api-input.ts';
 import { text, type ViewOf } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -23,7 +24,6 @@ import { valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
-import { decodeField } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
 import { resolvePeers } from './keys.ts';

@@ -9,6 +9,7 @@
 
 import { z } from 'zod';
 import { coveredKeys } from '../../auth/scope.ts';
+import { decodeField } from '../../base/api-input.ts';
 import { hex, text } from '../../base/api-schemas.ts';
 import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
@@ -17,31 +18,19 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
+import { base64, context, data, encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
 import { type DecisionView, decisions } from '../../mpc/api/responses.ts';
 import { equalUpToSign, toEdwards } from '../../mpc/protocols/decrypt/age.ts';
 import type { Caller, Decrypted } from '../../mpc/protocols/decrypt/service.ts';
 import { isLabel, keyHintOf, parseCiphertext } from '../../mpc/protocols/decrypt/tdh2.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
-import { decodeField } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
 import { evidenceField, useEvidence } from './approvals.ts';
 
-const base64 = z.string().meta({ description: 'Base64' });
-/** The length leaves room for twice the largest plaintext, whose exact limit is checked later. */
-const data = base64.max(2 * LIMITS.plaintextBytes);
 const identityField = text(256);
 const timeoutMs = z.int().min(1).max(LIMITS.signRequestMs).optional();
-
-const context = {
-  label: z.string().default('').meta({
-    description: 'Public name that holders see. Decryption requires the same label.',
-  }),
-  associatedData: data.default('').meta({
-    description: 'Authenticated but not secret, in base64. Decryption requires the same data.',
-  }),
-};
 
 const fromBase64 = (name: string, value: string): Uint8Array => decodeField(name, value, 'base64');
 const clientOf = ({
@@ -123,7 +112,7 @@ export const encrypt = operation({
   }),
   // Encryption is cheap and uses no secret. Auditing its successes would let a reader flood the log.
   audit: { action: 'key.encrypt', describe: (_call, result) => (result ? undefined : {}) },
-  body: z.strictObject({ plaintext: data, ...context }),
+  body: encryptRequest,
   response: z.strictObject({
     ciphertext: base64,
     key: z.string(),
@@ -136,11 +125,7 @@ export const encrypt = operation({
   run: ({ node }, { params, body, target }) => {
     // Use the key id that was authorized. The name may refer to another key by now.
     const name = target !== undefined && 'key' in target ? target.key : (params.name ?? '');
-    const { ciphertext, key } = node.party.encrypt(name, {
-      label: body.label,
-      plaintext: fromBase64('plaintext', body.plaintext),
-      associatedData: fromBase64('associatedData', body.associatedData),
-    });
+    const { ciphertext, key } = node.party.encrypt(name, messageOf(body));
     const { keyId, transitVersion } = key;
     const version = transitVersion === undefined ? {} : { transitVersion };
     return { ciphertext: toBase64(ciphertext), key: key.name, keyId, ...version };

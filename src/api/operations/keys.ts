@@ -5,6 +5,7 @@
 
 import { z } from 'zod';
 import { checkScope, maySeeKey, maySign } from '../../auth/scope.ts';
+import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { reference } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -19,7 +20,6 @@ import { approversOf } from '../../mpc/sessions/approver.ts';
 import { isDecryptionSuite } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
-import { countParam, decodeField, flagParam } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
 import { evidenceField, useEvidence } from './approvals.ts';

@@ -6,10 +6,10 @@ import { z } from 'zod';
 import { type Link, providersOf } from '../../access/link.ts';
 import type { User } from '../../access/types.ts';
 import { type Grant, loginOf } from '../../auth/scope.ts';
+import { decodeField } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../schemas/access-schemas.ts';
-import { decodeField } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 export const userView = ({ name, admin, may, allow, expires }: User): s.UserView => ({
@@ -30,7 +30,10 @@ export function hostsOf(node: Node): Link['hosts'] {
   const { roster, accessLists: lists } = node;
   return membersOf(node).flatMap(({ peerId, name }) => {
     const address = peerId === roster.self ? lists.ownAddress : lists.addressOf(peerId);
-    return address ? { peerId, name, pin: address.pin, endpoints: address.endpoints } : [];
+    if (!address) return [];
+    const isObserver = roster.view.members.get(peerId)?.role === 'observer';
+    const { pin, endpoints } = address;
+    return { peerId, name, pin, endpoints, ...(isObserver && { observer: true as const }) };
   });
 }
 

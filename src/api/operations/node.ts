@@ -6,6 +6,7 @@
 import { z } from 'zod';
 import { actorOf, limitedReader, maySeeKey } from '../../auth/scope.ts';
 import { backupStatus } from '../../backup/status.ts';
+import { flagParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -36,7 +37,6 @@ import {
   type NodeContext,
   type SetupContext,
 } from '../core/context.ts';
-import { flagParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { eventFilter, eventQuery, redactEvent } from './event-filter.ts';
 

@@ -7,6 +7,7 @@
 
 import { z } from 'zod';
 import { limitedReader } from '../../auth/scope.ts';
+import { countParam, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import * as o from '../../schemas/record-link-schemas.ts';
@@ -14,7 +15,6 @@ import { address } from '../../schemas/schemas.ts';
 import { format } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
-import { countParam, flagParam } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_FILE } from '../core/user-access.ts';
 

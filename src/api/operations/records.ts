@@ -8,6 +8,7 @@
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
 import { allows, checkPath, loginOf } from '../../auth/scope.ts';
+import { countParam, decodeField, flagParam, validate } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -19,7 +20,6 @@ import * as s from '../../schemas/schemas.ts';
 import type { AddressServices, PutRequest } from '../../schemas/services.ts';
 import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
-import { countParam, decodeField, flagParam, validate } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
 

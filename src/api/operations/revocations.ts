@@ -3,6 +3,7 @@
  * @module
  */
 import { z } from 'zod';
+import { decodeField } from '../../base/api-input.ts';
 import { peerId, text } from '../../base/api-schemas.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -11,7 +12,6 @@ import { PAGE } from '../../ca/service/messages.ts';
 import { CA_LIMITS } from '../../ca/types.ts';
 import { meta, signRequest } from '../../mpc/api/requests.ts';
 import { checkMember, type NodeContext } from '../core/context.ts';
-import { decodeField } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { evidenceField, useEvidence } from './approvals.ts';
 import { calledAuthority, caTarget, READS_CA } from './authorities.ts';

@@ -7,6 +7,7 @@
 
 import { z } from 'zod';
 import { checkScope } from '../../auth/scope.ts';
+import { flagParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { KeyId, RequestId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -18,7 +19,6 @@ import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/enrollment-token.ts';
 import { reasonSchema } from '../../mpc/sessions/approver.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty } from '../core/context.ts';
-import { flagParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { loginRequired } from './approvals.ts';
 

@@ -10,6 +10,7 @@ import { parsePermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
 import { tokenStatus } from '../../auth/token-lifecycle.ts';
 import type { TokenInfo, TokenStore } from '../../auth/token-store.ts';
+import { flagParam } from '../../base/api-input.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { defaultTokenName } from '../../base/named-token.ts';
@@ -17,7 +18,6 @@ import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../schemas/token-schemas.ts';
 import { series } from '../../ucxl/address.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
-import { flagParam } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */

@@ -3,9 +3,9 @@
  * @module
  */
 import type { Subject } from '../../access/statements.ts';
+import { type ApprovalHost, listRequests, type Pending } from '../../client/approver/requests.ts';
 import type { Login } from '../../client/node/login.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
-import { type ApprovalHost, listRequests, type Pending } from './requests.ts';
 import { sessionOf } from './session-view.ts';
 
 /** Asks all hosts, because the request may have failed over. The request itself reports errors. */

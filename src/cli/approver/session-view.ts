@@ -4,9 +4,9 @@
  */
 import { loginCaller } from '../../access/types.ts';
 import { toHex } from '../../base/bytes.ts';
+import type { Pending } from '../../client/approver/requests.ts';
+import type { Review } from '../../client/approver/review.ts';
 import type { ApprovalView, SessionResponse } from '../../mpc/api/responses.ts';
-import type { Pending } from './requests.ts';
-import type { Review } from './review.ts';
 
 export function sessionOf({ view, request }: Pending): SessionResponse {
   const { subject, via, user } = request;

@@ -5,9 +5,7 @@
 
 import { once } from 'node:events';
 import { toBzzzError } from '../../base/errors.ts';
-import { parseToken } from '../../base/token-text.ts';
-import { type ConnectOptions, type Connector, connect } from '../../client/node/connect.ts';
-import { Login } from '../../client/node/login.ts';
+import { connectCluster } from '../../client/node/connect.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../frontends/ssh-agent/sockets.ts';
@@ -19,25 +17,6 @@ import { visible } from '../terminal/text.ts';
 /** Ctrl-C arrives through the context's signal. */
 const STOP_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
-/**
- * Returns a client for each host of the login or the tokens, or for each given endpoint. The agent
- * does the retrying.
- * @param open the clients so far, which are reused and added to.
- */
-function connectHosts(options: ConnectOptions, open: Map<string, Connector>) {
-  const { login, tokens = [], endpoints = [] } = options;
-  const hostOf = (name: string, id: string, only: ConnectOptions = { endpoints: [id] }) => {
-    const connector =
-      open.get(id) ?? connect({ ...options, ...only, backend: 'real', retryAttempts: 0 });
-    open.set(id, connector);
-    return { name, connector };
-  };
-  if (endpoints.length > 0) return endpoints.map((name) => hostOf(name, name));
-  if (login instanceof Login)
-    return login.link.hosts.map(({ name, peerId }) => hostOf(name, peerId, { knownHost: peerId }));
-  return tokens.map((one) => hostOf(parseToken(one).endpoints[0] ?? '', one, { tokens: [one] }));
-}
-
 /** @param onListening receives the keys that the agent offers at first. */
 export async function serveAgent(
   context: Context,
@@ -48,10 +27,8 @@ export async function serveAgent(
   await checkSocketPath(address);
   const report = (text: string): void => void context.io.err.write(`${visible(text)}\n`);
   const options = await context.connectOptions();
-  const connectors = new Map<string, Connector>();
-  const agent = new RemoteAgent(connectHosts(options, connectors), { clock, report });
-  if (options.login instanceof Login)
-    options.login.changes.add(() => agent.setHosts(connectHosts(options, connectors)));
+  const cluster = connectCluster({ ...options, backend: 'real', retryAttempts: 0, anyHost: true });
+  const agent = new RemoteAgent(cluster, { clock, report });
   const ended = new AbortController();
   const stop = (): void => ended.abort();
   let failure: Error | undefined;
@@ -79,7 +56,7 @@ export async function serveAgent(
     if (failure !== undefined) throw toBzzzError(failure, 'DISK_FAILED');
   } finally {
     await sockets.close();
-    await Promise.all([...connectors.values()].map((connector) => connector.close()));
+    await cluster.close();
     for (const name of STOP_SIGNALS) process.off(name, stop);
   }
 }

@@ -54,10 +54,16 @@ const environmentOf = ({ io }: Context, url: string, state: AgentState): NodeJS.
 
 /** `host` only selects among the known hosts, so a request cannot send the agent elsewhere. */
 async function metricsOf(context: Context, host: string, signal: AbortSignal): Promise<string> {
-  const clients = await context
-    .withSignal(signal)
-    .clients({ waitForStart: false, timeoutMs: METRICS_MS });
-  const client = clients.find(({ name, peerId }) => host === name || host === peerId);
+  const isNamed = ({ name, peerId }: { name: string; peerId: string | undefined }): boolean =>
+    host === name || host === peerId;
+  const clientsOf = (one: Context) =>
+    one.withSignal(signal).clients({ waitForStart: false, timeoutMs: METRICS_MS });
+  const clients = await clientsOf(context);
+  // A login uses an observer only if it is named.
+  const isObserver = clients[0].login?.selectableHosts.some((one) => one.observer && isNamed(one));
+  const client =
+    clients.find(isNamed) ??
+    (isObserver ? (await clientsOf(context.withEndpoint(host)))[0] : undefined);
   if (client === undefined) {
     throw new BzzzError('NOT_FOUND', `unknown host ${quoted(host)}`, {
       why: `the agent knows ${clients.map(({ name }) => name).join(', ')}`,
@@ -124,7 +130,10 @@ export async function serveTransit(
     backend: 'real',
     retryAttempts: 0,
     anyHost: true,
+    requireQuorum: true,
   });
+  // An upgrade may delete the file before the first request.
+  await import('../../client/checks/encrypt.ts');
   const dir = options.state ?? (await temporaryDir());
   try {
     const state = await openAgentState(dir);

@@ -16,7 +16,6 @@ import type { Command } from '../terminal/examples.ts';
 import { oneOf, readInput } from '../terminal/input.ts';
 import { addNewKeyOptions, keyConfigFields, THRESHOLD } from '../terminal/key-options.ts';
 import { writeOutput } from '../terminal/output-file.ts';
-import { quorumRead } from '../terminal/quorum-read.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import type { PrivateImportOptions } from './key-import.ts';
@@ -70,11 +69,7 @@ async function exported(
 ): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
     const query = { format, ...(path === undefined ? {} : { path }) };
-    return quorumRead(
-      client,
-      (host) => host.invoke('GET /v1/keys/:name/export', { params: { name }, query }),
-      ({ text }) => text,
-    );
+    return client.invoke('GET /v1/keys/:name/export', { params: { name }, query });
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
   return { format, text: await openPgpExport(context, client, name) };

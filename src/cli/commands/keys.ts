@@ -4,7 +4,10 @@
  * @module
  */
 
+import { toBzzzError } from '../../base/errors.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { SUITES } from '../../mpc/types.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { whileEnrolling } from '../terminal/enrollment.ts';
@@ -90,9 +93,31 @@ async function listKeys(context: Context): Promise<void> {
   }
 }
 
+/**
+ * Returns the serving host's view of a key, unless two other hosts contradict it. Users need this
+ * command to diagnose outages and conflicts, so it only warns if no second host confirms the view.
+ */
+async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
+  const own = await client.request('GET /v1/keys/{name}', { path: { name } });
+  if ((await client.witnesses()) === undefined) return own;
+  const { confirmedKey, differenceOf } = await import('../../client/confirmed-key.ts');
+  try {
+    const confirmed = await confirmedKey(client, { path: { name } });
+    const field = differenceOf(own, confirmed);
+    if (field === undefined) return own;
+    client.warn(`ignored the view of ${client.name}, because two hosts contradict it in: ${field}`);
+    return confirmed;
+  } catch (thrown) {
+    const { code, message } = toBzzzError(thrown);
+    if (code === 'INTERRUPTED') throw thrown;
+    client.warn(`no second host confirms the view of ${client.name}: ${message}`);
+    return own;
+  }
+}
+
 async function showKey(context: Context, name: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await viewOf(client, name);
   const names = await memberNames(context, client);
   context.result(
     key,

@@ -13,15 +13,15 @@ import {
 } from '../../auth/credentials/saved-login.ts';
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { isLink, MIN_WITNESSES } from '../../client/known-hosts.ts';
 import { hasSavedLogin } from '../../client/node/home.ts';
-import { isLink, MIN_WITNESSES } from '../../client/node/known-hosts.ts';
 import { Login } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
 import type { CredentialSource } from '../../client/node/login-keys.ts';
 import { idOf, LoginStore } from '../../client/node/login-store.ts';
 import { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
-import { LoginFailover } from '../terminal/failover.ts';
+import { loginFailover } from '../terminal/failover.ts';
 import { readLine } from '../terminal/input.ts';
 import { confirmOverwrite, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
@@ -78,8 +78,12 @@ async function authenticate(
     prover: createProver({ env: io.env, signal, tell }),
     onWarning: ({ message }) => tell(`warning: ${message}`),
   });
-  const failover = new LoginFailover(login, await context.endpoints());
+  const selected = await context.endpoints();
   const timeoutMs = context.callTimeoutMs(0);
+  // Asking all hosts first keeps a wrong credential from being tried twice on each.
+  if (selected.length === 0) await login.refresh(timeoutMs);
+  await login.select(selected);
+  const failover = loginFailover(login, selected);
   await new ControlClient({ socketPath: '', failover, timeoutMs, signal }).invoke('GET /v1/whoami');
   return { login, store, user: (await login.signer()).user };
 }
@@ -251,7 +255,7 @@ export async function logIn(
   // The same user's tokens stay valid, because ending one cancels its running requests.
   if (previous?.id !== id) await previous?.endTokens();
   // A new link overrides the hosts that an earlier login has learned.
-  await store.set('hosts', login.link.hosts);
+  await store.set('hosts', login.knownHosts);
   // Those hosts do not become witnesses by logging in again.
   const linked = given?.hosts ?? previous?.linkedHosts ?? [];
   const hosts = linked.length < MIN_WITNESSES ? login.link.hosts : linked;

@@ -6,10 +6,6 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Login } from '../../client/node/login.ts';
-import { PENDING_ID_DIGITS } from '../../mpc/api/approval-schemas.ts';
-import type { SessionResponse } from '../../mpc/api/responses.ts';
-import type { Detail } from '../../mpc/review/detail.ts';
 import {
   approveRequest,
   checkApprovable,
@@ -20,8 +16,12 @@ import {
   listRequests,
   missingRequest,
   type Pending,
-} from '../approver/requests.ts';
-import { reviewRequest } from '../approver/review.ts';
+} from '../../client/approver/requests.ts';
+import { reviewRequest } from '../../client/approver/review.ts';
+import type { Login } from '../../client/node/login.ts';
+import { PENDING_ID_DIGITS } from '../../mpc/api/approval-schemas.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
+import type { Detail } from '../../mpc/review/detail.ts';
 import { reviewedSession, sessionOf } from '../approver/session-view.ts';
 import { allHosts, warnSkipped } from '../terminal/all-hosts.ts';
 import type { Context } from '../terminal/context.ts';

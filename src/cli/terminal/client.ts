@@ -16,8 +16,10 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { subscription } from '../../client/channels.ts';
+import { isChecked } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
+import type { HostClient } from '../../client/host-client.ts';
 import { hostClock } from '../../client/host-clock.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
@@ -26,12 +28,13 @@ import { sendBody } from '../../client/node/send-body.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
 import { decodeError, parseBody, queryText, readAfterProgress } from '../../client/responses.ts';
 import { checkRecipient, checkRemoteBody } from '../../client/secrets.ts';
-import { interrupted } from '../../client/signals.ts';
+import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
+import type { RouteInput, Routes } from '../../client/types.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
-import type { Attempt, Failover } from './failover.ts';
+import type { Failover } from './failover.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
 import type {
   ClientCall,
@@ -97,17 +100,8 @@ const STREAM_OPEN_MS = 30_000;
 const GROUP_HINT =
   'check the service with `sudo systemctl status bzzz`, or use `sudo bzzz` to bypass the group socket';
 
-/** Commands take INTERRUPTED for their own abort, so one host could silently end their work on all. */
-function withoutInterruption(thrown: unknown): unknown {
-  if (!(thrown instanceof BzzzError) || thrown.code !== 'INTERRUPTED') return thrown;
-  return new BzzzError('DAEMON_UNREACHABLE', 'the daemon did not complete the request', {
-    why: thrown.message,
-    details: { sent: true },
-  });
-}
-
 /** Each call opens its own connection. */
-export class ControlClient {
+export class ControlClient implements HostClient {
   readonly #options: ClientOptions;
   #hasWaited = false;
   /** The socket of the last connection attempt. */
@@ -157,7 +151,13 @@ export class ControlClient {
     });
   }
 
-  #on({ endpoint, signal }: Pick<Attempt, 'endpoint' | 'signal'>): ControlClient {
+  #on({
+    endpoint,
+    signal,
+  }: {
+    readonly endpoint: Endpoint;
+    readonly signal?: AbortSignal;
+  }): ControlClient {
     const client = new ControlClient({ ...this.#options, endpoint, failover: undefined });
     return signal === undefined ? client : client.until(signal);
   }
@@ -165,6 +165,10 @@ export class ControlClient {
   /** Returns a client for each witness of a login, unless the user has chosen the host. */
   async witnesses(): Promise<readonly ControlClient[] | undefined> {
     return (await this.#options.failover?.witnesses?.())?.map((endpoint) => this.#on({ endpoint }));
+  }
+
+  allHosts(): readonly ControlClient[] {
+    return this.#options.failover?.endpoints.map((endpoint) => this.#on({ endpoint })) ?? [this];
   }
 
   warn(text: string): void {
@@ -180,22 +184,40 @@ export class ControlClient {
   }
 
   /**
-   * Calls an operation by its route. The compiler checks the input and infers the result.
+   * Calls an operation by its route. The compiler checks the input and infers the result. A login
+   * verifies or confirms the response if the route declares so.
    * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
-  invoke<Name extends RouteName>(
-    route: Name,
-    ...[input]: RouteArgs<Name>
+  async invoke<Name extends RouteName>(
+    name: Name,
+    ...[given]: RouteArgs<Name>
   ): Promise<RouteResult<Name>> {
-    const { params = {}, ...call } = (input ?? {}) as ClientCall & {
-      params?: Readonly<Record<string, string>>;
+    // The client library has other names for the same things.
+    const { params: path, json: body, ...rest } = given ?? {};
+    const route = name.replaceAll(/:(\w+)/g, '{$1}') as keyof Routes;
+    const input = { ...rest, path, body } as never;
+    if (this.login === undefined || !isChecked(route))
+      return (await this.request(route, input)) as RouteResult<Name>;
+    const { runCheck } = await import('../../client/checks/checks.ts');
+    return (await runCheck(this, route, input, false)) as RouteResult<Name>;
+  }
+
+  /** Like `invoke`, but believes the serving host. Use it if a false response can do no harm. */
+  request<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
+    const {
+      path: params = {},
+      body: json,
+      ...call
+    } = (input ?? {}) as ClientCall & {
+      readonly path?: Readonly<Record<string, string>>;
+      readonly body?: unknown;
     };
     const [method, template = ''] = route.split(' ');
-    const path = template.replaceAll(/:(\w+)/g, (_, name) =>
+    const path = template.replaceAll(/\{(\w+)\}/g, (_, name) =>
       encodeURIComponent(params[name] ?? ''),
     );
-    return this.call(method as Method, path, call);
+    return this.call(method as Method, path, { ...call, json });
   }
 
   /**
@@ -250,7 +272,7 @@ export class ControlClient {
         const error = explain(thrown);
         // A host that was never reached fails at once.
         const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
-        const hasOtherHosts = this.#attempt?.connection !== undefined;
+        const hasOtherHosts = this.#attempt !== undefined && this.login !== undefined;
         if (
           this.#endpoint === undefined ||
           hasOtherHosts ||
@@ -425,7 +447,7 @@ export class ControlClient {
   ): AsyncGenerator<StreamEvent, void, undefined> {
     // Import lazily, so that commands without a stream do not load the parser.
     const { EventStream } = await import('../../client/streams.ts');
-    const { signal, failover, clock = hostClock } = this.#options;
+    const { signal, clock = hostClock } = this.#options;
     const timeoutMs = Math.max(STREAM_OPEN_MS, this.#limitMs({}));
     const hostOf = (client: ControlClient): Host => ({
       id: client.#endpoint?.id ?? '',
@@ -450,7 +472,7 @@ export class ControlClient {
     };
     const open = <T>(call: Call<T>): Promise<T> =>
       this.#onAnyHost('GET', path, { timeoutMs }, (client) => openOn(client, call));
-    const clients = failover?.endpoints.map((endpoint) => this.#on({ endpoint })) ?? [this];
+    const clients = this.allHosts();
     let connections = 0;
     yield* new EventStream(
       // `run` does the retrying, so any error that reaches the stream is final.
@@ -514,8 +536,7 @@ export class ControlClient {
       // A forgotten BZZZ_TOKEN also redirects the commands that are meant for the local daemon.
       if (endpoint.targets.some(({ kind }) => kind === 'tcp'))
         checkRemoteBody(`${method} ${path}`, call.json);
-      const json = endpoint.login ? { ...Object(call.json), plaintext: undefined } : call.json;
-      checkRecipient(json, endpoint.bearers.size);
+      checkRecipient(call.json, endpoint.bearers.size);
       const response = await this.#openRemote(endpoint, outgoing, isRepeatable(method, path));
       this.#options.onRemoteHeaders?.(this.name, response.headers);
       return response;

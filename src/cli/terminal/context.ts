@@ -137,6 +137,11 @@ export class Context {
     return this.#copy({ options: { login: false, ...this.options } });
   }
 
+  /** Returns a copy for one host of the login. */
+  withEndpoint(endpoint: string): Context {
+    return this.#copy({ options: { ...this.options, endpoint } });
+  }
+
   /** Returns a copy that writes its messages to `err`. */
   withErrors(err: Io['err']): Context {
     return this.#copy({ io: { ...this.io, err } });
@@ -233,24 +238,27 @@ export class Context {
     const { endpoints, clientOf } = await this.#connect(options);
     const login = endpoints[0]?.login && (await this.login());
     if (login !== undefined) {
-      const { LoginFailover } = await import('./remote.ts');
+      const { loginFailover } = await import('./remote.ts');
       const selected = await this.endpoints();
       const { failovers } = this.#shared;
-      if (!failovers.has(login)) failovers.set(login, new LoginFailover(login, selected));
+      if (!failovers.has(login)) failovers.set(login, loginFailover(login, selected));
       return clientOf(undefined, failovers.get(login));
     }
     if (options.onTokenFailover === undefined || endpoints.length < 2)
       return clientOf(endpoints[0]);
-    const { TokenFailover } = await import('./remote.ts');
-    return clientOf(undefined, new TokenFailover(endpoints, options.onTokenFailover));
+    const { tokenFailover } = await import('./remote.ts');
+    return clientOf(undefined, tokenFailover(endpoints, options.onTokenFailover));
   }
 
   /** Creates a client for each host in the token file or the login. They do not fail over. */
   async clients(options: ConnectOptions): Promise<readonly [ControlClient, ...ControlClient[]]> {
     const { endpoints, clientOf } = await this.#connect(options);
-    const [first, ...others] = endpoints;
+    const login = endpoints[0]?.login && (await this.login());
+    const selected = await this.endpoints();
     // A renewal may ask for a passphrase, which must not count toward a call's timeout.
-    if (first?.login) await (await this.login())?.loginKey();
+    await login?.loginKey();
+    if (selected.length === 0) await login?.updateHosts();
+    const [first, ...others] = login?.endpoints(selected) ?? endpoints;
     return [clientOf(first), ...others.map((one) => clientOf(one))];
   }
 
@@ -358,12 +366,14 @@ export class Context {
    */
   async connectOptions(): Promise<LibraryOptions> {
     const login = await this.asUser().#login(undefined, true);
+    await login?.select(await this.endpoints());
     if (login) await (await import('./remote.ts')).preloadRenewal(login.credential.type);
     return {
       login: login ?? false,
       tokens: login ? [] : await this.tokens(),
       endpoints: await this.endpoints(),
       onTokenWarning: ({ message }) => this.warnAlways([message]),
+      onWarning: (text) => this.warnAlways([text]),
     };
   }
 
@@ -434,7 +444,7 @@ export class Context {
   ): Promise<readonly Endpoint[]> {
     if (!(await this.isRemote(effective))) return [];
     const login = await this.#login(effective, isBackground);
-    if (login !== undefined) return login.endpoints(await this.endpoints());
+    if (login !== undefined) return login.select(await this.endpoints());
     const { readEndpoints } = await import('../../client/node/endpoints.ts');
     return readEndpoints(await this.endpoints(), await this.tokens(), []);
   }

@@ -1,35 +1,27 @@
 /**
- * Failover for the command line, by the client library's retry policy. Unlike the library, it does
- * not balance load: a command stays with one host for as long as that host works, so that it reads
- * its own writes and finds its own sessions.
+ * Connects a command's requests to the client library's dispatcher, which does the failover. Unlike
+ * the library, a command keeps no connection open, because that would keep its process running.
  * @module
  */
 import { randomBytes } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
-import { pause } from '../../base/pause.ts';
+import { type AnyHostPolicy, Dispatcher, MIN_ATTEMPT_MS } from '../../client/dispatcher.ts';
+import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import { hostClock } from '../../client/host-clock.ts';
+import { fieldsOf } from '../../client/known-hosts.ts';
 import { type Connection, dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import { attemptDelayMs, raceAttempts } from '../../client/node/happy-eyeballs.ts';
-import { fieldsOf, witnessesOf } from '../../client/node/known-hosts.ts';
+import { firstConnected } from '../../client/node/first-connected.ts';
+import { followHosts } from '../../client/node/follow-hosts.ts';
 import type { Login } from '../../client/node/login.ts';
 import { callHost } from '../../client/node/pinned-call.ts';
 import { queryText } from '../../client/responses.ts';
-import {
-  checkAnyHost,
-  failedBeforeHolders,
-  isHostRefusal,
-  isKeyOperation,
-  isWrite,
-  kindOfRequest,
-  mostTelling,
-  shouldFailOver,
-} from '../../client/retry-policy.ts';
-import { interrupted } from '../../client/signals.ts';
+import { ANY_HOST, isWrite, UNTIL_HOLDERS } from '../../client/retry-policy.ts';
 import type { ClientCall } from './routes.ts';
 
 interface FailoverRequest {
-  readonly method: string;
+  readonly method: HostRequest['method'];
   readonly path: string;
   readonly call: ClientCall;
   /** The timeout of all attempts together. */
@@ -40,9 +32,10 @@ interface FailoverRequest {
 export interface Attempt {
   readonly endpoint: Endpoint;
   readonly call: ClientCall;
-  readonly connection?: Connection;
+  /** The connection that won the race. */
+  readonly connection: Connection | undefined;
   /** Aborts if the host stops responding. */
-  readonly signal?: AbortSignal;
+  readonly signal: AbortSignal;
 }
 
 export interface Failover {
@@ -53,159 +46,172 @@ export interface Failover {
   witnesses?(): Promise<readonly Endpoint[] | undefined>;
 }
 
-/** The interval and the timeout of the liveness check during a request. */
-const LIVENESS = { intervalMs: 2_000, timeoutMs: 5_000 } as const;
-/** The head start of a host that this command has used, so that a slow handshake does not move it. */
-const STICKY_MS = 2_000;
-/** No attempt starts with less time than this. */
-const MIN_ATTEMPT_MS = 250;
+class CommandHost implements Host {
+  readonly id: string;
+  readonly isConnected = false;
+  readonly pendingMs = 0;
+  isRemoved = false;
+  endpoint: Endpoint;
+  /** The connections that have won a race, and wait for their request. */
+  readonly #connections: Connection[] = [];
 
-/** Fails over between the hosts of a login. */
-export class LoginFailover implements Failover {
-  readonly #login: Login;
-  readonly #selected: readonly string[];
-  #endpoints: readonly Endpoint[];
-  /** The id of the host that has served this command. */
-  #current: string | undefined;
+  constructor(endpoint: Endpoint) {
+    this.id = endpoint.id;
+    this.endpoint = endpoint;
+  }
 
-  /** @param selected the hosts that the user has named, if any. */
-  constructor(login: Login, selected: readonly string[]) {
-    this.#login = login;
-    this.#selected = selected;
-    this.#endpoints = login.endpoints(selected);
-    login.changes.add(() => {
-      if (selected.length === 0) this.#endpoints = login.endpoints();
+  get name(): string {
+    return this.endpoint.name;
+  }
+
+  update(endpoint: Endpoint | undefined): void {
+    this.isRemoved = endpoint === undefined;
+    this.endpoint = endpoint ?? this.endpoint;
+  }
+
+  async connect(lost: AbortSignal): Promise<void> {
+    const connection = await dial(this.endpoint, { signal: lost });
+    connection.socket.unref();
+    this.#connections.push(connection);
+  }
+
+  takeConnection(): Connection | undefined {
+    const connection = this.#connections.pop();
+    connection?.socket.ref();
+    return connection;
+  }
+
+  /** The dispatcher sends only its liveness check, for which even a refusal is a response. */
+  async send({ method, path, signal }: HostRequest): Promise<HostResponse> {
+    await callHost(this.endpoint, `${method} ${path}`, { signal }).catch((error: BzzzError) => {
+      if (signal.aborted || error.code === 'DAEMON_UNREACHABLE') throw error;
     });
+    return { status: 200, type: '', chunks: (async function* () {})() };
   }
 
-  get endpoints(): readonly Endpoint[] {
-    const rank = ({ id }: Endpoint): number => (id === this.#current ? 0 : 1);
-    return this.#endpoints.toSorted((a, b) => rank(a) - rank(b));
-  }
+  close(): void {}
+}
 
-  async run<T>(request: FailoverRequest, send: (attempt: Attempt) => Promise<T>): Promise<T> {
-    const { method, limitMs, signal } = request;
-    const call = withIdempotencyKey(request);
-    const path = request.path + queryText(call.query ?? {});
-    if (this.#selected.length !== 1) checkAnyHost(method, path, call.json);
-    const kind = kindOfRequest(method, path, call.json);
-    const daemonMs = Number(fieldsOf(call.json).timeoutMs ?? call.query?.timeoutMs) || undefined;
-    // A renewal may ask for a passphrase, which must not count toward the timeout.
-    await this.#login.loginKey(Date.now() + (daemonMs ?? 0));
+function dispatcherOf(
+  hosts: readonly CommandHost[],
+  anyHost: AnyHostPolicy,
+  more: Pick<ConstructorParameters<typeof Dispatcher>[1], 'race' | 'onMove'> = {},
+): Dispatcher {
+  const { signal: closed } = new AbortController();
+  setMaxListeners(0, closed);
+  const deps = { clock: hostClock, closed, jitter: Math.random, report: () => true };
+  return new Dispatcher({ retryAttempts: 0, isSticky: true }, { ...deps, hosts, anyHost, ...more });
+}
 
-    const since = performance.now();
-    const errors: BzzzError[] = [];
-    let left = this.endpoints;
-    const [first] = left;
-    for (let spentMs = 0; left.length > 0; ) {
-      const winner = await this.#connect(left, signal, errors);
-      if (winner === undefined) break;
-      const { endpoint, connection } = winner;
-      left = left.filter((other) => other !== endpoint);
-      // Progress reports must come from the host that has the session.
-      if (isKeyOperation(method, path)) this.#current = endpoint.id;
-      const watch = left.length > 0 && kind !== 'other' ? watchLiveness(endpoint) : undefined;
-      try {
-        const shortened = withLessTime({ ...call, timeoutMs: limitMs }, spentMs);
-        const attempt = { ...winner, call: shortened, ...(watch && { signal: watch.signal }) };
-        const result = await send(attempt).finally(watch?.stop);
-        this.#current ??= endpoint.id;
-        if (endpoint !== first) await this.#moveTo(endpoint);
-        await this.#login.settled();
-        return result;
-      } catch (thrown) {
-        connection.socket.destroy();
-        if (signal?.aborted) throw interrupted();
-        const error = toBzzzError(watch?.signal.aborted ? watch.signal.reason : thrown);
-        if (!shouldFailOver(kind, error) && !isHostRefusal(method, path, error)) {
-          if (endpoint !== first) await this.#moveTo(endpoint);
-          throw error;
-        }
-        errors.push(error);
-      }
+const endpointsOf = ({ ordered }: Dispatcher): readonly Endpoint[] =>
+  ordered.map((host) => (host as CommandHost).endpoint);
+
+/** @param selected the hosts that the user has named, if any. */
+export function loginFailover(login: Login, selected: readonly string[]): Failover {
+  const create = (endpoint: Endpoint): CommandHost => new CommandHost(endpoint);
+  const hosts = login.endpoints(selected).map(create);
+  const isChosen = selected.length > 0;
+  followHosts(login, hosts, isChosen ? undefined : create);
+  const policy = selected.length === 1 ? { ...ANY_HOST, check: () => undefined } : ANY_HOST;
+  let saving: Promise<void> | undefined;
+  const dispatcher = dispatcherOf(hosts, policy, {
+    race: (race) => firstConnected(hosts, race),
+    onMove: (host) => {
+      if (!isChosen) saving = login.prefer((host as CommandHost).endpoint.peerId);
+    },
+  });
+  // A renewal may ask for a passphrase, which must not count toward a timeout.
+  const prepare = async (untilMs?: number): Promise<void> => {
+    await login.loginKey(untilMs);
+    if (!isChosen) await login.updateHosts();
+  };
+  return {
+    get endpoints() {
+      return endpointsOf(dispatcher);
+    },
+    async run(request, send) {
+      const { method, limitMs, signal } = request;
+      const call = withIdempotencyKey(request);
+      const path = request.path + queryText(call.query ?? {});
+      policy.check(method, path, call.json);
+      const kind = policy.kindOf(method, path, call.json);
+      const daemonMs = Number(fieldsOf(call.json).timeoutMs ?? call.query?.timeoutMs) || undefined;
+      await prepare(Date.now() + (daemonMs ?? 0));
       // The timeout of a transfer restarts with its progress, and so with each host.
-      if (call.onProgress === undefined) spentMs = Math.ceil(performance.now() - since);
-      if (left[0] && Math.min(limitMs, daemonMs ?? limitMs) - spentMs < MIN_ATTEMPT_MS) {
-        // This host has used up the time, so the next command starts with another.
-        await this.#moveTo(left[0]);
-        break;
-      }
-    }
-    throw mostTelling(errors);
-  }
-
-  async witnesses(): Promise<readonly Endpoint[] | undefined> {
-    const isSingle = this.#endpoints.length < 2 && this.#login.linkedHosts.length < 2;
-    if (this.#selected.length > 0 || isSingle) return undefined;
-    await this.#login.loginKey();
-    const hosts = witnessesOf(this.#login.linkedHosts, this.#login.link.hosts);
-    return this.#endpoints.filter(({ peerId }) => hosts.some((host) => host.peerId === peerId));
-  }
-
-  async #moveTo(endpoint: Endpoint): Promise<void> {
-    this.#current = endpoint.id;
-    if (this.#selected.length === 0) await this.#login.prefer(endpoint);
-  }
-
-  /** Happy Eyeballs across hosts. If none connects, their errors are added to `errors`. */
-  async #connect(
-    endpoints: readonly Endpoint[],
-    signal: AbortSignal | undefined,
-    errors: BzzzError[],
-  ) {
-    const attempts = endpoints.map((endpoint) => ({
-      headStartMs: endpoint.id === this.#current ? STICKY_MS : attemptDelayMs(endpoints.length),
-      start: async (lost: AbortSignal) => ({
-        endpoint,
-        connection: await dial(endpoint, { signal: lost }),
-      }),
-    }));
-    try {
-      return await raceAttempts(attempts, {
-        clock: hostClock,
-        signal,
-        discard: ({ connection }) => connection.socket.destroy(),
-      });
-    } catch (thrown) {
-      if (!(thrown instanceof AggregateError)) throw interrupted();
-      errors.push(...thrown.errors.map((error) => toBzzzError(error)));
-      return undefined;
-    }
-  }
+      const isTransfer = call.onProgress !== undefined;
+      let since: number | undefined;
+      const attempt = (one: Host, aborted: AbortSignal) => {
+        const host = one as CommandHost;
+        const spentMs = since === undefined || isTransfer ? 0 : performance.now() - since;
+        since ??= performance.now();
+        const connection = host.takeConnection();
+        const shortened = withLessTime({ ...call, timeoutMs: limitMs }, Math.ceil(spentMs));
+        return send({
+          endpoint: host.endpoint,
+          call: shortened,
+          connection,
+          signal: aborted,
+        }).catch((thrown: unknown) => {
+          connection?.socket.destroy();
+          throw thrown;
+        });
+      };
+      const timeoutMs = isTransfer ? Number.POSITIVE_INFINITY : limitMs;
+      const isLong = kind !== 'other';
+      const result = await dispatcher
+        .run({ kind, method, path, timeoutMs, daemonMs, isLong, signal, attempt })
+        .finally(() => saving);
+      await login.settled();
+      return result;
+    },
+    async witnesses() {
+      if (isChosen) return undefined;
+      await prepare();
+      const ids = login.witnessIds();
+      return ids && endpointsOf(dispatcher).filter(({ peerId = '' }) => ids.includes(peerId));
+    },
+  };
 }
 
 /**
- * Fails over between the hosts of a token file, to encrypt or decrypt. Each token has its own
- * scopes, and may count as its host's approval, so a request that may have reached the holders
- * stays with its host.
+ * Fails over between the hosts of a token file, to encrypt or decrypt. A host that was skipped is
+ * not tried again, and after a final error the command stays with the host that reported it.
  */
-export class TokenFailover implements Failover {
-  endpoints: readonly Endpoint[];
-  readonly #onSkip: (error: BzzzError) => unknown;
-
-  constructor(endpoints: readonly Endpoint[], onSkip: (error: BzzzError) => unknown) {
-    this.endpoints = endpoints;
-    this.#onSkip = onSkip;
-  }
-
-  async run<T>(request: FailoverRequest, send: (attempt: Attempt) => Promise<T>): Promise<T> {
-    const { method, path, call, signal } = request;
-    const [endpoint, ...others] = this.endpoints as [Endpoint, ...Endpoint[]];
-    try {
-      return await send({ endpoint, call });
-    } catch (thrown) {
-      const isLookup = method === 'GET' && path.startsWith('/v1/keys/');
-      if (!isLookup && !isKeyOperation(method, path)) throw thrown;
-      const error = toBzzzError(thrown);
-      if (others.length === 0 || signal?.aborted || !(isLookup || failedBeforeHolders(error))) {
-        this.endpoints = [endpoint];
+export function tokenFailover(
+  endpoints: readonly Endpoint[],
+  onSkip: (error: BzzzError) => unknown,
+): Failover {
+  const hosts = endpoints.map((endpoint) => new CommandHost(endpoint));
+  const dispatcher = dispatcherOf(hosts, UNTIL_HOLDERS);
+  return {
+    get endpoints() {
+      return endpointsOf(dispatcher);
+    },
+    async run({ method, path, call, signal }, send) {
+      let failed: { readonly host: CommandHost; readonly error: BzzzError } | undefined;
+      const attempt = async (one: Host, aborted: AbortSignal) => {
+        const host = one as CommandHost;
+        failed?.host.update(undefined);
+        if (failed) await onSkip(failed.error);
+        return send({
+          endpoint: host.endpoint,
+          call,
+          connection: undefined,
+          signal: aborted,
+        }).catch((thrown: unknown) => {
+          failed = { host, error: toBzzzError(thrown) };
+          throw thrown;
+        });
+      };
+      const timeoutMs = Number.POSITIVE_INFINITY;
+      try {
+        return await dispatcher.run({ kind: 'other', method, path, timeoutMs, signal, attempt });
+      } catch (thrown) {
+        for (const host of hosts) host.isRemoved ||= failed !== undefined && host !== failed.host;
         throw thrown;
       }
-      await this.#onSkip(error);
-      this.endpoints = others;
-      return this.run(request, send);
-    }
-  }
+    },
+  };
 }
 
 function withIdempotencyKey({ method, path, call }: FailoverRequest): ClientCall {
@@ -218,24 +224,9 @@ function withIdempotencyKey({ method, path, call }: FailoverRequest): ClientCall
 function withLessTime(call: ClientCall, spentMs: number): ClientCall {
   const shorten = <T>(fields: T): T => {
     const { timeoutMs } = fieldsOf(fields);
-    return typeof timeoutMs === 'number' ? { ...fields, timeoutMs: timeoutMs - spentMs } : fields;
+    if (typeof timeoutMs !== 'number') return fields;
+    const leastMs = Math.min(timeoutMs, MIN_ATTEMPT_MS);
+    return { ...fields, timeoutMs: Math.max(leastMs, timeoutMs - spentMs) };
   };
   return { ...shorten(call), json: shorten(call.json), query: shorten(call.query ?? {}) };
-}
-
-/** A host that freezes or loses power does not close its connections, so it is polled. */
-function watchLiveness(endpoint: Endpoint): { readonly signal: AbortSignal; stop(): void } {
-  const [dead, stopped] = [new AbortController(), new AbortController()];
-  const { signal } = stopped;
-  const poll = async (): Promise<void> => {
-    while (!signal.aborted && !dead.signal.aborted) {
-      await pause(hostClock, LIVENESS.intervalMs, signal);
-      await callHost(endpoint, 'GET /livez', { ...LIVENESS, signal }).catch((error: BzzzError) => {
-        // Any response shows that the host is alive, even a refusal.
-        if (error.code === 'TIMEOUT' || error.code === 'DAEMON_UNREACHABLE') dead.abort(error);
-      });
-    }
-  };
-  void poll();
-  return { signal: dead.signal, stop: () => stopped.abort() };
 }

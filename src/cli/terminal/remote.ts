@@ -5,7 +5,7 @@
  */
 export { readSavedLogin } from '../../auth/credentials/saved-login.ts';
 export { loginFromTokens } from '../../client/node/login-file.ts';
-export { LoginFailover, TokenFailover } from './failover.ts';
+export { loginFailover, tokenFailover } from './failover.ts';
 
 /** Loads the code that an agent needs hours later, when an upgrade may have deleted its files. */
 export const preloadRenewal = (credential: string): Promise<unknown> =>
@@ -13,6 +13,7 @@ export const preloadRenewal = (credential: string): Promise<unknown> =>
     import('../../access/ssh-signature.ts'),
     import('../../access/statements.ts'),
     import('../../client/node/evidence.ts'),
+    import('../../client/checks/checks.ts'),
     credential === 'ssh' && import('../../auth/credentials/ssh-keys.ts'),
     credential === 'command' && import('../../auth/credentials/id-token.ts'),
   ]);

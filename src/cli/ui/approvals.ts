@@ -5,11 +5,8 @@
  * @module
  */
 import { loginCaller } from '../../access/types.ts';
-import { validate } from '../../api/core/input.ts';
+import { validate } from '../../base/api-input.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import type { LocalRequest, LocalRequests, LocalReview } from '../../client/local-approvals.ts';
-import type { Login } from '../../client/node/login.ts';
-import { reasonSchema } from '../../mpc/sessions/approver.ts';
 import {
   type ApprovalHost,
   approveRequest,
@@ -19,8 +16,11 @@ import {
   listRequests,
   missingRequest,
   type Pending,
-} from '../approver/requests.ts';
-import { reviewRequest } from '../approver/review.ts';
+} from '../../client/approver/requests.ts';
+import { reviewRequest } from '../../client/approver/review.ts';
+import type { LocalRequest, LocalRequests, LocalReview } from '../../client/local-approvals.ts';
+import type { Login } from '../../client/node/login.ts';
+import { reasonSchema } from '../../mpc/sessions/approver.ts';
 
 const LIST = 'GET /local/approvals';
 const REQUEST =

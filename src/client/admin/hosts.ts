@@ -55,6 +55,8 @@ export interface ListHistory {
 
 export interface AdminDeps {
   readonly hosts: readonly ListHost[];
+  /** The peer IDs of the observers. They get the list from the other hosts. */
+  readonly observers?: readonly string[];
   readonly history: ListHistory;
   readonly clock: Clock;
   /** How long one host may take for one step. */

@@ -73,6 +73,7 @@ export async function survey(deps: AdminDeps): Promise<Survey> {
       strangers.set(member.peerId, { ...member, reportedBy: host.name });
   }
   for (const { peerId } of hosts) strangers.delete(peerId);
+  for (const peerId of deps.observers ?? []) strangers.delete(peerId);
   const past = extendHistory(known, lineage);
   return {
     base,

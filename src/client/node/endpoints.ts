@@ -11,11 +11,13 @@
  * paired with tokens: the key that the host presents selects the token.
  * @module
  */
+
 import type { IncomingMessage } from 'node:http';
 import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
+import type { LoginHosts } from '../host-client.ts';
 import type { OutgoingRequest } from './evidence.ts';
 
 /** One address of a daemon. */
@@ -51,10 +53,7 @@ export interface LoginRequest extends OutgoingRequest {
 }
 
 /** The part of a login that a transport uses. */
-export interface Authenticator {
-  readonly link: { readonly hosts: readonly HostAddress[] };
-  readonly linkedHosts: readonly HostAddress[];
-  readonly selectableHosts: readonly HostAddress[];
+export interface Authenticator extends LoginHosts {
   /**
    * Sends a request as the user. If the host has forgotten the token, it logs in and resends once.
    * @param pin the TLS key that the host at the endpoint presented.

@@ -9,17 +9,24 @@ import { hostClock } from '../host-clock.ts';
 import { onAbort } from '../signals.ts';
 import { SET_ENDPOINTS } from './dial.ts';
 import { type Attempt, attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
-import type { HttpHost } from './http-host.ts';
+
+export interface Connectable {
+  /** How long a connection attempt has been pending. */
+  readonly pendingMs: number;
+  /** @param lost aborts if another host has won. */
+  connect(lost: AbortSignal): Promise<void>;
+}
+
+/** The head start of the race's `current` host. */
+const STICKY_MS = 2_000;
 
 /**
- * Hosts that lose the race keep connecting in the background, so that later calls know whether they
- * are reachable.
  * @returns the index of the winner.
- * @throws DAEMON_UNREACHABLE, TIMEOUT, INTERRUPTED. In each case nothing was sent.
+ * @throws AggregateError, TIMEOUT, INTERRUPTED. In each case nothing was sent.
  */
 export async function firstConnected(
-  hosts: readonly HttpHost[],
-  { candidates, pickBest, limitMs, signals, track }: HostRace,
+  hosts: readonly Connectable[],
+  { candidates, pickBest, current, limitMs, signals, track }: HostRace,
 ): Promise<number> {
   const left = new Set(candidates);
   const delayMs = attemptDelayMs(left.size);
@@ -29,8 +36,8 @@ export async function firstConnected(
     left.delete(index);
     if (host === undefined) continue;
     attempts.push({
-      start: () => track(index, host.connect()).then(() => index),
-      headStartMs: Math.max(0, delayMs - host.pendingMs),
+      start: (lost) => track(index, host.connect(lost)).then(() => index),
+      headStartMs: index === current ? STICKY_MS : Math.max(0, delayMs - host.pendingMs),
     });
   }
   const abort = new AbortController();
@@ -39,9 +46,6 @@ export async function firstConnected(
   const stopListening = onAbort(interrupt, ...signals);
   try {
     return await raceAttempts(attempts, { clock: hostClock, signal: abort.signal });
-  } catch (thrown) {
-    abort.signal.throwIfAborted();
-    throw thrown instanceof AggregateError ? thrown.errors.at(-1) : thrown;
   } finally {
     cancelTimer();
     stopListening();

@@ -97,6 +97,7 @@ class Pool {
 export class HttpHost implements Host {
   readonly id: string;
   readonly name: string;
+  readonly peerId: string | undefined;
   readonly tokens: readonly string[];
   isRemoved = false;
   #endpoint: Endpoint;
@@ -116,6 +117,7 @@ export class HttpHost implements Host {
     this.#observe = observe;
     this.id = endpoint.id;
     this.name = endpoint.name;
+    this.peerId = endpoint.peerId;
     const isRemote = endpoint.targets.some(({ kind }) => kind === 'tcp');
     const bearers = [...endpoint.bearers.values()].filter((bearer) => bearer !== undefined);
     this.tokens = isRemote ? bearers.map(idOfBearer) : [];
@@ -132,7 +134,11 @@ export class HttpHost implements Host {
     return this.#pendingSince === undefined ? 0 : performance.now() - this.#pendingSince;
   }
 
-  /** Resolves when the host is known to accept connections. @throws DAEMON_UNREACHABLE. */
+  /**
+   * Resolves when the host is known to accept connections. It continues after losing a race, so that
+   * later calls know whether the host is reachable.
+   * @throws DAEMON_UNREACHABLE.
+   */
   async connect(): Promise<void> {
     if (this.#current === undefined) await this.#identify();
   }

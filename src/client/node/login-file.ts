@@ -12,7 +12,7 @@ import { signingKeyOf } from '../../access/ed25519.ts';
 import type { Link } from '../../access/link.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isLoginText, LOGIN_PREFIX } from '../../base/token-text.ts';
-import { isLink } from './known-hosts.ts';
+import { isLink } from '../known-hosts.ts';
 import { Login, type LoginDeps } from './login.ts';
 import { idOf, LoginStore, parseJson } from './login-store.ts';
 

@@ -11,7 +11,7 @@ import type { ClusterId } from '../../base/brands.ts';
 import { assert, BzzzError, errorText } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { fieldsOf, matches } from './known-hosts.ts';
+import { fieldsOf, matches } from '../known-hosts.ts';
 import { type LoginStore, parseJson } from './login-store.ts';
 
 /** An SSH key, and the private key file and ssh-agent socket in which it was found. */

@@ -3,7 +3,7 @@
  * token from each host, adds that token and the user's evidence to requests, and follows changes of
  * the cluster's hosts.
  *
- * A command with a cached token loads no encoder and makes no additional request.
+ * A command with a cached token loads no encoder.
  * @module
  */
 
@@ -19,15 +19,6 @@ import { isoTime } from '../../base/iso-time.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { MAX_NOTICE_MS, OPERATION_HEADER, parseBearer } from '../../base/token-text.ts';
-import { isKeyOperation, mostTelling } from '../retry-policy.ts';
-import {
-  type Authenticator,
-  type Endpoint,
-  endpointOfHost,
-  type LoginRequest,
-  onlyPin,
-  selectHost,
-} from './endpoints.ts';
 import {
   agreedHosts,
   fieldsOf,
@@ -37,7 +28,18 @@ import {
   readReport,
   selectableHosts,
   validHosts,
-} from './known-hosts.ts';
+  withoutObservers,
+  witnessesOf,
+} from '../known-hosts.ts';
+import { isKeyOperation, mostTelling } from '../retry-policy.ts';
+import {
+  type Authenticator,
+  type Endpoint,
+  endpointOfHost,
+  type LoginRequest,
+  onlyPin,
+  selectHost,
+} from './endpoints.ts';
 import { type CredentialSource, LoginKeys, type Prover } from './login-keys.ts';
 import { idOf, type LoginStore } from './login-store.ts';
 import { callHost } from './pinned-call.ts';
@@ -70,7 +72,9 @@ interface HostToken {
 const MINUTE_MS = 60_000;
 const STATEMENT_MS = 5 * MINUTE_MS;
 const TOKEN_MS = 60 * MINUTE_MS;
-/** All hosts are asked this often, because the one in use could conceal a change. */
+/** All hosts are asked this often, because the one in use could conceal its own removal. */
+const CURRENT_MS = MINUTE_MS;
+/** The same for a host that the user has named, and therefore trusts. */
 const POLL_INTERVAL_MS = 60 * MINUTE_MS;
 /** While the majority does not confirm a reported change, the interval doubles from this. */
 const UNCONFIRMED_INTERVAL_MS = 10_000;
@@ -98,6 +102,11 @@ export class Login implements Authenticator {
   readonly #tokens = new Map<string, HostToken>();
   readonly #loggingIn = new Map<string, Promise<HostToken>>();
   #link: Link;
+  /** The known hosts, including observers. */
+  #known: readonly HostAddress[];
+  /** When a program last asked all hosts. */
+  #askedAt = 0;
+  #updating: Promise<unknown> | undefined;
   #digest: string;
   /** The last poll by any program, the digest that caused it, and the polls for it before. */
   #polled: { readonly at: number; readonly repeats: number; readonly digest: unknown } | undefined;
@@ -119,23 +128,54 @@ export class Login implements Authenticator {
     });
     this.linkedHosts = validHosts(link.hosts);
     this.#link = { ...link, hosts: this.linkedHosts };
-    this.#digest = hostsDigest(this.#link.hosts);
+    this.#known = this.linkedHosts;
+    this.#digest = hostsDigest(this.#known);
     this.#setHosts(validHosts(store.get('hosts')));
     const { at, repeats, digest } = fieldsOf(store.get('polled'));
     if (typeof at === 'number') this.#polled = { at, repeats: Number(repeats) || 0, digest };
   }
 
-  /** The link, with the hosts as they are known now. */
+  /** The link, with the hosts that serve users now. */
   get link(): Link {
     return this.#link;
   }
 
   get selectableHosts(): readonly HostAddress[] {
-    return selectableHosts(this.linkedHosts, this.#link.hosts);
+    return selectableHosts(this.linkedHosts, this.#known);
+  }
+
+  get knownHosts(): readonly HostAddress[] {
+    return this.#known;
+  }
+
+  /** Returns the peer IDs of the witnesses, or undefined if the login has only ever had one host. */
+  witnessIds(): readonly string[] | undefined {
+    const { linkedHosts, link } = this;
+    if (link.hosts.length < 2 && linkedHosts.length < 2) return undefined;
+    return witnessesOf(linkedHosts, link.hosts).map(({ peerId }) => peerId);
   }
 
   /**
-   * Returns an endpoint for each known host, starting with the preferred one.
+   * Asks all hosts for changes, unless that was done within the last minute. A client calls this
+   * before it chooses a host, so that no request goes to a removed host or an observer.
+   * @returns undefined if the hosts are current. It never rejects: the request reports any failure.
+   */
+  updateHosts(): Promise<unknown> | undefined {
+    const isRecent = (at: unknown): boolean => Math.abs(this.#now() - Number(at)) < CURRENT_MS;
+    if (this.#known.length < 2 || isRecent(this.#askedAt)) return undefined;
+    const askedAt = this.#store.get('asked');
+    if (isRecent(askedAt)) {
+      this.#askedAt = Number(askedAt);
+      return void this.#setHosts(validHosts(this.#store.get('hosts')));
+    }
+    this.#updating ??= Promise.allSettled([this.refresh(POLL_TIMEOUT_MS)]).finally(() => {
+      this.#updating = undefined;
+    });
+    return this.#updating;
+  }
+
+  /**
+   * Returns an endpoint for each host that serves users, starting with the preferred one.
    * @param selected host names, peer IDs or URLs to use instead.
    * @throws BAD_REQUEST.
    */
@@ -152,8 +192,18 @@ export class Login implements Authenticator {
     return endpoints.map((one) => ({ ...one, id: `${this.id}@${one.id}`, login: this }));
   }
 
+  /** Like {@link endpoints}. A link has no observers, so an unknown name makes it ask the hosts. */
+  async select(selected: readonly string[]): Promise<readonly Endpoint[]> {
+    try {
+      return this.endpoints(selected);
+    } catch {
+      await this.updateHosts();
+      return this.endpoints(selected); // This repeats any other error.
+    }
+  }
+
   /** Makes later commands start with this host, which saves them the wait for one that is down. */
-  async prefer({ peerId }: Endpoint): Promise<void> {
+  async prefer(peerId: string | undefined): Promise<void> {
     if (peerId !== undefined) await this.#store.set('preferred', peerId);
   }
 
@@ -213,17 +263,23 @@ export class Login implements Authenticator {
       reports.push(report);
       // Once a majority report the same, the other hosts cannot change the result.
       const views = reports.map((one) => [
-        [hostsDigest(one.hosts), ...one.members.map(({ peerId }) => peerId).sort()].join(),
+        [
+          hostsDigest(one.hosts),
+          hostsDigest(withoutObservers(one.hosts)),
+          ...one.members.map(({ peerId }) => peerId).sort(),
+        ].join(),
       ]);
       if (majority(hosts.length, views).length > 0) decided.abort();
     };
     await Promise.all(
       hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
     );
+    this.#askedAt = this.#now();
     const user = this.#user();
     if (reports.length === 0 || user === undefined) throw mostTelling(errors);
-    const agreed = agreedHosts(hosts, reports);
+    const agreed = agreedHosts(this.#known, reports);
     if (this.#setHosts(agreed)) await this.#store.set('hosts', agreed);
+    await this.#store.set('asked', this.#askedAt);
     return user;
   }
 
@@ -237,7 +293,7 @@ export class Login implements Authenticator {
         (thrown) => (toBzzzError(thrown).code === 'NO_TOKEN' ? [] : [host.name]),
       );
     };
-    return (await Promise.all(this.#link.hosts.map(end))).flat();
+    return (await Promise.all(this.#known.map(end))).flat();
   }
 
   async #authorize<Request extends LoginRequest>(
@@ -245,7 +301,7 @@ export class Login implements Authenticator {
     request: Request,
     rejected: HostToken | undefined,
   ): Promise<{ readonly token: HostToken; readonly outgoing: Request }> {
-    const host = this.#link.hosts.find(
+    const host = this.#known.find(
       ({ peerId, pin }) => endpoint.bearers.has(pin) && peerId === (endpoint.peerId ?? peerId),
     );
     if (host === undefined) {
@@ -282,7 +338,7 @@ export class Login implements Authenticator {
 
   /** Returns the name that most hosts gave. With a false name, requests are merely refused. */
   #user(): string | undefined {
-    const names = this.#link.hosts.flatMap((host) => this.#cachedToken(host)?.user ?? []);
+    const names = this.#known.flatMap((host) => this.#cachedToken(host)?.user ?? []);
     const count = (name: string): number => names.filter((other) => other === name).length;
     return names.toSorted((a, b) => count(b) - count(a))[0];
   }
@@ -350,7 +406,7 @@ export class Login implements Authenticator {
     const now = this.#now();
     if (this.#polling !== undefined || Math.abs(now - this.#polledHereAt) < MIN_INTERVAL_MS) return;
     const last = this.#polled;
-    const ageMs = Math.abs(now - (last?.at ?? now));
+    const ageMs = Math.abs(now - Math.max(last?.at ?? now, this.#askedAt));
     const retryMs = Math.min(POLL_INTERVAL_MS, UNCONFIRMED_INTERVAL_MS * 2 ** (last?.repeats ?? 0));
     const isDue =
       digest === this.#digest
@@ -375,9 +431,11 @@ export class Login implements Authenticator {
 
   /** @returns whether the hosts have changed. */
   #setHosts(hosts: readonly HostAddress[]): boolean {
-    const digest = hostsDigest(hosts);
-    if (hosts.length === 0 || digest === this.#digest) return false;
-    this.#link = { ...this.#link, hosts };
+    const [digest, serving] = [hostsDigest(hosts), withoutObservers(hosts)];
+    const isSame = digest === this.#digest && serving.length === this.#link.hosts.length;
+    if (serving.length === 0 || isSame) return false;
+    this.#known = hosts;
+    this.#link = { ...this.#link, hosts: serving };
     this.#digest = digest;
     this.changes.emit();
     return true;

@@ -5,7 +5,6 @@
  * @module
  */
 import { z } from 'zod';
-import { flagParam, NO_QUERY } from '../../api/core/input.ts';
 import type { Operation } from '../../api/core/operation.ts';
 import { trustName } from '../../api/core/trust.ts';
 import { getPrometheusMetrics } from '../../api/operations/backends.ts';
@@ -16,6 +15,7 @@ import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
+import { flagParam, NO_QUERY } from '../../base/api-input.ts';
 import { failure, readiness } from '../../schemas/schemas.ts';
 import { SIZE_HEADER, TYPE_HEADER } from './body.ts';
 

@@ -4,16 +4,17 @@
  *
  * An API token is valid on one host, and the keys that it can use depend on its scopes and on
  * whether that host is a requester. The agent therefore asks every host for its keys and offers
- * their union. A signature is requested from the hosts that listed the key, one after another.
+ * their union. A signature is requested from the hosts that listed the key. Users copy the offered
+ * keys into `authorized_keys`, so a login offers only those that two hosts know.
  * @module
  */
 
-import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { toHex } from '../../client/hex.ts';
-import { isTransient } from '../../client/retry-policy.ts';
-import { newOperationId } from '../../client/signatures.ts';
-import type { Connector } from '../../client/types.ts';
+import type { HostClient } from '../../client/host-client.ts';
+import type { ClusterClient } from '../../client/node/cluster-client.ts';
+import { readFromWitnesses } from '../../client/quorum-read.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { FrameHandler } from './connection.ts';
 import { isUsable, type OfferedKey, orderKeys } from './offered-keys.ts';
@@ -27,20 +28,15 @@ import { type Backend, respond, type SignDecision } from './respond.ts';
  */
 const STRAGGLER_MS = 250;
 
-export interface RemoteHost {
-  /** The host's address, for messages. */
-  readonly name: string;
-  /** A client for this host alone. */
-  readonly connector: Pick<Connector, 'call' | 'sign'>;
-}
-
 export interface RemoteDeps {
   readonly clock: Clock;
   /** Reports a refused request, or that a host has failed or recovered. */
   readonly report: (text: string) => void;
 }
 
-interface HostState extends RemoteHost {
+interface HostState {
+  readonly id: string;
+  readonly client: HostClient;
   /** The keys that the host can sign with for this agent. Empty while the host is failing. */
   keys: readonly KeyView[];
   /** The error of the latest listing, if it failed. */
@@ -49,24 +45,24 @@ interface HostState extends RemoteHost {
   listing: Promise<void> | undefined;
 }
 
+/** What a user of the agent relies on. It never changes. */
+const identityOf = ({ keyId, name, suite, publicKey }: KeyView): string =>
+  JSON.stringify([keyId, name, suite, publicKey]);
+
 const withHint = (error: BzzzError): string => `${errorText(error)}; ${error.hint}`;
 
 export class RemoteAgent {
   #hosts: readonly HostState[] = [];
+  /** The identities of the keys that two witnesses have listed. */
+  readonly #confirmed = new Set<string>();
+  /** Whether to offer other keys too, because the hosts are trusted or only one is available. */
+  #offersAll = false;
+  readonly #cluster: ClusterClient;
   readonly #deps: RemoteDeps;
 
-  constructor(hosts: readonly RemoteHost[], deps: RemoteDeps) {
+  constructor(cluster: ClusterClient, deps: RemoteDeps) {
+    this.#cluster = cluster;
     this.#deps = deps;
-    this.setHosts(hosts);
-  }
-
-  /** Follows a change of the cluster's hosts. */
-  setHosts(hosts: readonly RemoteHost[]): void {
-    const known = new Map(this.#hosts.map((host) => [host.connector, host]));
-    this.#hosts = hosts.map(
-      (one) =>
-        known.get(one.connector) ?? { ...one, keys: [], error: undefined, listing: undefined },
-    );
   }
 
   /**
@@ -75,11 +71,13 @@ export class RemoteAgent {
    * @throws NO_TOKEN or UNAUTHORISED if every host rejects its token.
    */
   async start(): Promise<readonly OfferedKey[]> {
+    await this.#followHosts();
     await Promise.all(this.#hosts.map((host) => this.#refresh(host)));
     const errors = this.#hosts.map(({ error }) => error);
     if (errors.every((one) => one?.code === 'NO_TOKEN' || one?.code === 'UNAUTHORISED')) {
       throw errors[0];
     }
+    await this.#confirm();
     return this.#offered(undefined);
   }
 
@@ -108,13 +106,51 @@ export class RemoteAgent {
     };
   }
 
+  #keysOf({ keys }: HostState): readonly KeyView[] {
+    return keys.filter((key) => this.#offersAll || this.#confirmed.has(identityOf(key)));
+  }
+
   #offered(server: string | undefined): readonly OfferedKey[] {
-    const byId = new Map(this.#hosts.flatMap(({ keys }) => keys.map((key) => [key.keyId, key])));
-    return orderKeys([...byId.values()], server);
+    const keys = this.#hosts.flatMap((host) => this.#keysOf(host));
+    return orderKeys([...new Map(keys.map((key) => [key.keyId, key])).values()], server);
+  }
+
+  async #followHosts(): Promise<void> {
+    const hosts = await this.#cluster.hosts();
+    const known = new Map(this.#hosts.map((host) => [host.id, host]));
+    const empty = { keys: [], error: undefined, listing: undefined };
+    this.#hosts = hosts.map(
+      (client) => known.get(client.id) ?? { id: client.id, client, ...empty },
+    );
+  }
+
+  /** A key may have only one requester, so this compares the lists of all keys. Never rejects. */
+  async #confirm(): Promise<void> {
+    const client = this.#cluster.unchecked;
+    const listed = this.#hosts.flatMap(({ keys }) => keys.map(identityOf));
+    if (listed.every((one) => this.#confirmed.has(one))) return;
+    if ((await client.witnesses()) === undefined) {
+      this.#offersAll = true;
+      return;
+    }
+    const identitiesOn = async (host: HostClient) =>
+      new Set((await host.request('GET /v1/keys')).map(identityOf));
+    // The listing has already reported the hosts that fail.
+    const { responses } = await readFromWitnesses(client, identitiesOn).catch(() => ({
+      responses: [],
+    }));
+    for (const one of listed) {
+      if (responses.filter((known) => known.has(one)).length >= 2) this.#confirmed.add(one);
+    }
+    const wasOfferingAll = this.#offersAll;
+    this.#offersAll = responses.length < 2;
+    if (this.#offersAll && !wasOfferingAll)
+      this.#deps.report('warning: no second host is available to confirm the keys');
   }
 
   /** Resolves when all hosts have responded or failed, or `STRAGGLER_MS` after the first list. */
   async #refreshAll(): Promise<void> {
+    await this.#followHosts();
     const timers: (() => void)[] = [];
     await new Promise<void>((done) => {
       const listings = this.#hosts.map(async (host) => {
@@ -124,6 +160,7 @@ export class RemoteAgent {
       void Promise.all(listings).then(() => done());
     });
     for (const cancel of timers) cancel();
+    await this.#confirm();
   }
 
   /** Never rejects. */
@@ -132,13 +169,13 @@ export class RemoteAgent {
     const list = async (): Promise<void> => {
       try {
         // A key that is stopped on one host still works on the others.
-        host.keys = (await signableKeys(host)).filter(isUsable);
-        if (host.error !== undefined) report(`${host.name} is available again`);
+        host.keys = (await signableKeys(host.client)).filter(isUsable);
+        if (host.error !== undefined) report(`${host.client.name} is available again`);
         host.error = undefined;
       } catch (thrown) {
         const error = toBzzzError(thrown);
         const isNew = error.code !== host.error?.code && error.code !== 'INTERRUPTED';
-        if (isNew) report(`cannot use ${host.name}: ${errorText(error)}`);
+        if (isNew) report(`cannot use ${host.client.name}: ${errorText(error)}`);
         host.keys = [];
         host.error = error;
       }
@@ -153,40 +190,30 @@ export class RemoteAgent {
    * apply to one requesting host, so operators are asked again if the first session fails.
    */
   async #sign({ key, message, timeoutMs }: SignDecision, signal: AbortSignal): Promise<string> {
-    const { clock } = this.#deps;
-    const end = clock.now() + timeoutMs;
-    // Hosts that have not responded to the latest listing go last.
-    const hosts = this.#hosts
-      .filter(({ keys }) => keys.some(({ keyId }) => keyId === key.keyId))
-      .sort((a, b) => Number(a.listing !== undefined) - Number(b.listing !== undefined));
-    let error = new BzzzError('DAEMON_UNREACHABLE', `no host can sign with key ${key.name}`, {
-      hint: 'check the network connection, then try again',
+    const hosts = this.#hosts.filter((host) =>
+      this.#keysOf(host).some(({ keyId }) => keyId === key.keyId),
+    );
+    const { signature } = await this.#cluster.sign(key.keyId, message, {
+      publicKey: toHex(key.publicKey),
+      timeoutMs,
+      signal,
+      isEligible: (host) => hosts.some(({ id }) => id === host.id),
+      // Prefer a host that has responded to the latest listing.
+      preferred: hosts.find(({ listing }) => listing === undefined)?.id,
     });
-    const operationId = newOperationId();
-    for (const { connector } of hosts) {
-      const leftMs = Math.floor(end - clock.now());
-      if (leftMs <= 0) break;
-      try {
-        const options = { publicKey: toHex(key.publicKey), timeoutMs: leftMs, signal, operationId };
-        return (await connector.sign(key.keyId, message, options)).signature;
-      } catch (thrown) {
-        error = toBzzzError(thrown);
-        if (!isTransient(error)) break;
-      }
-    }
-    throw error;
+    return signature;
   }
 }
 
 /** Lists the keys for which the host is a requester, and that its token may sign with. */
-async function signableKeys({ connector }: RemoteHost): Promise<readonly KeyView[]> {
+async function signableKeys(host: HostClient): Promise<readonly KeyView[]> {
   try {
-    return (await connector.call('GET /v1/keys', { query: { signable: '1' } })) as KeyView[];
+    return (await host.request('GET /v1/keys', { query: { signable: '1' } })) as KeyView[];
   } catch (thrown) {
     if (toBzzzError(thrown).code !== 'BAD_REQUEST') throw thrown;
     // An older host does not know the parameter, and reveals the token's scopes only when it signs.
-    const { peerId } = await connector.call('GET /v1/status');
-    const keys = (await connector.call('GET /v1/keys')) as KeyView[];
+    const { peerId } = await host.request('GET /v1/status');
+    const keys = (await host.request('GET /v1/keys')) as KeyView[];
     return keys.filter(({ requesters }) => requesters.some((peer) => peer === peerId));
   }
 }

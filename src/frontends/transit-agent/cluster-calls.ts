@@ -1,6 +1,7 @@
 /**
  * The transit agent's calls, as requests to the native API. The client library logs in, signs the
- * requests for guarded keys, and fails over.
+ * requests for guarded keys, and fails over. With a login, it also confirms public keys with a second
+ * host, and encrypts in this process.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';

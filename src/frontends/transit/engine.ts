@@ -3,7 +3,7 @@
  * @module
  */
 import type { Context } from 'hono';
-import { NO_QUERY, validate } from '../../api/core/input.ts';
+import { NO_QUERY, validate } from '../../base/api-input.ts';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Backend, BackendCall, CallName, Results } from './backend.ts';
 import type { Verb } from './calls.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { decodeField, validate } from '../../api/core/input.ts';
+import { decodeField, validate } from '../../base/api-input.ts';
 import { BzzzError } from '../../base/errors.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;

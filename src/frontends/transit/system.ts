@@ -5,7 +5,7 @@
  */
 import type { Context } from 'hono';
 import { z } from 'zod';
-import { countParam, validate } from '../../api/core/input.ts';
+import { countParam, validate } from '../../base/api-input.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { CallName, Results, TransitRoute } from './backend.ts';
 import { envelope, READ, refuseWrapping, WRITE } from './protocol.ts';

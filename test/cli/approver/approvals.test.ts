@@ -19,8 +19,8 @@ import {
   listRequests,
   missingRequest,
   type Pending,
-} from '../../../src/cli/approver/requests.ts';
-import { reviewRequest } from '../../../src/cli/approver/review.ts';
+} from '../../../src/client/approver/requests.ts';
+import { reviewRequest } from '../../../src/client/approver/review.ts';
 import {
   failedBeforeHolders,
   isHostRefusal,
@@ -94,8 +94,11 @@ function setUp() {
   });
 
   function hostFor(name: string, lies: Lies = {}): ApprovalHost {
-    type Input = { params?: { id: string }; json?: { approval: string; reason: string } };
-    const invoke = async (route: string, { params, json }: Input = {}): Promise<unknown> => {
+    type Input = { path?: { id: string }; body?: { approval: string; reason: string } };
+    const request = async (
+      route: string,
+      { path: params, body: json }: Input = {},
+    ): Promise<unknown> => {
       const [word = '', id = '', reason = ''] = [route.split('/').at(-1), params?.id, json?.reason];
       if (word in lies) return lies[word];
       if (word === 'approvals') return requests.list(name);
@@ -109,7 +112,7 @@ function setUp() {
         reason,
       );
     };
-    const host = { name: 'attic', peerId: VIA, invoke, until: (): unknown => host };
+    const host = { name: 'attic', peerId: VIA, request, until: (): unknown => host };
     return host as ApprovalHost;
   }
 

@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect, it, vi } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
-import { TokenFailover } from '../../../src/cli/terminal/failover.ts';
+import { tokenFailover } from '../../../src/cli/terminal/failover.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { PluginChannel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
 import {
@@ -25,9 +25,9 @@ const DONE = '-> done\n\n';
 /** Plays age, which acknowledges every command. `output` resolves to what the plugin sent. */
 function start(machine: string, commands: string, ...unwraps: readonly Unwrap[]) {
   const hosts = unwraps.map((_, i) => ({ id: `${i}`, name: '', targets: [], bearers: new Map() }));
-  const request = { method: 'POST', path: '/v1/decrypt/age', call: {}, limitMs: 0 };
+  const request = { method: 'POST', path: '/v1/decrypt/age', call: {}, limitMs: 0 } as const;
   return startWith(machine, commands, (text, stanzas, report) =>
-    new TokenFailover(hosts, report).run({ ...request, signal: undefined }, ({ endpoint }) =>
+    tokenFailover(hosts, report).run({ ...request, signal: undefined }, ({ endpoint }) =>
       unwraps[Number(endpoint.id)]!(text, stanzas, report),
     ),
   );

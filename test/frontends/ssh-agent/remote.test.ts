@@ -1,9 +1,15 @@
 /** The remote agent's choice of keys and hosts. test/lan/laptop.test.ts runs it with real hosts. */
-import { expect, it } from 'vitest';
+import { Readable } from 'node:stream';
+import { expect, it, onTestFinished } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
-import type { SignOptions } from '../../../src/client/types.ts';
+import { OPERATION_HEADER } from '../../../src/base/token-text.ts';
+import type { Host } from '../../../src/client/host.ts';
+import { hostClock, hostRandom, idleClock } from '../../../src/client/host-clock.ts';
+import { ClusterClient } from '../../../src/client/node/cluster-client.ts';
+import { ANY_HOST } from '../../../src/client/retry-policy.ts';
+import { memoryWrites } from '../../../src/client/write-store.ts';
 import { encodeSignature, FAILURE, SUCCESS } from '../../../src/frontends/ssh-agent/protocol.ts';
-import { RemoteAgent, type RemoteHost } from '../../../src/frontends/ssh-agent/remote.ts';
+import { RemoteAgent } from '../../../src/frontends/ssh-agent/remote.ts';
 import { systemClock } from '../../../src/system/system.ts';
 import { KEY as KEY_RESPONSE } from '../../api/fake-node.ts';
 import { bind, fileHash, KEY, LIST, login, signing } from './messages.ts';
@@ -32,20 +38,43 @@ class FakeHost {
 }
 
 function setup(...fakes: readonly FakeHost[]) {
-  const hosts = fakes.map((fake, index) => ({
-    name: `host${index}`,
-    connector: {
-      call: (route: string, input?: unknown) => fake.call(route, input),
-      sign: (_key: string, _message: unknown, options?: SignOptions) => {
-        fake.operationId = options?.operationId;
-        fake.signRequests++;
-        return fake.sign();
+  const hosts = fakes.map(
+    (fake, index): Host => ({
+      id: `host${index}`,
+      name: `host${index}`,
+      async send({ path, headers }) {
+        const [route = '', query] = path.split('?');
+        if (route === '/v1/sign') {
+          fake.operationId = headers?.[OPERATION_HEADER];
+          fake.signRequests++;
+        }
+        const result = await (route === '/v1/sign'
+          ? fake.sign()
+          : fake.call(`GET ${route}`, query));
+        return {
+          status: 200,
+          type: '',
+          chunks: Readable.from([Buffer.from(JSON.stringify(result))]),
+        };
       },
+      close() {},
+    }),
+  );
+  const cluster = new ClusterClient(
+    { backend: 'real', retryAttempts: 0, login: undefined },
+    {
+      hosts,
+      anyHost: ANY_HOST,
+      clock: hostClock,
+      idleClock,
+      random: hostRandom,
+      store: memoryWrites(),
     },
-  }));
+  );
+  onTestFinished(() => cluster.close());
   const reports: string[] = [];
   const report = (text: string): void => void reports.push(text);
-  const agent = new RemoteAgent(hosts as RemoteHost[], { clock: systemClock, report });
+  const agent = new RemoteAgent(cluster, { clock: systemClock, report });
   const handle = agent.createHandler();
   const request = (frame: Uint8Array) => handle(frame, new AbortController().signal);
   const names = async () => (await agent.start()).map(({ name }) => name).sort();

@@ -31,7 +31,7 @@ import { type CaKey, findCaKey } from './ca-key.ts';
 import { ClusterCopy } from './cluster-copy.ts';
 import { asManagedCa } from './managed.ts';
 import { readCertificateFile } from './managed-serials.ts';
-import { revokeTargets } from './revoker.ts';
+import { revokeTargets } from './revoke-targets.ts';
 import { confirmedCa, describeCa } from './show.ts';
 import { printSummary, readBytes, readCertificates } from './x509-files.ts';
 

@@ -15,19 +15,14 @@ import {
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
 import { requestMessage, rootFields } from '../../../ca/x509/templates.ts';
+import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import { serialText } from '../../../formats/x509-parts.ts';
 import { encodeRequest } from '../../../formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
 import { findCaKey, randomSerial, validFor } from './ca-key.ts';
-import {
-  asManagedCa,
-  type ManagedCa,
-  requiredUnlessManaged,
-  storedPath,
-  x509KeyOf,
-} from './managed.ts';
+import { asManagedCa, type ManagedCa, requiredUnlessManaged } from './managed.ts';
 import { openOutput } from './x509-files.ts';
 
 export interface RequestOptions {

@@ -10,9 +10,9 @@ import { serialFrom, type Validity, validityFrom } from '../../../ca/x509/fields
 import type { SigningKey } from '../../../formats/types.ts';
 import { encodeSigned, publicKeyInfo } from '../../../formats/x509-key.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { requestSignature, signTimeouts } from '../signing/request-signature.ts';
 
 export interface CaKey extends SigningKey {
@@ -21,8 +21,8 @@ export interface CaKey extends SigningKey {
   /** The key's SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
   readonly client: ControlClient;
-  /** See {@link confirmedKey} for the fields that can be trusted. */
-  readonly view: Awaited<ReturnType<typeof confirmedKey>>;
+  /** client/confirmed-key.ts lists the fields that can be trusted. */
+  readonly view: KeyView;
   /** Requests a threshold signature, and verifies it. */
   rawSign(message: Uint8Array): Promise<Uint8Array>;
   /** Requests a threshold signature, and returns the complete certificate, list or request. */
@@ -34,7 +34,7 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
   const request = { key, meta: checkMeta(meta) };
   signTimeouts(context);
   const client = await context.client({ waitForStart: true });
-  const view = await confirmedKey(client, key);
+  const view = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
   const { name, suite } = view;
   // The name becomes the default path of the certificate.
   if (String(name).includes('/'))

@@ -18,19 +18,14 @@ import {
 import { type Draft, draftLeaf, fullChain, leafSummary } from '../../../ca/x509/issuance.ts';
 import { ignoredParts } from '../../../ca/x509/request-contents.ts';
 import { crlUrlOf } from '../../../ca/x509/templates.ts';
+import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
 import { type CaKey, findCaKey, randomSerial, validFor } from './ca-key.ts';
 import { chooseChain, findAuthority, type IssuerOptions } from './issuer.ts';
-import {
-  asManagedCa,
-  type ManagedCa,
-  requiredUnlessManaged,
-  storedPath,
-  x509KeyOf,
-} from './managed.ts';
+import { asManagedCa, type ManagedCa, requiredUnlessManaged } from './managed.ts';
 import { openOutput, readBytes } from './x509-files.ts';
 
 export interface IssueOptions extends IssuerOptions {

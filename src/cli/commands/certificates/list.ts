@@ -7,13 +7,13 @@ import type { AuthorityView, CertificateEntry } from '../../../ca/api-schemas.ts
 import type { Filter } from '../../../ca/service/messages.ts';
 import { isSshSerial } from '../../../ca/ssh/list.ts';
 import { isX509Serial } from '../../../ca/x509/crl.ts';
+import { findCertificates } from '../../../client/certificates/inventory.ts';
+import { quorumRead } from '../../../client/quorum-read.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
-import { quorumRead } from '../../terminal/quorum-read.ts';
 import { clip, table } from '../../terminal/text.ts';
-import { findCertificates } from './inventory.ts';
 import { parseSerials, serialHex } from './serials.ts';
 import { confirmedCa } from './show.ts';
 

@@ -7,10 +7,10 @@ import type { Serial } from '../../../ca/types.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
 import { decodeCertificates } from '../../../ca/x509/pem.ts';
 import { caPublicKey, isX509Key } from '../../../ca/x509/templates.ts';
+import type { Target } from '../../../client/certificates/revoker.ts';
 import { pastedText } from '../../../formats/files/pasted-text.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { ManagedCa } from './managed.ts';
-import type { Target } from './revoker.ts';
 import { issuedIn, parseSerials, rejectOwnSerial, serialHex, splitSerials } from './serials.ts';
 import { readBytes } from './x509-files.ts';
 
@@ -88,7 +88,7 @@ async function typedSerials({ client, key }: ManagedCa, values: readonly string[
   if (!isX509Key(key) || values.length === 0)
     return { typed: splitSerials(values).map(sshSerial), warnings: [] };
   const parsed = parseSerials(values, { hasInventory: true });
-  const { chain } = await client.invoke('GET /v1/ca/:key', { params: { key: key.keyId } });
+  const { chain } = await client.request('GET /v1/ca/{key}', { path: { key: key.keyId } });
   const all = chain ? decodeCertificates(Buffer.from(chain.pem), "the CA's chain") : [];
   rejectOwnSerial(parsed, { name: key.name, publicKey: caPublicKey(key) }, all);
   return { typed: parsed.serials.map(serialHex), warnings: parsed.warnings };

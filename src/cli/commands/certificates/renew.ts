@@ -16,6 +16,8 @@ import {
   renewalRequest,
   renewalTime,
 } from '../../../ca/x509/renewal.ts';
+import { storedPath, withoutFakes, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
+import { quorumRead } from '../../../client/quorum-read.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../formats/x509-key.ts';
 import { allHosts } from '../../terminal/all-hosts.ts';
@@ -23,10 +25,9 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { checkProgram, runProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
-import { quorumRead } from '../../terminal/quorum-read.ts';
 import { visible } from '../../terminal/text.ts';
 import { randomSerial } from './ca-key.ts';
-import { findManagedCa, type ManagedCa, storedPath, withoutFakes, x509KeyOf } from './managed.ts';
+import { findManagedCa, type ManagedCa } from './managed.ts';
 import { readBytes } from './x509-files.ts';
 
 export interface RenewOptions {

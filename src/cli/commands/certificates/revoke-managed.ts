@@ -10,15 +10,17 @@ import { readList, type SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
 import { replaceList } from '../../../ca/x509/pem.ts';
+import { withoutFakes } from '../../../client/certificates/confirmed-ca.ts';
+import { findCertificates, type Listing } from '../../../client/certificates/inventory.ts';
+import { reportedCas, searchProblems, targetOf } from '../../../client/certificates/revoker.ts';
 import type { Context } from '../../terminal/context.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { findCaKey } from './ca-key.ts';
-import { findCertificates, type Listing } from './inventory.ts';
-import { asManagedCa, findManagedCa, type ManagedCa, withoutFakes } from './managed.ts';
+import { asManagedCa, findManagedCa, type ManagedCa } from './managed.ts';
 import { type CertificateFile, namedTargets, readCertificateFile } from './managed-serials.ts';
 import { checkListFile, type RevokeOptions, readListFile, revokeUnmanaged } from './revoke.ts';
-import { reportedCas, revokeTargets, searchProblems, targetOf } from './revoker.ts';
+import { revokeTargets } from './revoke-targets.ts';
 
 export interface RevokeFlags extends Partial<RevokeOptions> {
   readonly name?: readonly string[];

@@ -19,17 +19,12 @@ import { sshPublicKey } from '../../../mpc/keys/public-formats.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
-import { quorumRead } from '../../terminal/quorum-read.ts';
 import { prepareOutput } from '../../terminal/stream-files.ts';
 import { keyOfView } from './managed.ts';
 import { openOutput, printSummary, type Summary } from './x509-files.ts';
 
 export const confirmedCa = (client: ControlClient, key: string): Promise<AuthorityView> =>
-  quorumRead(
-    client,
-    (host) => host.invoke('GET /v1/ca/:key', { params: { key } }),
-    (one) => [one.name, one.keyId, one.suite, one.publicKey, one.ca, one.allow, one.isAdopted],
-  );
+  client.invoke('GET /v1/ca/:key', { params: { key } });
 
 /**
  * Returns the file that clients trust, and the facts to print.

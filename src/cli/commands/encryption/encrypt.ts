@@ -1,6 +1,5 @@
 /**
- * `bzzz encrypt`. An age file is encrypted in this process, with the public key. A `tdh2` ciphertext
- * is created by the daemon, as in the transit API. No holder is asked.
+ * `bzzz encrypt`. It encrypts in this process, with the public key, so no host sees the plaintext.
  * @module
  */
 
@@ -10,6 +9,7 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
+import { hostRandom } from '../../../client/host-clock.ts';
 import { wrapFileKey } from '../../../frontends/age-plugin/wrap.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { decodeKey } from '../../../mpc/protection/recovery-key.ts';
@@ -19,7 +19,6 @@ import {
   checkJsonOutput,
   type DecryptOptions,
 } from '../../ciphertext/encrypted-input.ts';
-import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
 import { inputName, type Output, prepareOutput, readParts } from '../../terminal/stream-files.ts';
@@ -66,7 +65,6 @@ function ageFile(
 }
 
 async function transitCiphertext(
-  client: ControlClient,
   key: KeyView,
   input: ChunkReader,
   { label = '', associatedData = '', recipient, file = '-' }: EncryptOptions,
@@ -80,7 +78,7 @@ async function transitCiphertext(
     });
   }
   const { decodeAssociatedData } = await import('../../ciphertext/saved-ciphertext.ts');
-  const data = toBase64(decodeAssociatedData(associatedData));
+  const data = decodeAssociatedData(associatedData);
   const plaintext = await input.take(LIMITS.plaintextBytes + 1);
   if (plaintext.length > LIMITS.plaintextBytes) {
     const name = inputName(file);
@@ -89,11 +87,13 @@ async function transitCiphertext(
       hint,
     });
   }
-  const { ciphertext, transitVersion = 1 } = await client.invoke('POST /v1/keys/:name/encrypt', {
-    params: { name: key.keyId },
-    json: { plaintext: toBase64(plaintext), label, associatedData: data },
-  });
-  return Buffer.from(`vault:v${transitVersion}:${ciphertext}\n`);
+  const { encryptTo } = await import('../../../mpc/protocols/decrypt/tdh2.ts');
+  const ciphertext = encryptTo(
+    { ...key, groupKey: Buffer.from(key.publicKey, 'hex') },
+    { label, plaintext, associatedData: data },
+    { bytes: hostRandom },
+  );
+  return Buffer.from(`vault:v${key.transitVersion ?? 1}:${toBase64(ciphertext)}\n`);
 }
 
 /** Data that is encrypted to a key that never decrypts again is lost. */
@@ -113,7 +113,7 @@ export async function encrypt(
   const { file: source = '-' } = options;
   const output = await prepareOutput(context, options.out, { inputs: [source], secret: false });
   checkJsonOutput(context, output, 'ciphertext');
-  const { key, client } = await findDecryptionKey(context, nameOrId, 'encrypt');
+  const { key } = await findDecryptionKey(context, nameOrId, 'encrypt');
   checkUsable(key);
   const { path: file } = output;
   // The prompt would consume the input if that is stdin.
@@ -124,7 +124,7 @@ export async function encrypt(
     bytes = await output.write(
       key.suite === 'x25519'
         ? ageFile(key, input, output, options)
-        : [await transitCiphertext(client, key, input, options)],
+        : [await transitCiphertext(key, input, options)],
     );
   } finally {
     await input.close();

@@ -7,11 +7,11 @@
 
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
+import { quorumRead } from '../../../client/quorum-read.ts';
 import { openPgpKey, userIdOf } from '../../../formats/files/openpgp-write.ts';
 import type { StatusResponse } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { confirmedKey, quorumRead } from '../../terminal/quorum-read.ts';
 import { requestSignature } from './request-signature.ts';
 
 /**
@@ -23,7 +23,7 @@ export async function openPgpExport(
   client: ControlClient,
   name: string,
 ): Promise<string> {
-  const key = await confirmedKey(client, name);
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   if (key.suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `cannot export a ${key.suite} key in OpenPGP format`, {
       why: 'OpenPGP export only supports Ed25519 keys',

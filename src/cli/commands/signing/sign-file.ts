@@ -222,7 +222,8 @@ export async function signFile(
   if (out !== undefined) await requireSafeOverwrite(context, out, isSignatureOf(writer));
   const create = await prepareSignatureFile(context, dash, options);
   const client = await context.client({ waitForStart: true });
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
+  // A false public key only gives a signature that nobody accepts.
+  const key = await client.request('GET /v1/keys/{name}', { path: { name: signer.key } });
   const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, preimage?: Uint8Array): Promise<Uint8Array> => {
     const response = await requestSignature(

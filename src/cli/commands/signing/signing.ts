@@ -28,7 +28,6 @@ import {
   tooLargeToSign,
 } from '../../terminal/input.ts';
 import { confirmOverwrite, type ExistingFile, writeOutput } from '../../terminal/output-file.ts';
-import { confirmedKey, quorumRead } from '../../terminal/quorum-read.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { warnOfNearMiss } from './near-miss-warning.ts';
@@ -132,7 +131,7 @@ async function sign(
  * @throws NOT_SUPPORTED unless the key is an ECDSA key.
  */
 async function derEncoder(client: ControlClient, key: string): Promise<(raw: string) => string> {
-  const { suite } = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+  const { suite } = await client.request('GET /v1/keys/{name}', { path: { name: key } });
   checkDerSuite(key, suite);
   // Import lazily, so that other commands start faster.
   const { signatureToDer } = await import('../../../mpc/suites/ecdsa-encoding.ts');
@@ -208,7 +207,7 @@ async function verify(
   if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
     const client = await context.client(KEY_LOOKUP);
-    const known = await confirmedKey(client, key);
+    const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
   warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
@@ -217,17 +216,16 @@ async function verify(
   const client = await context.client(KEY_LOOKUP);
   const request =
     octets.length > LIMITS.signMessageBytes
-      ? verifyLarge(await confirmedKey(client, key), octets, given)
-      : quorumRead(
-          client,
-          (host) =>
-            host.invoke('POST /v1/keys/:name/verify', {
-              params: { name: key },
-              query: { signature, hash: options.hash, path: options.path },
-              octets,
-            }),
-          ({ valid }) => valid,
-        );
+      ? verifyLarge(
+          await client.invoke('GET /v1/keys/:name', { params: { name: key } }),
+          octets,
+          given,
+        )
+      : client.invoke('POST /v1/keys/:name/verify', {
+          params: { name: key },
+          query: { signature, hash: options.hash, path: options.path },
+          octets,
+        });
   const done = await whileSlow(context, request, () => 'waiting for the daemon...');
   const why = done.valid || context.json ? '' : await likelyCause(client, key, given);
   context.result(done, ({ valid }) =>
@@ -259,7 +257,7 @@ async function likelyCause(
   signature: Uint8Array,
 ): Promise<string> {
   const { length } = signature;
-  const { suite } = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+  const { suite } = await client.request('GET /v1/keys/{name}', { path: { name: key } });
   if (isDecryptionSuite(suite)) return '';
   const right = SIGNATURE_BYTES[suite];
   if (isEcdsaSuite(suite) && (length === right || isDer(signature, length)))

@@ -19,8 +19,8 @@ import { keyFingerprint } from '../../../base/ssh-signature.ts';
 import type { AdminDeps, ListHistory, ListHost, Member } from '../../../client/admin/hosts.ts';
 import { extendHistory } from '../../../client/admin/survey.ts';
 import { hostClock } from '../../../client/host-clock.ts';
+import { hasHost, witnessesOf } from '../../../client/known-hosts.ts';
 import { stateFolder } from '../../../client/node/home.ts';
-import { hasHost, witnessesOf } from '../../../client/node/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import { makeDirs } from '../../../client/node/make-dirs.ts';
 import { callHost } from '../../../client/node/pinned-call.ts';
@@ -153,7 +153,14 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
       }),
     );
   });
-  return { hosts, history: savedHistory(context, clusterId), clock: hostClock, timeoutMs };
+  const observers = login.knownHosts.flatMap(({ peerId, observer }) => (observer ? peerId : []));
+  return {
+    hosts,
+    observers,
+    history: savedHistory(context, clusterId),
+    clock: hostClock,
+    timeoutMs,
+  };
 }
 
 /** Connects to the local daemon or to a token's host. The caller trusts it, so there is no history. */

@@ -21,14 +21,14 @@ import {
 } from '../../../client/admin/change.ts';
 import { differences } from '../../../client/admin/differences.ts';
 import { listName, survey } from '../../../client/admin/survey.ts';
-import { witnessesOf } from '../../../client/node/known-hosts.ts';
+import type { Offboarding } from '../../../client/certificates/offboarding.ts';
+import { witnessesOf } from '../../../client/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readLine } from '../../terminal/input.ts';
 import { writeOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { connectAll } from './connect.ts';
-import type { Offboarding } from './offboarding.ts';
 import { checkNewProviders } from './providers.ts';
 
 export interface ChangeOptions {
@@ -200,7 +200,7 @@ export async function runChange(
 }
 
 const offboard = async (context: Context, names: readonly string[]): Promise<Offboarding> =>
-  (await import('./offboarding.ts')).revokeCertificatesOf(context.asUser(), names);
+  (await import('../certificates/revoke-targets.ts')).offboardUsers(context.asUser(), names);
 
 const recheck = (names: readonly string[]): string =>
   `you can no longer check for certificates; if the cluster has a managed CA, ask another administrator to run \`bzzz user remove ${names.join(' ')}\``;

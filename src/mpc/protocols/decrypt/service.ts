@@ -32,7 +32,7 @@ import { checkMayDecrypt, keyRequestOf } from './request.ts';
 import { type Job, Requester, type SharedSecrets } from './requester.ts';
 import {
   checkLabel,
-  encrypt,
+  encryptTo,
   isValidHeader,
   keyHintOf,
   type Message,
@@ -113,17 +113,9 @@ export class Decryption {
     const { keyring, random } = this.#services.deps;
     const entry = keyring.get(name);
     const { key } = entry;
-    if (key.suite !== 'tdh2') {
-      throw new BzzzError('NOT_SUPPORTED', `cannot encrypt with ${key.suite} key ${key.name}`, {
-        why: 'this operation requires a key of the suite tdh2',
-        hint: 'create such a key with `bzzz key create NAME --suite tdh2 --threshold T --parties N`',
-      });
-    }
     // Nobody could decrypt for a retired key. A key that is only stopped here still works elsewhere.
     checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
-    checkSize('plaintext', message.plaintext);
-    checkSize('associated data', message.associatedData);
-    return { ciphertext: encrypt(key.groupKey, message, random), key };
+    return { ciphertext: encryptTo(key, message, random), key };
   }
 
   /**
@@ -269,12 +261,4 @@ export class Decryption {
     }
     return undefined;
   }
-}
-
-function checkSize(what: string, { length }: Uint8Array): void {
-  const limit = LIMITS.plaintextBytes;
-  if (length <= limit) return;
-  throw new BzzzError('TOO_LARGE', `${what} of ${length} bytes exceeds the limit of ${limit}`, {
-    hint: 'encrypt large data with a random data key, and encrypt only that key with bzzz',
-  });
 }

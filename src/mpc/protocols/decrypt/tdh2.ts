@@ -112,6 +112,34 @@ export function encrypt(
   return Buffer.concat([prefix, Buffer.from(label), U, V, proof, body]);
 }
 
+/**
+ * Like {@link encrypt}, for a user's request.
+ * @throws NOT_SUPPORTED for another suite; TOO_LARGE; BAD_REQUEST for an invalid label.
+ */
+export function encryptTo(
+  key: { readonly name: string; readonly suite: string; readonly groupKey: Uint8Array },
+  message: Message,
+  random: Random,
+): Uint8Array {
+  if (key.suite !== 'tdh2') {
+    throw new BzzzError('NOT_SUPPORTED', `cannot encrypt with ${key.suite} key ${key.name}`, {
+      why: 'this operation requires a key of the suite tdh2',
+      hint: 'create such a key with `bzzz key create NAME --suite tdh2 --threshold T --parties N`',
+    });
+  }
+  checkSize('plaintext', message.plaintext);
+  checkSize('associated data', message.associatedData);
+  return encrypt(key.groupKey, message, random);
+}
+
+function checkSize(what: string, { length }: Uint8Array): void {
+  const limit = LIMITS.plaintextBytes;
+  if (length <= limit) return;
+  throw new BzzzError('TOO_LARGE', `${what} of ${length} bytes exceeds the limit of ${limit}`, {
+    hint: 'encrypt large data with a random data key, and encrypt only that key with bzzz',
+  });
+}
+
 /** Returns undefined if the bytes are too short or have another version. */
 export function parseCiphertext(
   bytes: Uint8Array,

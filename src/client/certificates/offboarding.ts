@@ -4,19 +4,22 @@
  * a guarded CA needs an administrator's signed request.
  * @module
  */
-import { counted } from '../../../base/counted.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { Context } from '../../terminal/context.ts';
-import { findCertificates } from '../certificates/inventory.ts';
-import { findManagedCa, type ManagedCa } from '../certificates/managed.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { confirmedKey } from '../confirmed-key.ts';
+import type { HostClient } from '../host-client.ts';
+import { type ConfirmedCa, confirmedStatus, managedCaOf } from './confirmed-ca.ts';
+import { findCertificates } from './inventory.ts';
 import {
-  confirmedStatus,
   entriesText,
+  type Revoked,
   reportedCas,
-  revokeTargets,
   searchProblems,
+  type Target,
   targetOf,
-} from '../certificates/revoker.ts';
+} from './revoker.ts';
+
+type Revoke = (ca: ConfirmedCa, targets: readonly Target[]) => Promise<Revoked>;
 
 /** Several CAs are handled at once, so that a stalled one does not delay the others. */
 const CONCURRENCY = 4;
@@ -31,8 +34,8 @@ export interface Offboarding {
 }
 
 async function revokeOn(
-  context: Context,
-  ca: ManagedCa,
+  revoke: Revoke,
+  ca: ConfirmedCa,
   users: readonly string[],
   report: Offboarding,
 ): Promise<void> {
@@ -68,7 +71,7 @@ async function revokeOn(
   let disputed = others;
   if (others.length > 0) {
     // This includes revoked ones, because an earlier run may have ended before their confirmation.
-    const { isRevoked, copy, warnings } = await revokeTargets(context, ca, clients.map(targetOf));
+    const { isRevoked, copy, warnings } = await revoke(ca, clients.map(targetOf));
     disputed = others.filter(({ serial }) => !isRevoked(serial));
     record.revoked = [...new Set(clients.map(({ serial }) => serial))];
     report.lines.push(
@@ -81,8 +84,9 @@ async function revokeOn(
 
 /** Does as much as it can, and reports the rest as problems. Idempotent. @throws INTERRUPTED. */
 export async function revokeCertificatesOf(
-  context: Context,
+  client: HostClient,
   users: readonly string[],
+  revoke: Revoke,
 ): Promise<Offboarding> {
   const report: Offboarding = { certificates: [], lines: [], warnings: [], problems: [] };
   const note = (what: string, thrown: unknown): undefined => {
@@ -90,19 +94,17 @@ export async function revokeCertificatesOf(
     if (code === 'INTERRUPTED') throw thrown;
     report.problems.push(`${what}: ${message}`);
   };
-  const reported = await reportedCas(await context.client({ waitForStart: false })).catch(
-    (thrown) => note('cannot list the CAs', thrown),
-  );
+  const reported = await reportedCas(client).catch((thrown) => note('cannot list the CAs', thrown));
   if (reported?.isComplete === false) report.problems.push('only one host listed its CAs');
   const pending = (reported?.keyIds ?? []).values();
   const work = async (): Promise<void> => {
     for (const keyId of pending) {
-      let ca: ManagedCa | undefined;
+      let ca: ConfirmedCa | undefined;
       try {
-        ca = await findManagedCa(context, keyId);
+        ca = managedCaOf(client, await confirmedKey(client, { path: { name: keyId } }));
         if (ca === undefined)
           throw new BzzzError('CONFLICT', 'the hosts disagree on whether it is managed');
-        await revokeOn(context, ca, users, report);
+        await revokeOn(revoke, ca, users, report);
       } catch (thrown) {
         note(`CA ${ca?.key.name ?? keyId}`, thrown);
       }

@@ -3,27 +3,18 @@
  * newest list and submits it with its next request, because a restore can make all hosts forget it.
  * @module
  */
-import { readFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { field } from '../../../base/codec.ts';
-import { joinNames } from '../../../base/counted.ts';
-import { BzzzError, errorText } from '../../../base/errors.ts';
-import type { CertificateEntry } from '../../../ca/api-schemas.ts';
-import { isFromFuture, readList, type SignedList } from '../../../ca/state/revocations.ts';
-import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
-import { stateFolder } from '../../../client/node/home.ts';
-import { makeDirs } from '../../../client/node/make-dirs.ts';
-import type { ControlClient } from '../../terminal/client.ts';
-import type { Context } from '../../terminal/context.ts';
-import { fetchNames } from '../../terminal/host-names.ts';
-import { updateOutput } from '../../terminal/output-file.ts';
-import { quorumRead, readFromWitnesses } from '../../terminal/quorum-read.ts';
-import { signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
+import { field } from '../../base/codec.ts';
+import { joinNames } from '../../base/counted.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import type { CertificateEntry } from '../../ca/api-schemas.ts';
+import { readList, type SignedList } from '../../ca/state/revocations.ts';
+import { CA_LIMITS, type Serial } from '../../ca/types.ts';
+import type { HostClient } from '../host-client.ts';
+import { readFromWitnesses } from '../quorum-read.ts';
+import { type ConfirmedCa, confirmedStatus } from './confirmed-ca.ts';
 import { confirmedList, staysRevoked } from './confirmed-list.ts';
-import type { ManagedCa } from './managed.ts';
 
-const TIMEOUT_MS = 60_000;
 const MAX_CAS = 1_024;
 /** The certificates of one request fit in one message between hosts. */
 const IMPORTS = { count: 256, bytes: 512 * 1_024 } as const;
@@ -31,9 +22,9 @@ const IMPORTS = { count: 256, bytes: 512 * 1_024 } as const;
 const keysSchema = z.array(z.object({ keyId: field.hash<string>(), ca: z.unknown().optional() }));
 
 /** Returns the key IDs that any witness reports as a managed CA, the most often reported first. */
-export async function reportedCas(client: ControlClient) {
+export async function reportedCas(client: HostClient) {
   const { responses, isComplete } = await readFromWitnesses(client, async (host) => {
-    const keys = keysSchema.safeParse(await host.invoke('GET /v1/keys')).data;
+    const keys = keysSchema.safeParse(await host.request('GET /v1/keys')).data;
     const ids = new Set(keys?.flatMap(({ keyId, ca }) => (ca ? keyId : [])));
     if (keys === undefined || ids.size > MAX_CAS)
       throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid list of keys`);
@@ -44,13 +35,6 @@ export async function reportedCas(client: ControlClient) {
   const keyIds = [...votes].sort((a, b) => b[1] - a[1]).map(([keyId]) => keyId);
   return { keyIds, isComplete };
 }
-
-export const confirmedStatus = ({ client, key }: ManagedCa) =>
-  quorumRead(
-    client,
-    (host) => host.invoke('GET /v1/ca/:key', { params: { key: key.keyId } }),
-    ({ isAdopted, isRetired }) => [isAdopted, isRetired],
-  );
 
 export interface Target {
   readonly serial: Serial;
@@ -89,46 +73,42 @@ function batchesOf(targets: readonly Target[]): readonly [Target[], ...Target[][
   return batches;
 }
 
-async function saveCopy(context: Context, ca: ManagedCa, path: string, list: SignedList) {
-  await makeDirs(dirname(path), 0o700);
-  await updateOutput(context, path, {}, async (before, write) => {
-    // A concurrent command may have saved a later list.
-    const saved = (before && readList(ca.format, before)?.number) ?? 0n;
-    if (saved < list.number || isFromFuture(saved, Date.now())) await write(list.encoded);
-  });
+/** The client's copy of a CA's newest list. */
+export interface ListCopy {
+  readonly path: string;
+  read(): Promise<Uint8Array | undefined>;
+  save(list: SignedList): Promise<void>;
 }
+
+export interface RevokeOptions {
+  readonly meta?: string | undefined;
+  /** A list whose entries to add. */
+  readonly merge?: SignedList | undefined;
+}
+
+interface RevokeDeps {
+  readonly copy: ListCopy;
+  readonly timeoutMs: number;
+  /** Looks up the hosts' names, for a warning. */
+  names(): Promise<(peerId: string) => string>;
+}
+
+export type Revoked = Awaited<ReturnType<typeof revokeConfirmed>>;
 
 /**
  * Resolves once all targets are confirmed as revoked. Without any, it gets the current list.
- * @param options.merge a list whose entries to add.
  * @throws the errors of {@link confirmedList}. Earlier requests remain in effect.
  */
-export async function revokeTargets(
-  context: Context,
-  ca: ManagedCa,
+export async function revokeConfirmed(
+  ca: ConfirmedCa,
   targets: readonly Target[],
-  {
-    meta,
-    merge,
-  }: { readonly meta?: string | undefined; readonly merge?: SignedList | undefined } = {},
+  { meta, merge }: RevokeOptions,
+  { copy, timeoutMs, names }: RevokeDeps,
 ) {
-  const { client, key, view } = ca;
-  const hosts = (await client.witnesses()) ? await context.clients({ waitForStart: false }) : [];
+  const { client, key } = ca;
+  const hosts = (await client.witnesses()) ? client.allHosts() : [];
   const { isAdopted } = await confirmedStatus(ca);
-  const waitsForPeople = view.policy === 'approve' && context.showsProgress;
-  const timeoutMs =
-    signTimeouts(context).server ?? (waitsForPeople ? TERMINAL_APPROVAL_MS : TIMEOUT_MS);
-  if (waitsForPeople && targets.length > 0)
-    context.inform(
-      `operators of CA ${key.name} must approve; \`bzzz session ls\` shows the request`,
-    );
-  const folder = stateFolder(context.io.env) ?? '/.local/state/bzzz';
-  const path = join(
-    folder,
-    `${encodeURIComponent(key.keyId)}.${ca.format.x509 ? 'crl' : 'revoked'}`,
-  );
-  // If the path is unusable, saving reports the reason.
-  const saved = await readFile(path).catch(() => undefined);
+  const saved = await copy.read();
   const [added, unknown]: [Serial[], Serial[]] = [[], []];
   const send = async (batch: readonly Target[], lists: readonly (SignedList | undefined)[]) => {
     const serials = batch.map(({ serial }) => serial);
@@ -138,22 +118,22 @@ export async function revokeTargets(
     const result = await confirmedList(ca, hosts, request);
     added.push(...serials.filter((serial) => result.added.includes(serial)));
     unknown.push(...serials.filter((serial) => result.unknown.includes(serial)));
-    return { ...result, notSaved: await saveCopy(context, ca, path, result.list).catch(errorText) };
+    return { ...result, notSaved: await copy.save(result.list).catch(errorText) };
   };
   const [first, ...others] = batchesOf(targets);
   let result = await send(first, [merge, saved && readList(ca.format, saved)]);
   for (const batch of others) result = await send(batch, [result.list]);
 
   const { list, lacking, notSaved } = result;
-  const warnings = notSaved ? [`cannot keep a copy of the list in ${path}: ${notSaved}`] : [];
+  const warnings = notSaved ? [`cannot keep a copy of the list in ${copy.path}: ${notSaved}`] : [];
   if (lacking.length > 0) {
-    const names = joinNames(lacking.map(await fetchNames(context, client)));
+    const missing = joinNames(lacking.map(await names()));
     warnings.push(
-      `${names} did not confirm the list of CA ${key.name}, and may serve an older one`,
+      `${missing} did not confirm the list of CA ${key.name}, and may serve an older one`,
     );
   }
   const isRevoked = (serial: Serial): boolean => staysRevoked(list, serial, isAdopted);
-  return { list, isRevoked, added, unknown, lacking, copy: notSaved ? null : path, warnings };
+  return { list, isRevoked, added, unknown, lacking, copy: notSaved ? null : copy.path, warnings };
 }
 
 /** Describes certificates in a message. */
@@ -167,7 +147,7 @@ export function entriesText(entries: readonly CertificateEntry[]): string {
 
 /** Explains why a search does not prove that everything was revoked. */
 export const searchProblems = (
-  { key }: ManagedCa,
+  { key }: ConfirmedCa,
   isComplete: boolean,
   disputed: readonly CertificateEntry[],
 ): readonly string[] => [

@@ -4,9 +4,9 @@
  * take longer to load than a command runs.
  * @module
  */
-import type { Link } from '../../access/link.ts';
-import { type HostAddress, isEndpoint, TLS_PIN } from '../../access/types.ts';
-import { LIMITS } from '../../base/limits.ts';
+import type { Link } from '../access/link.ts';
+import { type HostAddress, isEndpoint, TLS_PIN } from '../access/types.ts';
+import { LIMITS } from '../base/limits.ts';
 
 /** One host's view of the cluster. A member is missing from `hosts` if its address is unknown. */
 export interface HostReport {
@@ -67,7 +67,7 @@ export function majority<T>(voters: number, ballots: readonly (readonly T[])[]):
 
 /**
  * Applies the changes on which a majority of all known hosts agree, whether the others responded or
- * not.
+ * not. Observers have no vote.
  * @param reports at most one from each known host.
  */
 export function agreedHosts(
@@ -75,7 +75,7 @@ export function agreedHosts(
   reports: readonly HostReport[],
 ): readonly HostAddress[] {
   const vote = <T>(ballot: (report: HostReport) => readonly T[]): T[] =>
-    majority(known.length, reports.map(ballot));
+    majority(withoutObservers(known).length, reports.map(ballot));
   const hosts = new Map(known.map((host) => [host.peerId, host]));
   for (const peerId of vote((report) => report.hosts.map((host) => host.peerId))) {
     const voteOn = (field: 'name' | 'pin' | 'endpoints'): string[] =>
@@ -85,7 +85,12 @@ export function agreedHosts(
     const [pin = old?.pin] = voteOn('pin');
     const agreed = voteOn('endpoints');
     const endpoints = agreed.length > 0 ? agreed : old?.endpoints;
-    if (name && pin && endpoints) hosts.set(peerId, { peerId, name, pin, endpoints });
+    // A member keeps its role, and hosts on 0.4 do not report it.
+    const [observer = old?.observer] = vote(({ hosts: reported }) =>
+      reported.some((one) => one.peerId === peerId && one.observer === true) ? [true as const] : [],
+    );
+    if (name && pin && endpoints)
+      hosts.set(peerId, { peerId, name, pin, endpoints, ...(observer && { observer }) });
   }
   const removed = vote(({ members }) =>
     [...hosts.keys()].filter((peerId) => !members.some((member) => member.peerId === peerId)),
@@ -93,6 +98,9 @@ export function agreedHosts(
   for (const peerId of removed) hosts.delete(peerId);
   return hosts.size > 0 ? [...hosts.values()] : known;
 }
+
+export const withoutObservers = (hosts: readonly HostAddress[]): readonly HostAddress[] =>
+  hosts.filter(({ observer }) => observer !== true);
 
 /** The fewest hosts that can outvote one. */
 export const MIN_WITNESSES = 3;
@@ -115,14 +123,17 @@ export function witnessesOf(
 }
 
 /**
- * Returns the hosts that a user can name in order to trust them with a secret: the witnesses, under
- * their names in the link. A majority of the known hosts can rename or repin any host.
+ * Returns the hosts that a user can name in order to trust them: the witnesses and the observers,
+ * under their names in the link if they are in it. A majority of the known hosts can rename or repin any host.
  */
 export const selectableHosts = (
   linked: readonly HostAddress[],
   known: readonly HostAddress[],
 ): readonly HostAddress[] =>
-  witnessesOf(linked, known).flatMap((host) => {
+  [
+    ...witnessesOf(linked, withoutObservers(known)),
+    ...known.filter(({ observer }) => observer === true),
+  ].flatMap((host) => {
     const original = linked.find(({ peerId }) => peerId === host.peerId);
     if (original) return original.pin === host.pin ? { ...host, name: original.name } : [];
     return linked.some(({ name }) => name === host.name) ? [] : host;

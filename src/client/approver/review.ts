@@ -78,7 +78,7 @@ function signingDisplay(
 }
 
 async function fetchContent({ host, view }: Pending, subject: SignSubject): Promise<Content> {
-  const response = await host.invoke('GET /v1/approvals/:id/message', { params: { id: view.id } });
+  const response = await host.request('GET /v1/approvals/{id}/message', { path: { id: view.id } });
   const texts = parseResponse(host, pendingContent, response);
   const [message, shown] = [texts.message, texts.shown].map((text) =>
     text === undefined ? undefined : new Uint8Array(Buffer.from(text, 'base64')),

@@ -1,23 +1,41 @@
 /**
  * Quorum reads, for facts that a client cannot verify, such as a key's public key. A login's serving
- * host is arbitrary and may lie, so two witnesses (client/node/known-hosts.ts) must agree.
+ * host is arbitrary and may lie, so two witnesses (known-hosts.ts) must agree.
  * @module
  */
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { MIN_WITNESSES } from '../../client/node/known-hosts.ts';
-import { isUnavailable, mostTelling } from '../../client/retry-policy.ts';
-import type { ControlClient } from './client.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import type { HostClient } from './host-client.ts';
+import { hostClock } from './host-clock.ts';
+import { MIN_WITNESSES } from './known-hosts.ts';
+import { isUnavailable, mostTelling } from './retry-policy.ts';
+
+/** A client whose witnesses have its own type. */
+type Witnessed<Self> = Pick<HostClient, 'name' | 'login' | 'warn'> & {
+  until(signal: AbortSignal): Self;
+  witnesses(): Promise<readonly Self[] | undefined>;
+};
+
+/** Equal values have equal texts, whatever the order of their fields. */
+export const canonicalJson = (value: unknown): string =>
+  JSON.stringify(value, (_, one) =>
+    one instanceof Object && !Array.isArray(one)
+      ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : one,
+  );
 
 /**
  * A host that the user has chosen is trusted. So is the only available host, with a warning, if
  * the link has too few hosts to tolerate an outage otherwise.
- * @param factOf selects the part of a response that is equal on all honest hosts.
+ * @param factOf selects the part of a response that is equal on all honest hosts. The rest of the
+ * result may come from a host that lies.
+ * @param mayFallBack trusts the only available host, with a warning, whatever the size of the link.
  * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
  */
-export async function quorumRead<T>(
-  client: ControlClient,
-  read: (host: ControlClient) => Promise<T>,
+export async function quorumRead<Client extends Witnessed<Client>, T>(
+  client: Client,
+  read: (host: Client) => Promise<T>,
   factOf: (response: T) => unknown,
+  mayFallBack = false,
 ): Promise<T> {
   const hosts = await client.witnesses();
   if (hosts === undefined) return read(client);
@@ -25,9 +43,9 @@ export async function quorumRead<T>(
   const errors: BzzzError[] = [];
   const decided = new AbortController();
   let agreed: T | undefined;
-  const ask = async (host: ControlClient): Promise<void> => {
+  const ask = async (host: Client): Promise<void> => {
     const value = await read(host.until(decided.signal));
-    const fact = JSON.stringify(factOf(value));
+    const fact = canonicalJson(factOf(value));
     if (responses.has(fact)) {
       agreed ??= value;
       decided.abort();
@@ -38,6 +56,8 @@ export async function quorumRead<T>(
     hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
   );
   if (agreed !== undefined) return agreed;
+  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
+  if (interruption) throw interruption;
   const [only, other] = responses.values();
   if (only && other) {
     throw new BzzzError('CONFLICT', `${only.name} and ${other.name} gave different responses`, {
@@ -48,7 +68,7 @@ export async function quorumRead<T>(
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
   // One voter can make the other witnesses unavailable, by having them removed or readdressed.
-  if ((client.login?.linkedHosts.length ?? 0) >= MIN_WITNESSES) {
+  if (!mayFallBack && (client.login?.linkedHosts.length ?? 0) >= MIN_WITNESSES) {
     throw new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
       why: 'two hosts must give the same response, because one could be compromised',
       hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
@@ -68,8 +88,8 @@ const GRACE_MS = 2_000;
  * @throws the most telling error if no host responds; INTERRUPTED.
  */
 export async function readFromWitnesses<T>(
-  client: ControlClient,
-  read: (host: ControlClient) => Promise<T>,
+  client: HostClient,
+  read: (host: HostClient) => Promise<T>,
   isWhole: (response: T) => boolean = () => true,
 ): Promise<{
   readonly responses: readonly T[];
@@ -82,37 +102,20 @@ export async function readFromWitnesses<T>(
   const errors: BzzzError[] = [];
   const isComplete = (): boolean => responses.filter(isWhole).length >= Math.min(2, hosts.length);
   const late = new AbortController();
-  const startedAt = performance.now();
-  let grace: NodeJS.Timeout | undefined;
-  const ask = async (host: ControlClient): Promise<void> => {
+  const startedAt = hostClock.now();
+  let cancelGrace: (() => void) | undefined;
+  const ask = async (host: HostClient): Promise<void> => {
     try {
       responses.push(await read(host.until(late.signal)));
       if (isComplete())
-        grace ??= setTimeout(() => late.abort(), performance.now() - startedAt + GRACE_MS);
+        cancelGrace ??= hostClock.after(hostClock.now() - startedAt + GRACE_MS, () => late.abort());
     } catch (thrown) {
       if (!late.signal.aborted) errors.push(toBzzzError(thrown));
     }
   };
   await Promise.all(hosts.map(ask));
-  clearTimeout(grace);
+  cancelGrace?.();
   const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
   if (interruption || responses.length === 0) throw interruption ?? mostTelling(errors);
   return { responses, isComplete: isComplete(), asked: hosts.length };
 }
-
-/**
- * Looks up a key whose public key the user will rely on. For a managed CA, the hosts must also agree
- * on its configuration, rules, threshold and holders.
- */
-export const confirmedKey = (client: ControlClient, name: string) =>
-  quorumRead(
-    client,
-    (host) => host.invoke('GET /v1/keys/:name', { params: { name } }),
-    (key) => [
-      key.name,
-      key.keyId,
-      key.suite,
-      key.publicKey,
-      key.ca && [key.ca, key.allow, key.threshold, key.parties.map(({ peerId }) => peerId)],
-    ],
-  );

@@ -4,10 +4,10 @@
  */
 
 import { z } from 'zod';
-import { fromHex } from '../../base/bytes.ts';
-import { counted } from '../../base/counted.ts';
-import { BzzzError } from '../../base/errors.ts';
-import { expectedValueText } from '../../base/schema-errors.ts';
+import { fromHex } from './bytes.ts';
+import { counted } from './counted.ts';
+import { BzzzError } from './errors.ts';
+import { expectedValueText } from './schema-errors.ts';
 
 export const NO_QUERY = z.strictObject({});
 

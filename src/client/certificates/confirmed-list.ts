@@ -4,23 +4,25 @@
  * also gives it to every host, and counts the holders' confirmations (ca/service/publisher.ts).
  * @module
  */
+
 import { z } from 'zod';
-import { toBase64 } from '../../../base/base64.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { LIMITS } from '../../../base/limits.ts';
+import { toBase64 } from '../../base/base64.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import {
   confirmationQuorum,
   isFromFuture,
   isLasting,
   readList,
   type SignedList,
-} from '../../../ca/state/revocations.ts';
-import { CA_LIMITS, DAY_MS, type Serial } from '../../../ca/types.ts';
-import type { ControlClient } from '../../terminal/client.ts';
-import { GRACE_MS } from '../signing/request-signature.ts';
-import type { ManagedCa } from './managed.ts';
+} from '../../ca/state/revocations.ts';
+import { CA_LIMITS, DAY_MS, type Serial } from '../../ca/types.ts';
+import type { HostClient } from '../host-client.ts';
+import type { ConfirmedCa } from './confirmed-ca.ts';
 
 const CONFIRM_MS = 10_000;
+/** The host times out first, because its error names the holders that did not sign. */
+const GRACE_MS = 10_000;
 
 const serialList = z.array(z.string()).max(CA_LIMITS.serialsPerRequest);
 const revokedSchema = z.object({
@@ -67,7 +69,11 @@ export const staysRevoked = (list: SignedList, serial: Serial, isAdopted: boolea
   isLasting(list.entries.get(serial), retentionOf(isAdopted), Date.now() - DAY_MS / 2);
 
 /** Returns undefined unless the CA signed the list, and it is current and complete. */
-function verifiedList(ca: ManagedCa, request: ListRequest, base64: string): SignedList | undefined {
+function verifiedList(
+  ca: ConfirmedCa,
+  request: ListRequest,
+  base64: string,
+): SignedList | undefined {
   const list = readList(ca.format, Buffer.from(base64, 'base64'));
   if (!list?.isManaged || list.until <= Date.now()) return undefined;
   if (!request.serials.every((serial) => staysRevoked(list, serial, request.isAdopted)))
@@ -82,17 +88,22 @@ function verifiedList(ca: ManagedCa, request: ListRequest, base64: string): Sign
 }
 
 async function requestList(
-  host: ControlClient,
-  ca: ManagedCa,
+  host: HostClient,
+  ca: ConfirmedCa,
   request: ListRequest,
 ): Promise<ConfirmedList | BzzzError> {
   const { serials, certificates, earlier, meta, timeoutMs } = request;
-  const params = { key: ca.key.keyId };
+  const path = { key: ca.key.keyId };
   for (const { encoded } of earlier)
-    await host.invoke('POST /v1/ca/:key/lists', { params, json: { list: toBase64(encoded) } });
-  const response = await host.invoke('POST /v1/ca/:key/revoke', {
-    params,
-    json: { serials, certificates: certificates.map((one) => toBase64(one)), meta, timeoutMs },
+    await host.request('POST /v1/ca/{key}/lists', { path, body: { list: toBase64(encoded) } });
+  const response = await host.request('POST /v1/ca/{key}/revoke', {
+    path,
+    body: {
+      serials: [...serials],
+      certificates: certificates.map((one) => toBase64(one)),
+      ...(meta !== undefined && { meta }),
+      timeoutMs,
+    },
     timeoutMs: timeoutMs + GRACE_MS,
   });
   const { data } = revokedSchema.safeParse(response);
@@ -105,19 +116,19 @@ async function requestList(
 }
 
 async function confirm(
-  hosts: readonly ControlClient[],
-  ca: ManagedCa,
+  hosts: readonly HostClient[],
+  ca: ConfirmedCa,
   request: ListRequest,
   result: ConfirmedList,
 ): Promise<ConfirmedList | BzzzError> {
   const { list } = result;
-  const json = { list: toBase64(list.encoded), serials: request.serials };
+  const body = { list: toBase64(list.encoded), serials: [...request.serials] };
   const floors = new Map<string | undefined, string | null>();
   const failures: string[] = [];
-  const handTo = async (host: ControlClient): Promise<void> => {
+  const handTo = async (host: HostClient): Promise<void> => {
     try {
-      const call = { params: { key: ca.key.keyId }, json, timeoutMs: CONFIRM_MS };
-      const { data } = storedSchema.safeParse(await host.invoke('POST /v1/ca/:key/lists', call));
+      const call = { path: { key: ca.key.keyId }, body, timeoutMs: CONFIRM_MS };
+      const { data } = storedSchema.safeParse(await host.request('POST /v1/ca/{key}/lists', call));
       if (data === undefined) throw new BzzzError('BAD_MESSAGE', 'invalid response');
       floors.set(host.peerId, data.floor);
     } catch (thrown) {
@@ -153,11 +164,11 @@ async function confirm(
  * @throws BAD_MESSAGE, NO_QUORUM; the host's error.
  */
 export async function confirmedList(
-  ca: ManagedCa,
-  hosts: readonly ControlClient[],
+  ca: ConfirmedCa,
+  hosts: readonly HostClient[],
   request: ListRequest,
 ): Promise<ConfirmedList> {
-  const attempt = async (host: ControlClient): Promise<ConfirmedList | BzzzError> => {
+  const attempt = async (host: HostClient): Promise<ConfirmedList | BzzzError> => {
     const result = await requestList(host, ca, request);
     if (result instanceof BzzzError || hosts.length === 0) return result;
     return confirm(hosts, ca, request, result);

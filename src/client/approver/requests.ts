@@ -27,9 +27,9 @@ import {
   pendingId,
   pendingRequest,
 } from '../../mpc/api/approval-schemas.ts';
-import type { ControlClient } from '../terminal/client.ts';
+import type { HostClient } from '../host-client.ts';
 
-export type ApprovalHost = Pick<ControlClient, 'name' | 'peerId' | 'invoke' | 'until'>;
+export type ApprovalHost = Pick<HostClient, 'name' | 'peerId' | 'request' | 'until'>;
 
 export interface Pending {
   readonly clusterId: ClusterId;
@@ -81,7 +81,7 @@ export async function listRequests(
   const found = new AbortController();
   const ask = async (host: ApprovalHost): Promise<readonly Pending[]> => {
     try {
-      const response = await host.until(found.signal).invoke('GET /v1/approvals');
+      const response = await host.until(found.signal).request('GET /v1/approvals');
       const all = parseResponse(host, listSchema, response).map((view) =>
         checked(clusterId, host, view),
       );
@@ -164,7 +164,7 @@ export async function approveRequest(
   checkApprovable(reviewed);
   const { clusterId, host, request, view } = reviewed;
   const loginKey = await signer(request.expires);
-  const body = {
+  const statement = {
     user: loginKey.user,
     request: requestHash(clusterId, request),
     key: view.key.name,
@@ -172,16 +172,16 @@ export async function approveRequest(
     suite: view.key.suite,
     groupKey: Buffer.from(view.key.groupKey, 'hex'),
   };
-  const json = { approval: toBase64(signStatement('approval', body, loginKey)), reason };
-  const params = { id: view.id };
-  return updated(reviewed, await host.invoke('POST /v1/approvals/:id/approve', { params, json }));
+  const body = { approval: toBase64(signStatement('approval', statement, loginKey)), reason };
+  const path = { id: view.id };
+  return updated(reviewed, await host.request('POST /v1/approvals/{id}/approve', { path, body }));
 }
 
 /** @throws unless the request's host confirms the denial. */
 export async function denyRequest(pending: Pending, reason: string): Promise<Pending> {
   const { host, view } = pending;
-  const input = { params: { id: view.id }, json: { reason } };
-  const next = updated(pending, await host.invoke('POST /v1/approvals/:id/deny', input));
+  const input = { path: { id: view.id }, body: { reason } };
+  const next = updated(pending, await host.request('POST /v1/approvals/{id}/deny', input));
   if (next.view.state !== 'denied') throw falseResponse(host, 'did not confirm the denial');
   return next;
 }

@@ -1,20 +1,16 @@
 /**
  * Reads a managed CA's inventory. One host could hide or invent rows, so a login asks all of its
- * witnesses (terminal/quorum-read.ts) and merges their results.
+ * witnesses (../quorum-read.ts) and merges their results.
  * @module
  */
 
 import { z } from 'zod';
-import { compareText } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import {
-  type CertificateEntry,
-  certificateEntry,
-  certificatePage,
-} from '../../../ca/api-schemas.ts';
-import type { Filter } from '../../../ca/service/messages.ts';
-import type { ControlClient } from '../../terminal/client.ts';
-import { readFromWitnesses } from '../../terminal/quorum-read.ts';
+import { compareText } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { type CertificateEntry, certificateEntry, certificatePage } from '../../ca/api-schemas.ts';
+import type { Filter } from '../../ca/service/messages.ts';
+import type { HostClient } from '../host-client.ts';
+import { readFromWitnesses } from '../quorum-read.ts';
 
 /** The most that one host may send in one search. */
 const MAX = { rows: 100_000, pages: 200, characters: 128 * 1_048_576 } as const;
@@ -46,13 +42,13 @@ export interface Listing {
   readonly isComplete: boolean;
 }
 
-async function readPages(host: ControlClient, key: string, filter: Filter): Promise<Listing> {
+async function readPages(host: HostClient, key: string, filter: Filter): Promise<Listing> {
   const entries = new Map<string, CertificateEntry>();
   const silent = new Set<string>();
   let [after, characters, isComplete] = ['', 0, true];
   for (let pages = 0; pages < MAX.pages; pages++) {
-    const response = await host.invoke('GET /v1/ca/:key/certificates', {
-      params: { key },
+    const response = await host.request('GET /v1/ca/{key}/certificates', {
+      path: { key },
       query: { ...filter, after },
       timeoutMs: PAGE_TIMEOUT_MS,
     });
@@ -105,7 +101,7 @@ function mergeEntries(listings: readonly Listing[], asked: number): readonly Cer
  * @throws the most telling error if no host responds; INTERRUPTED.
  */
 export async function findCertificates(
-  client: ControlClient,
+  client: HostClient,
   keyId: string,
   filter: Filter,
 ): Promise<Listing> {

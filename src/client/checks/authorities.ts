@@ -1,0 +1,81 @@
+/**
+ * Checks the creation of a managed certificate authority (CA), and its revocations.
+ * @module
+ */
+import { toBase64 } from '../../base/base64.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { planCa } from '../../ca/key/setup.ts';
+import type { Serial } from '../../ca/types.ts';
+import { decodeCertificates } from '../../ca/x509/pem.ts';
+import { verifiedPath } from '../../ca/x509/profile.ts';
+import { isX509Key } from '../../ca/x509/templates.ts';
+import { confirmedStatus, managedCaOf } from '../certificates/confirmed-ca.ts';
+import { confirmedList } from '../certificates/confirmed-list.ts';
+import { confirmedKey } from '../confirmed-key.ts';
+import type { HostClient } from '../host-client.ts';
+import type { RouteInput, Routes } from '../types.ts';
+import { falseResult } from './key-change.ts';
+import { confirmNewKey, mismatchOf, trustedHosts, withPeerIds } from './new-key.ts';
+
+/** The daemon's default. */
+const REVOKE_MS = 60_000;
+
+export async function createCa(
+  client: HostClient,
+  input: RouteInput<'POST /v1/ca'>,
+): Promise<Routes['POST /v1/ca']['result']> {
+  const trusted = await trustedHosts(client);
+  if (trusted === undefined) return client.request('POST /v1/ca', input);
+  const body = withPeerIds(input.body, trusted);
+  const plan = planCa(body);
+  const created = await client.request('POST /v1/ca', { ...input, body });
+  // The request may repeat an interrupted one with fewer options, so omitted ones are not compared.
+  const { name, guard, policy, limits, purpose } = body;
+  const { keyId, publicKey, chain } = created;
+  const config = { ...plan, guard, policy, limits, purpose, keyId, publicKey };
+  const view = await confirmNewKey(client, 'CA', body, config, trusted);
+  const field = mismatchOf(created, { ...plan, name });
+  if (field !== undefined)
+    throw falseResult(`CA ${name} differs from the request in: ${field}`, 'do not use this CA');
+  const key = managedCaOf(client, view)?.key;
+  if (chain && key && isX509Key(key)) {
+    const all = decodeCertificates(Buffer.from(chain.pem), `the chain of CA ${name}`);
+    verifiedPath(
+      key,
+      all.map(({ encoded }) => encoded),
+      Date.now(),
+    );
+  }
+  return created;
+}
+
+export async function revoke(
+  client: HostClient,
+  input: RouteInput<'POST /v1/ca/{key}/revoke'>,
+): Promise<Routes['POST /v1/ca/{key}/revoke']['result']> {
+  if ((await client.witnesses()) === undefined)
+    return client.request('POST /v1/ca/{key}/revoke', input);
+  const name = input.path.key;
+  const ca = managedCaOf(client, await confirmedKey(client, { path: { name } }));
+  if (ca === undefined) {
+    throw new BzzzError('NOT_FOUND', `key ${name} is not a managed CA`, {
+      hint: 'list the CAs with `bzzz cert ls`',
+    });
+  }
+  const { serials = [], certificates = [], meta, timeoutMs = REVOKE_MS } = input.body;
+  const { list, added, unknown, lacking } = await confirmedList(ca, client.allHosts(), {
+    serials: serials as Serial[],
+    certificates: certificates.map((text) => Buffer.from(text, 'base64')),
+    earlier: [],
+    isAdopted: (await confirmedStatus(ca)).isAdopted,
+    meta,
+    timeoutMs,
+  });
+  return {
+    list: toBase64(list.encoded),
+    number: String(list.number),
+    added: [...added],
+    unknown: [...unknown],
+    lacking: [...lacking],
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * What a login does for each route that is declared as `verified` or `confirmed`. The compiler
+ * requires an entry for every such route. The heavier checks are loaded on first use.
+ * @module
+ */
+
+import { confirmedKey } from '../confirmed-key.ts';
+import type { CheckedRoute } from '../declarations.ts';
+import type { HostClient } from '../host-client.ts';
+import { quorumRead } from '../quorum-read.ts';
+import type { RouteInput, Routes } from '../types.ts';
+import { changeKey } from './key-change.ts';
+
+/** @param mayFallBack lets a read succeed with a warning if no second host is available. */
+type Check<R extends CheckedRoute> = (
+  client: HostClient,
+  input: RouteInput<R>,
+  mayFallBack: boolean,
+) => Promise<Routes[R]['result']>;
+
+/** Every witness gets the request, and two must agree on these facts. */
+const agreeing =
+  <R extends CheckedRoute>(route: R, factOf: (result: Routes[R]['result']) => unknown): Check<R> =>
+  (client, input, mayFallBack) =>
+    quorumRead(client, (host) => host.request(route, input), factOf, mayFallBack);
+
+const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
+
+const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
+  'GET /v1/keys/{name}': confirmedKey,
+  'GET /v1/keys/{name}/export': (client, input) => exportKey(client, input, false),
+  'POST /v1/keys/{name}/verify': agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid),
+  'POST /v1/keys/{name}/refresh': (client, input) =>
+    changeKey(client, input, 1, () => client.request('POST /v1/keys/{name}/refresh', input)),
+  'POST /v1/keys/{name}/repair': (client, input) =>
+    changeKey(client, input, 0, () => client.request('POST /v1/keys/{name}/repair', input)),
+  'POST /v1/keys/{name}/encrypt': async (client, input) =>
+    (await import('./encrypt.ts')).encrypt(client, input),
+  'POST /v1/keys': async (client, input) => (await import('./new-key.ts')).createKey(client, input),
+  'POST /v1/ca': async (client, input) =>
+    (await import('./authorities.ts')).createCa(client, input),
+  'GET /v1/ca/{key}': agreeing('GET /v1/ca/{key}', (one) => [
+    [one.name, one.keyId, one.suite, one.publicKey, one.ca, one.allow],
+    [one.isAdopted, one.isRetired, one.chain?.pem],
+  ]),
+  'POST /v1/ca/{key}/revoke': async (client, input) =>
+    (await import('./authorities.ts')).revoke(client, input),
+};
+
+/** Makes the request, and returns its result only if the route's check passes. */
+export const runCheck = <R extends CheckedRoute>(
+  client: HostClient,
+  route: R,
+  input: RouteInput<R> | undefined,
+  mayFallBack: boolean,
+): Promise<Routes[R]['result']> =>
+  (CHECKS[route] as Check<R>)(client, input ?? ({} as RouteInput<R>), mayFallBack);

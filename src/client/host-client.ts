@@ -1,0 +1,32 @@
+/**
+ * The port through which the client's checks reach a cluster. The library and the command line both
+ * implement it.
+ * @module
+ */
+import type { HostAddress } from '../access/types.ts';
+import type { RouteInput, Routes } from './types.ts';
+
+/** The hosts that a login knows. known-hosts.ts explains the terms. */
+export interface LoginHosts {
+  readonly link: { readonly hosts: readonly HostAddress[] };
+  readonly linkedHosts: readonly HostAddress[];
+  readonly selectableHosts: readonly HostAddress[];
+}
+
+/** A client for one host, or one that fails over between several. */
+export interface HostClient {
+  /** The current host, for messages. */
+  readonly name: string;
+  /** Only a login knows it. */
+  readonly peerId: string | undefined;
+  readonly login: LoginHosts | undefined;
+  /** Returns the response of one host, which is neither validated nor confirmed. */
+  request<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
+  /** Returns a client whose calls also end when the signal aborts. */
+  until(signal: AbortSignal): HostClient;
+  /** Returns a client for each witness of a login, or undefined if the user trusts the host. */
+  witnesses(): Promise<readonly HostClient[] | undefined>;
+  /** Returns a client for each host. */
+  allHosts(): readonly HostClient[];
+  warn(text: string): void;
+}

@@ -1,0 +1,321 @@
+/**
+ * Puts a lying host in front of a logged-in client, for every route that is declared as verified or
+ * confirmed. The liar is whichever host gets the request first, so it also wins every race.
+ */
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { ROUTES } from '../../src/api/routes.ts';
+import { toBase64 } from '../../src/base/base64.ts';
+import { toHex } from '../../src/base/bytes.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { planCa } from '../../src/ca/key/setup.ts';
+import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
+import { pemChain } from '../../src/ca/x509/pem.ts';
+import { Context } from '../../src/cli/terminal/context.ts';
+import type { CheckedRoute } from '../../src/client/declarations.ts';
+import { type ConnectOptions, connect, connectCluster } from '../../src/client/node/connect.ts';
+import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
+import { caToJson } from '../../src/mpc/ca-json.ts';
+import { hashToScalar, RISTRETTO } from '../../src/mpc/protocols/decrypt/groups.ts';
+import { openCiphertext, parseCiphertext } from '../../src/mpc/protocols/decrypt/tdh2.ts';
+import { systemClock } from '../../src/system/system.ts';
+import { KEY } from '../api/fake-node.ts';
+import { testCa } from '../ca/support.ts';
+import { inProcess } from '../cli/harness.ts';
+import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
+
+const OTHER = 'ab'.repeat(32);
+const STRANGER = `12D3KooW${'x'.repeat(44)}`;
+const PLAINTEXT = 'the database password';
+const [SECRET, LIARS_SECRET] = [hashToScalar(randomBytes(32)), hashToScalar(randomBytes(32))];
+const [ca, liarsCa] = [testCa(), testCa()];
+
+const heldBy = (...ids: string[]) => ({
+  parties: ids.map((peerId) => ({ peerId, role: 'persistent' })),
+  requesters: ids.toSorted(),
+});
+const chainOf = (signer: typeof ca) => ({ pem: pemChain([signer.root()]) });
+const CHAIN = chainOf(ca);
+const listOf = (signer: typeof ca, serials: string[]) => {
+  const content = nextList(mergeLists([], ca.key, Date.now()), ca.key, FROM, serials);
+  return toBase64(signer.signed(ca.format.listMessage(content)));
+};
+const FROM = Math.floor(Date.now() / 1_000) * 1_000 - 60_000;
+const LIST = listOf(ca, ['0a']);
+
+const GUARDED = { guard: { approvals: 2 }, allow: ['ssh-login'], limits: { perMinute: 5 } };
+const CA_KEY = {
+  suite: 'ecdsa-p256',
+  publicKey: toHex(ca.groupKey),
+  ca: caToJson(ca.key.ca),
+  allow: planCa({ name: 'k', names: ['*.lab'] }).allow,
+};
+
+/** Each part overrides the fields of the honest response. */
+interface Lie {
+  /** The liar's response to the request. */
+  readonly response?: object;
+  /** The liar's view of the key. */
+  readonly view?: object;
+  /** What the liar has really done to the key, as the honest hosts report it. */
+  readonly actual?: object;
+}
+
+interface Case {
+  readonly body?: object;
+  /** Overrides of the key, and the same after the request. */
+  readonly key?: object;
+  readonly after?: object;
+  /** The honest response. @default the key */
+  readonly response?: object;
+  /** What the client must return. */
+  readonly truth: object;
+  readonly lies: Readonly<Record<string, Lie>>;
+}
+
+const NEW_KEY_LIES: Case['lies'] = {
+  'imports a key of its own': { actual: { imported: true } },
+  'drops the guard': { actual: { guard: undefined } },
+  'lowers the threshold': { actual: { threshold: 1 } },
+  'adds a requester': { actual: { requesters: [STRANGER] } },
+  'reshares the key at once': { actual: { configNumber: 1 } },
+  'reports another public key': { response: { publicKey: OTHER }, view: { publicKey: OTHER } },
+  'leaves the key pending': { actual: { status: 'pending' } },
+};
+
+const decrypted = (ciphertext: string): string => {
+  const parsed = parseCiphertext(Buffer.from(ciphertext, 'base64'), new Uint8Array())!;
+  const secret = RISTRETTO.multiply(SECRET, parsed.header.U);
+  return Buffer.from(
+    openCiphertext(RISTRETTO.multiplyBase(SECRET), parsed, secret) ?? [],
+  ).toString();
+};
+
+const CASES: Readonly<Record<CheckedRoute, Case>> = {
+  'GET /v1/keys/{name}': {
+    key: GUARDED,
+    truth: { publicKey: KEY.publicKey, ...GUARDED },
+    lies: {
+      'has another public key': { response: { publicKey: OTHER } },
+      'claims another guard': { response: { guard: { approvals: 3 } } },
+    },
+  },
+  'GET /v1/keys/{name}/export': {
+    response: { format: 'pem', text: 'true' },
+    truth: { text: 'true' },
+    lies: { 'exports its own key': { response: { text: 'false' } } },
+  },
+  'POST /v1/keys/{name}/verify': {
+    body: { message: '00', signature: '00' },
+    response: { valid: false },
+    truth: { valid: false },
+    lies: { 'accepts a forgery': { response: { valid: true } } },
+  },
+  'POST /v1/keys/{name}/encrypt': {
+    body: { plaintext: btoa(PLAINTEXT) },
+    key: { suite: 'tdh2', publicKey: toHex(RISTRETTO.multiplyBase(SECRET)) },
+    truth: { ciphertext: expect.toSatisfy((text: string) => decrypted(text) === PLAINTEXT) },
+    lies: {
+      'offers its own key': { view: { publicKey: toHex(RISTRETTO.multiplyBase(LIARS_SECRET)) } },
+    },
+  },
+  'POST /v1/keys': {
+    body: { name: 'k', suite: 'ed25519', threshold: 2, parties: 3, ...GUARDED },
+    key: GUARDED,
+    truth: { publicKey: KEY.publicKey, ...GUARDED },
+    lies: {
+      ...NEW_KEY_LIES,
+      'drops the rules': { actual: { allow: undefined } },
+      'drops a limit': { actual: { limits: {} } },
+      'adds a purpose': { actual: { purpose: 'ssh' } },
+      'chooses holders that it has admitted': { actual: heldBy(STRANGER, `${STRANGER}y`, 'z') },
+    },
+  },
+  'POST /v1/keys/{name}/refresh': {
+    body: {},
+    after: { epoch: 1 },
+    truth: { epoch: 1 },
+    lies: {
+      'only claims a new epoch': { actual: { epoch: 0 } },
+      'returns the old epoch': { response: { epoch: 0 }, view: { epoch: 0 }, actual: { epoch: 0 } },
+    },
+  },
+  'POST /v1/keys/{name}/repair': {
+    body: { peer: 'b' },
+    truth: { publicKey: KEY.publicKey },
+    lies: { 'reports another public key': { response: { publicKey: OTHER } } },
+  },
+  'POST /v1/ca': {
+    body: { name: 'k', names: ['*.lab'], subject: 'CN=Lab CA', guard: GUARDED.guard },
+    key: { ...CA_KEY, guard: GUARDED.guard, chain: CHAIN },
+    truth: { publicKey: CA_KEY.publicKey, chain: CHAIN },
+    lies: { ...NEW_KEY_LIES, 'returns its own root': { response: { chain: chainOf(liarsCa) } } },
+  },
+  'GET /v1/ca/{key}': {
+    key: { ...CA_KEY, chain: CHAIN },
+    truth: { publicKey: CA_KEY.publicKey, chain: CHAIN },
+    lies: {
+      'has another public key': { response: { publicKey: OTHER } },
+      'returns its own root': { response: { chain: chainOf(liarsCa) } },
+    },
+  },
+  'POST /v1/ca/{key}/revoke': {
+    body: { serials: ['0a'] },
+    key: CA_KEY,
+    response: { list: LIST, added: ['0a'], unknown: [], lacking: [] },
+    truth: { list: LIST },
+    lies: {
+      'forges the list': { response: { list: listOf(liarsCa, ['0a']) } },
+      'omits the serial': { response: { list: listOf(ca, []) } },
+    },
+  },
+};
+
+async function setUp() {
+  const cluster = await fakeCluster();
+  const { home, link } = cluster;
+  const env = { HOME: home, BZZZ_TOKEN: loginText(link), BZZZ_GROUP_SOCKET: 'off' };
+  const ids = link.hosts.map(({ peerId }) => peerId);
+  const key = { ...KEY, name: 'k', purpose: '', configNumber: 0, ...heldBy(...ids) };
+  const options = { tokens: [env.BZZZ_TOKEN], backend: 'real', timeoutMs: 30_000 } as const;
+  process.env.XDG_STATE_HOME = join(home, 'state');
+  onTestFinished(() => void Reflect.deleteProperty(process.env, 'XDG_STATE_HOME'));
+  const library = (more: ConnectOptions = {}) => {
+    const client = connect({ ...options, onWarning() {}, ...more });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  const path = { name: 'k', key: 'k' };
+  const transports = {
+    library: (route: string, body?: object) =>
+      library().call(route as never, { path, body } as never),
+    async cli(route: string, json?: object) {
+      const silent = { write() {} };
+      const io = { out: silent, err: silent, stdin: Readable.from([]), env };
+      const context = new Context({}, new Map(), new AbortController().signal, io);
+      const client = await context.client({ waitForStart: false });
+      const name = route.replaceAll(/\{(\w+)\}/g, ':$1');
+      return client.invoke(name as 'POST /v1/keys/:name/repair', { params: path, json } as never);
+    },
+  };
+  return { ...cluster, env, key, options, library, transports };
+}
+
+function serve(hosts: readonly FakeHost[], base: object, route: string, one: Case, lie: Lie): void {
+  const requestPath = route.replace(/^\w+ /, '').replaceAll(/\{\w+\}/g, '[^/]+');
+  const isRequest = (path: string): boolean => new RegExp(`^${requestPath}$`).test(path);
+  let liar: FakeHost | undefined;
+  let after: object | undefined;
+  for (const host of hosts) {
+    host.serve = ({ path }) => {
+      if (isRequest(path) || route.endsWith('/encrypt')) liar ??= host;
+      if (isRequest(path)) after = { ...one.after };
+      const key = { ...base, ...one.key, ...after };
+      if (path.endsWith('/lists')) return { floor: '0' };
+      if (isRequest(path)) return { ...(one.response ?? key), ...(host === liar && lie.response) };
+      return { ...key, ...(host === liar ? lie.view : after && lie.actual) };
+    };
+  }
+}
+
+it('has a case for every route that is declared as verified or confirmed', () => {
+  const checked = ROUTES.filter(({ operation }) => typeof operation.trust === 'string');
+  const names = checked.map(({ name }) => name.replaceAll(/:(\w+)/g, '{$1}'));
+  expect(Object.keys(CASES).sort()).toEqual(names.sort());
+});
+
+const DETECTED = { code: expect.stringMatching(/^(?:BAD_MESSAGE|BAD_REQUEST|CONFLICT)$/) };
+
+describe.each(['library', 'cli'] as const)('the %s', (transport) => {
+  describe.each(Object.entries(CASES))('%s', (route, one) => {
+    it('succeeds with honest hosts', async () => {
+      const { hosts, key, transports } = await setUp();
+      serve(hosts, key, route, one, {});
+      expect(await transports[transport](route, one.body)).toMatchObject(one.truth);
+      for (const { body } of hosts.flatMap(({ received }) => received))
+        expect(Buffer.from(body).toString()).not.toContain(btoa(PLAINTEXT));
+    });
+
+    it.each(Object.entries(one.lies))('is not deceived by a host that %s', async (_, lie) => {
+      const { hosts, key, transports } = await setUp();
+      serve(hosts, key, route, one, lie);
+      const result = transports[transport](route, one.body);
+      // A read and a revocation succeed on the other hosts. A change was made only once.
+      const isChange = /^POST \/v1\/(?:keys|ca|.*\/(?:refresh|repair))$/.test(route);
+      if (isChange) await expect(result).rejects.toMatchObject(DETECTED);
+      else expect(await result).toMatchObject(one.truth);
+    });
+  });
+});
+
+describe('with one other host', () => {
+  const reads = Object.entries(CASES).filter(([route]) => /^GET|verify|encrypt/.test(route));
+  it.each(reads)('%s fails if the two disagree', async (route, one) => {
+    const { c, hosts, key, transports } = await setUp();
+    c.mode = 'down';
+    serve(hosts, key, route, one, Object.values(one.lies)[0]!);
+    await expect(transports.library(route, one.body)).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+});
+
+it('warns about an unconfirmed read in the library, and refuses an export or an encryption', async () => {
+  const { a, b, c, key, library } = await setUp();
+  b.mode = c.mode = 'down';
+  a.serve = () => key;
+  const warnings: string[] = [];
+  const client = library({ onWarning: (text) => warnings.push(text) });
+  const input = { path: { name: 'k' } };
+  expect(await client.call('GET /v1/keys/{name}', input)).toMatchObject({ name: 'k' });
+  expect(warnings).toEqual([expect.stringContaining('confirm the response of a')]);
+  for (const refused of [
+    () => library({ requireQuorum: true }).call('GET /v1/keys/{name}', input),
+    () => client.call('GET /v1/keys/{name}/export', input),
+    () => client.call('POST /v1/keys/{name}/encrypt', { ...input, body: { plaintext: '' } }),
+  ])
+    await expect(refused()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});
+
+it('`key show` warns about a false or unconfirmed view', async () => {
+  const { a, b, c, hosts, key, home, env } = await setUp();
+  const show = () => inProcess(['key', 'show', 'k', '--json'], { home, env });
+  let liar: FakeHost | undefined;
+  for (const host of hosts) {
+    host.serve = ({ path }) => {
+      if (path !== '/v1/keys/k') throw new BzzzError('UNAUTHORISED', 'refused');
+      liar ??= host;
+      return host === liar ? { ...key, publicKey: OTHER } : key;
+    };
+  }
+  const contradicted = await show();
+  expect(JSON.parse(contradicted.stdout).publicKey).toBe(key.publicKey);
+  expect(contradicted.stderr).toContain('two hosts contradict it in: publicKey');
+  [liar, b.mode, c.mode] = [a, 'down', 'down'];
+  expect(await show()).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('no second host'),
+  });
+});
+
+it('the ssh-agent offers only the keys that two hosts know', async () => {
+  const { a, b, hosts, key, options } = await setUp();
+  const real = { ...key, purpose: 'ssh' };
+  for (const host of hosts) {
+    // Only `b` is a requester of the real key.
+    host.serve = ({ fields }) => {
+      if (host === a)
+        return [
+          { ...real, publicKey: OTHER },
+          { ...real, keyId: OTHER, name: 'eve' },
+        ];
+      return host === b || fields.signable === undefined ? [real] : [];
+    };
+  }
+  const cluster = connectCluster(options);
+  onTestFinished(() => cluster.close());
+  const offered = await new RemoteAgent(cluster, { clock: systemClock, report() {} }).start();
+  expect(offered.map(({ name, publicKey }) => [name, toHex(publicKey)])).toEqual([
+    ['k', key.publicKey],
+  ]);
+});
