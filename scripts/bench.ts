@@ -51,6 +51,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     streams: { summary: 'Event loop delay during a flood of streams, against plain libp2p' },
     succession: { summary: 'Simulated elections at different round-trip times' },
     unauthenticated: { summary: 'Read latency during a flood of invalid tokens' },
+    guarded: { summary: "A user's guarded signature, against the previous release" },
     users: { summary: "A user's guarded signature, against a token's" },
     versions: { summary: 'Traffic for synchronizing file versions' },
   },

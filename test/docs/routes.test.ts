@@ -1,7 +1,7 @@
 /** Checks the generated table of routes in docs/reference/http-api.md. */
 import { expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
-import { currentPage, generatedPage } from '../../scripts/generate/routes.ts';
+import { currentPage, generatedPage, generatedTrustPage, TRUST_PAGE } from '../../scripts/generate/routes.ts';
 import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
 
 it('the table of routes is current; `npm run generate routes` updates it', () => {
@@ -15,4 +15,8 @@ it('the table lists every route with its scope, except the static files', () => 
     return !page.includes(`| \`${method} ${path}\` | \`${operation.scope}\` |`);
   });
   expect(missing.map(({ path }) => path).sort()).toEqual([...PAGE_PATHS, '/openapi.json'].sort());
+});
+
+it('the list of routes that trust one host is up to date (`npm run generate routes`)', () => {
+  expect(currentPage(TRUST_PAGE)).toBe(generatedTrustPage());
 });

@@ -28,7 +28,7 @@ const listAuditEvents = operation({
   users: { with: 'audit' },
   budget: API_BUDGETS.read,
   retry: 'always',
-  trust: { oneHost: 'listing' },
+  trust: { oneHost: 'ownState' },
   query: auditQuery,
   response: auditPage,
   run: ({ node }, { query }) => {
