@@ -39,7 +39,9 @@ async function prepare(cluster: Cluster, program: string) {
   const user = await users.add('zoe', '--may', 'read,sign:guarded');
   user.program = program;
   await fillCluster(cluster, Number(values.results));
-  const library: { connect: typeof connect } = await import(join(program, '../../dist/client/node.js'));
+  const library: { connect: typeof connect } = await import(
+    join(program, '../../dist/client/node.js')
+  );
   // The library caches logins there.
   process.env.XDG_STATE_HOME = cluster.home;
   const client = library.connect({ tokens: [readFileSync(user.file, 'utf8')], backend: 'real' });
@@ -49,14 +51,25 @@ async function prepare(cluster: Cluster, program: string) {
 type Side = Awaited<ReturnType<typeof prepare>>;
 
 /** The first call of each side connects and logs in, so it is not counted. */
-async function compare(through: string, runs: number, sides: readonly Side[], sign: (side: Side) => Promise<unknown>) {
+async function compare(
+  through: string,
+  runs: number,
+  sides: readonly Side[],
+  sign: (side: Side) => Promise<unknown>,
+) {
   const times = await interleave(sides, 1 + runs, async (side) => [
     await timed(async () => void (await sign(side))),
   ]);
   const [now = [], before = []] = sides.map((side) => times.get(side)?.slice(1) ?? []);
   const median = medianOf(now.map((ms, i) => ms / (before[i] ?? Number.NaN)));
   const meets_target = median.ratio <= TARGET;
-  report('guarded', { through, now_ms: quantiles(now), release_ms: quantiles(before), ...median, meets_target });
+  report('guarded', {
+    through,
+    now_ms: quantiles(now),
+    release_ms: quantiles(before),
+    ...median,
+    meets_target,
+  });
 }
 
 const command = ({ user }: Side) => user.json(['sign', 'guarded', '--message', randomUUID()]);
@@ -70,10 +83,13 @@ try {
     clusters.push(cluster);
     sides.push(await prepare(cluster, program));
   }
-  await compare('library', Number(values.runs), sides, ({ client }) => client.sign('guarded', randomUUID()));
+  await compare('library', Number(values.runs), sides, ({ client }) =>
+    client.sign('guarded', randomUUID()),
+  );
   await compare('command line', Number(values.commands), sides, command);
   await compare('command line, after a pause', Number(values.commands), sides, (side) => {
-    for (const file of globSync(join(side.user.home, '.local/state/bzzz/login-files/*/asked'))) rmSync(file);
+    for (const file of globSync(join(side.user.home, '.local/state/bzzz/login-files/*/asked')))
+      rmSync(file);
     return command(side);
   });
 } finally {

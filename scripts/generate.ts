@@ -14,7 +14,10 @@ const GENERATORS: Subcommands<{ files(): Iterable<readonly [path: string, text: 
   noun: 'generator',
   usage: 'npm run generate [NAME...]\n\nUpdates the named generated files, or all of them.',
   choices: {
-    'client-types': { summary: 'The types and declarations in src/client/routes', files: clientTypes },
+    'client-types': {
+      summary: 'The types and declarations in src/client/routes',
+      files: clientTypes,
+    },
     messages: { summary: messages.PAGE, files: () => [[messages.PAGE, messages.messagesPage()]] },
     metrics: {
       summary: `${metrics.PAGE} and ${DASHBOARD}`,
@@ -26,9 +29,9 @@ const GENERATORS: Subcommands<{ files(): Iterable<readonly [path: string, text: 
     routes: {
       summary: `The tables of routes in ${routes.PAGE} and ${routes.TRUST_PAGE}`,
       files: () => [
-[routes.PAGE, routes.generatedPage()],
-[routes.TRUST_PAGE, routes.generatedTrustPage()],
-],
+        [routes.PAGE, routes.generatedPage()],
+        [routes.TRUST_PAGE, routes.generatedTrustPage()],
+      ],
     },
     settings: {
       summary: `The tables in ${settings.PAGE}`,

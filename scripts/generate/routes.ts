@@ -15,7 +15,10 @@ export const PAGE = 'docs/reference/http-api.md';
 export const TRUST_PAGE = 'docs/reference/client-trust.md';
 
 interface OpenApi {
-  readonly paths: Record<string, Record<string, Record<`x-${'scope' | 'retry' | 'trust'}`, string>>>;
+  readonly paths: Record<
+    string,
+    Record<string, Record<`x-${'scope' | 'retry' | 'trust'}`, string>>
+  >;
 }
 
 /** Uses the OpenAPI document, which adds the streams, downloads and probes to `ROUTES`. */

@@ -64,7 +64,7 @@ async function cacheKey(prefix: string, message: Uint8Array): Promise<string | u
   return hash && `${prefix} ${base64(new Uint8Array(hash))}`;
 }
 
-export const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
+const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
 
 function signCall(
   key: string,

@@ -1,7 +1,12 @@
 /** Checks the generated table of routes in docs/reference/http-api.md. */
 import { expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
-import { currentPage, generatedPage, generatedTrustPage, TRUST_PAGE } from '../../scripts/generate/routes.ts';
+import {
+  currentPage,
+  generatedPage,
+  generatedTrustPage,
+  TRUST_PAGE,
+} from '../../scripts/generate/routes.ts';
 import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
 
 it('the table of routes is current; `npm run generate routes` updates it', () => {

@@ -29,7 +29,7 @@ interface FailoverRequest {
   readonly signal: AbortSignal | undefined;
 }
 
-export interface Attempt {
+interface Attempt {
   readonly endpoint: Endpoint;
   readonly call: ClientCall;
   /** The connection that won the race. */

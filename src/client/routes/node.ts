@@ -618,7 +618,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
-      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];
       token: string;
@@ -638,7 +638,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
-      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];
     };
@@ -662,7 +662,7 @@ export interface NodeRoutes {
       link: string | null;
       host: string;
       clusterId: string;
-      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string; hash: string | null }[];
       warnings: string[];
     };
@@ -688,7 +688,7 @@ export interface NodeRoutes {
       link: string | null;
       host: string;
       clusterId: string;
-      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string; hash: string | null }[];
       warnings: string[];
     };

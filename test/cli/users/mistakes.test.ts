@@ -39,12 +39,12 @@ it.each([
 });
 
 it('reports a missing login instead of a missing socket in the client package', () => {
-  const failure = (hint: string) =>
-    new BzzzError('DAEMON_UNREACHABLE', 'no socket', { hint, details: { socket: '/s' } });
-  const noLogin = failure('this package (bzzz-client) includes no daemon');
+  const failure = (details: object) =>
+    new BzzzError('DAEMON_UNREACHABLE', 'no socket', { details: { socket: 'path', ...details } });
+  const noLogin = failure({ loginMissing: true });
   expect(shown('user ls', noLogin).message).toBe('you are not logged in');
   expect(shown('access init', noLogin).hint).toContain('on each host');
-  expect(shown('user ls', failure('start the daemon')).message).toBe('no socket');
+  expect(shown('user ls', failure({})).message).toBe('no socket');
 });
 
 it('suggests --add for `user edit --may`', () => {
