@@ -10,10 +10,16 @@ it('protected keys also withstand a thief and the loss of all shares for 80 seed
     'impersonations',
     'snapshot restores',
     'shares unsealed',
+    'rehearsals',
   ]));
 
 it('guarded keys also withstand forged and replayed evidence for 20 seeds', () =>
   lifecycleHolds({ from: 1_000_071, seeds: 20 }, ['forged requests']));
+
+it('K11: holders keep their key after restored copies of them have recovered it', async () => {
+  const { output } = await simulate('lifecycle', ['--seeds', '1', '--from', '8']);
+  expect(output).toMatch(/ 1 rehearsals, .* 0 violations/);
+});
 
 it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) => {
   const trace = async (): Promise<readonly string[]> => {

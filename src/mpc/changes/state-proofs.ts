@@ -170,6 +170,11 @@ export class StateProofs implements ProtectionChecks {
     );
   }
 
+  /** The session's record may have been evicted, and the pending share may be damaged. */
+  async hasJoined(link: VerifiedLink): Promise<boolean> {
+    return this.#deps.sessions.get(link.signed.sid)?.participating === true || this.hasSigned(link);
+  }
+
   /**
    * Returns the valid proofs that a peer sent for a link, apart from those that `known` covers.
    * @throws BAD_MESSAGE.

@@ -138,14 +138,20 @@ export class Backups {
     if (file === undefined) return;
     world.say(`${host.name}: restore`);
     world.stats.restores++;
+    const disk = await this.toDisk(file);
+    this.install(host, disk, file, await lastBackup(disk.port(STEADY_USER).sub('node')));
+  }
+
+  /** Restores a backup onto a new disk. */
+  async toDisk(file: BackupFile): Promise<Disk> {
+    const world = this.#world;
     const disk = new Disk();
-    const root = disk.port(STEADY_USER);
-    await fillStore(root, open(file), {
+    await fillStore(disk.port(STEADY_USER), open(file), {
       random: testRandom(`${world.unique()}`),
       source: KEY_SOURCE,
       certificates: { suites: world.suites },
     });
-    this.install(host, disk, file, await lastBackup(root.sub('node')));
+    return disk;
   }
 
   /** Starts a host on a disk that was restored from a backup or a snapshot. */

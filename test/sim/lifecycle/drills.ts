@@ -9,6 +9,7 @@ import { STANCES } from './adversary.ts';
 import { misuse } from './attacks.ts';
 import { holds, shareOf, shareRows } from './census.ts';
 import { command, denyChanges, repairKey, reshareKey } from './commands.ts';
+import { rehearseRestore } from './rehearsal.ts';
 import { names, type World } from './world.ts';
 
 /** How often operators run a command before they give up. */
@@ -18,6 +19,7 @@ export async function runDrills(world: World, rng: Rng): Promise<void> {
   world.say('-- drills');
   await repairShares(world, rng);
   await rng.pick([evictFaulty, evictFaulty, restoreAlone])(world, rng);
+  if (rng.chance(0.6)) await rehearseRestore(world, rng, quorumOf(world));
   await wipeShares(world, rng);
 }
 

@@ -296,8 +296,8 @@ const BLOCK = 360;
 
 const hasRecoveryKeys = (seed: number): boolean => seed % (2 * BLOCK) >= BLOCK;
 
-/** Seeds above this one have users. */
-const LAST_WITHOUT_USERS = 1_000_000;
+/** From 10,000,000, runs of 20 seeds with and without users alternate. Each run has every profile. */
+const hasUsers = (seed: number): boolean => (seed < 10_000_000 ? seed > 1_000_000 : seed % 40 < 20);
 
 /** Seeds take these profiles in turn, so `--stride` with their number stays within one profile. */
 export const profilesOf = (seed: number): readonly Profile[] =>
@@ -368,7 +368,7 @@ export function planOf(seed: number): Plan {
     // Only the channel of a protected key relies on the order.
     isOrdered: isProtected,
     hasSnapshot: isProtected && rng.chance(isEnabled('snapshot') ? 0.8 : 0.4),
-    ...(seed > LAST_WITHOUT_USERS && {
+    ...(hasUsers(seed) && {
       guard: { approvals: rng.pick([0, 1, 2, 2]) },
       isCreatedGuarded: rng.chance(name === 'rules' ? 0.1 : 0.6),
     }),

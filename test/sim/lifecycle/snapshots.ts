@@ -88,10 +88,24 @@ export class Snapshots {
     const world = this.#world;
     const { clusterId, suites, authority } = world;
     const { file } = this;
-    const opened = this.#open(host);
-    if (file === undefined || opened === undefined) return;
+    const disk = await this.toDisk(host, hosts);
+    if (file === undefined || disk === undefined) return;
     world.say(`${host.name}: snapshot restore${hosts ? ` --hosts ${names(hosts)}` : ''}`);
     world.stats['snapshot restores']++;
+    world.backups.install(host, disk, file, undefined);
+    const plan = hosts && planKeyRecovery(file.key, ids(hosts), { clusterId, suites });
+    if (typeof plan !== 'object') return;
+    authority.requestHolders(plan.config.threshold, world.holdersOf(plan.config));
+    authority.review(plan.config);
+  }
+
+  /** Restores a host onto a new disk. Returns undefined unless the snapshot covers the host. */
+  async toDisk(host: Host, hosts?: readonly Host[]): Promise<Disk | undefined> {
+    const world = this.#world;
+    const { clusterId, suites } = world;
+    const { file } = this;
+    const opened = this.#open(host);
+    if (file === undefined || opened === undefined) return undefined;
     const { createdAtMs, key } = file;
     const sealer = world.seals.sealerOf(host);
     // The thief can replace the seal of a host without a secret share. Its operator checks the list.
@@ -118,11 +132,7 @@ export class Snapshots {
         log: quietLogger,
       },
     );
-    world.backups.install(host, disk, file, undefined);
-    const plan = hosts && planKeyRecovery(key, ids(hosts), { clusterId, suites });
-    if (typeof plan !== 'object') return;
-    authority.requestHolders(plan.config.threshold, world.holdersOf(plan.config));
-    authority.review(plan.config);
+    return disk;
   }
 
   /** Restores the hosts together, with `--hosts`. */

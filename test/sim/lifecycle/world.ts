@@ -24,6 +24,7 @@ import { Census } from './census.ts';
 import { Knowledge } from './knowledge.ts';
 import type { Plan } from './plan.ts';
 import { RecoveryKeys } from './recovery-keys.ts';
+import { Spare } from './rehearsal.ts';
 import { RosterLog } from './roster.ts';
 import { Seals } from './sealer.ts';
 import { hostStateOf, Snapshots } from './snapshots.ts';
@@ -49,6 +50,8 @@ export const NO_STATS = {
   'roster recoveries': 0,
   'keys usable at the end': 0,
   drills: 0,
+  rehearsals: 0,
+  'seeds with guards': 0,
 };
 export type Stats = typeof NO_STATS;
 
@@ -91,6 +94,10 @@ export class World extends Cluster {
   crash: PlannedCrash | undefined;
   /** The hosts on one side of a network partition. */
   partition: readonly Host[] = [];
+  /** The machines on which copies of hosts were restored. */
+  spares: readonly Spare[] = [];
+  /** The spare machines that have displaced their originals on the cluster's network. */
+  intruders: readonly Spare[] = [];
   readonly #detail: Detail;
   #lastStates = '';
 
@@ -99,6 +106,7 @@ export class World extends Cluster {
     this.plan = plan;
     this.faulty = new Set(plan.faulty);
     this.#detail = detail;
+    if (plan.guard) this.stats['seeds with guards']++;
     this.suite = plan.suite === 'tdh2' ? tdh2Suite : ledgerSuite((...what) => this.fail(...what));
     this.suites = new Map([[plan.suite, this.suite]]);
     for (const signer of SIGNERS.slice(0, plan.hosts)) this.addHost(signer, new Disk());
@@ -169,13 +177,14 @@ export class World extends Cluster {
     return a === b || this.net.isOpen(a, b);
   }
 
-  /** Applies the roster, the partition and the thief's impersonations to the network. */
+  /** Applies the roster, the partition and the machines that share an identity to the network. */
   reconnect(): void {
-    const sides = this.machines.map((host) =>
-      this.isMember(host) && (this.thief.impostorOf(host.id) ?? host) === host
-        ? this.partition.includes(host)
-        : host,
-    );
+    const sides = this.machines.map((host) => {
+      const rival =
+        this.thief.impostorOf(host.id) ?? this.intruders.find(({ id }) => id === host.id);
+      if (host instanceof Spare && host !== rival) return 'test network';
+      return this.isMember(host) && (rival ?? host) === host ? this.partition.includes(host) : host;
+    });
     this.net.cut((a, b) => sides[a] !== sides[b], true);
   }
 
@@ -193,7 +202,7 @@ export class World extends Cluster {
   // The cluster's extension points
 
   override get machines(): readonly Host[] {
-    return [...this.list, ...this.thief.impostors];
+    return [...this.list, ...this.thief.impostors, ...this.spares];
   }
 
   /** A process reads this only once, so it includes removed hosts, which may be readmitted. */
@@ -203,6 +212,7 @@ export class World extends Cluster {
   }
 
   suitesOf(host: Host): Suites {
+    if (host instanceof Spare) return this.suites;
     const suite =
       host instanceof Impostor
         ? this.thief.suiteOf(host)
@@ -217,7 +227,7 @@ export class World extends Cluster {
   override depsOf(process: Process, deps: PartyServiceDeps): PartyServiceDeps {
     const { host } = process;
     const observe = (entry: KeyEntry): void => {
-      if (host instanceof Impostor || this.adversary.forgeries.has(entry.configHash)) return;
+      if (!this.list.includes(host) || this.adversary.forgeries.has(entry.configHash)) return;
       this.adversary.collect(entry);
       if (!this.isFaulty(host)) this.census.onApplied(host, entry.key);
     };
