@@ -20,6 +20,8 @@ const ALL = [1, 2 ** 31] as const;
 /** Seeds above a million add users to the lifecycle simulator, and purges to that of versions. */
 const LOW = [1, 1_000_001] as const;
 const HIGH = [1_000_001, 2 ** 31] as const;
+/** Only half of the later seeds of the lifecycle simulator have users. */
+const GUARDED = [1_000_001, 10_000_000] as const;
 
 export const SEARCHES: readonly Search[] = [
   { simulator: 'access', batch: 100 },
@@ -28,7 +30,7 @@ export const SEARCHES: readonly Search[] = [
   { simulator: 'keys', batch: 400 },
   { simulator: 'keys-cluster', batch: 6 },
   { simulator: 'lifecycle', batch: 60, range: LOW },
-  { simulator: 'lifecycle', batch: 60, range: HIGH },
+  { simulator: 'lifecycle', batch: 60, range: GUARDED },
   { simulator: 'roster', batch: 400 },
   { simulator: 'sessions', batch: 200 },
   { simulator: 'sessions', batch: 200, flags: ['--ecdsa'] },

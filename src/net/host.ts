@@ -13,6 +13,7 @@ import { noise } from '@chainsafe/libp2p-noise';
 import { type GossipSub, gossipsub, StrictSign } from '@libp2p/gossipsub';
 import { type Identify, identify } from '@libp2p/identify';
 import type {
+  Connection,
   ConnectionGater,
   Ed25519PrivateKey,
   PeerId as LibPeerId,
@@ -46,7 +47,7 @@ import { relayTransport } from './relay.ts';
 import { type HttpHandler, sharedPort } from './shared-port.ts';
 import { noiseCrypto } from './wire/noise-crypto.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
-import { type StreamOpener, StreamPool } from './wire/stream-pool.ts';
+import { StreamPool } from './wire/stream-pool.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
 import { withWriteCoalescing } from './wire/write-coalescing.ts';
 
@@ -295,8 +296,8 @@ function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
 ): M {
   const streams = new StreamPool(systemClock);
   const openStream = async (peer: LibPeerId, protocol: string, options?: object) => {
-    const connections = manager.getConnections(peer) as OpenConnection[];
-    const open = connections.find((c) => c.status === 'open');
+    const connections = manager.getConnections(peer) as Connection[];
+    const open = connections.find((c) => c.status === 'open' && gate.isCleared(c));
     if (open === undefined || !gate.isMember(idOf(peer))) {
       throw new BzzzError('PEER_UNREACHABLE', `${peer} is not a connected cluster member`);
     }
@@ -309,10 +310,6 @@ function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
-}
-
-interface OpenConnection extends StreamOpener {
-  readonly status: string;
 }
 
 /**

@@ -280,4 +280,5 @@ const unexpected = (what: string): BzzzError =>
 const refusedBy = (refusal: ErrorShape): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'the other host aborted the roster exchange', {
     why: `${refusal.code}: ${refusal.message}`,
+    details: { refusal: refusal.code },
   });

@@ -17,9 +17,9 @@
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
-import { compareText, equalBytes } from '../base/bytes.ts';
+import { compareText, equalBytes, taggedHashHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { EntryBody, RecoverChange } from './entry.ts';
+import type { Entry, EntryBody, RecoverChange } from './entry.ts';
 import { type RecoverArguments, recoverCommand } from './recover-command.ts';
 import type { RosterView } from './types.ts';
 
@@ -81,6 +81,42 @@ export const isConsented = (consent: Consent | undefined, body: EntryBody): bool
   body.change.kind === 'recover' &&
   equalBytes(consent.prev, body.prev) &&
   consent.voters.join() === body.change.voters.join();
+
+/** Identifies the entry that a consent allows. */
+export const consentHash = ({ prev, voters }: Consent): string =>
+  taggedHashHex('bzzz/roster/consent/1', prev, voters.join());
+
+/**
+ * A peer's roster has a validly signed recovery that this host has not accepted. Its code is
+ * RECOVERY_UNCONFIRMED, or ROSTER_FORK if this host has another entry for that epoch.
+ */
+export class RefusedRecovery extends BzzzError {
+  readonly entry: Entry;
+  /** Whether the entry has this host's signature, although the host has no record of consenting. */
+  readonly usesOwnIdentity: boolean;
+
+  constructor(
+    { code, message, why, hint, details }: BzzzError,
+    entry: Entry,
+    usesOwnIdentity: boolean,
+  ) {
+    super(code, message, {
+      details,
+      ...(why !== undefined && { why }),
+      hint: usesOwnIdentity
+        ? `it was signed with this host's identity, so shut down any restored copy of this host. Only if this host itself signed it and has an older disk since: ${hint}`
+        : hint,
+    });
+    this.entry = entry;
+    this.usesOwnIdentity = usesOwnIdentity;
+  }
+
+  /** The new voters, who all signed the entry. */
+  get voters(): readonly PeerId[] {
+    const { change } = this.entry.body;
+    return change.kind === 'recover' ? change.voters : [];
+  }
+}
 
 /** Returns the error for a recovery without consent, including the command that gives consent. */
 export function unconfirmed(

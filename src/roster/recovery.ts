@@ -111,7 +111,8 @@ export class RecoveryService {
     const wanted = recoveryBody(view, 0, voters).change.voters;
     // These members are already the voters, for example because the command was repeated. Another
     // recovery would only split the cluster. But the other hosts' rollback may have kept the voters.
-    const isOffered = String(roster.refusedRecovery?.details.voters) === wanted.join();
+    const refused = roster.refusedRecovery;
+    const isOffered = String(refused?.details.voters) === wanted.join();
     if (wanted.join() === view.voters.join() && !isOffered) {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
@@ -121,6 +122,9 @@ export class RecoveryService {
       'an operator ran `bzzz roster recover` on this host to replace the voters',
     );
     const consent = await roster.consentTo(wanted);
+    // The hosts that have completed the recovery are disconnected until this one has the entry.
+    if (refused && isConsented(consent, refused.entry.body))
+      await roster.extend([refused.entry.bytes]);
     await this.#collect();
     const open = this.pending();
     const epoch = (view.epoch + 1) as Epoch;

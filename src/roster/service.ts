@@ -34,12 +34,20 @@ import {
   signBody,
 } from './entry.ts';
 import { checkRecover } from './membership.ts';
-import { type Consent, isConsented, RESTORE_TO_REJOIN, recoveryBody } from './recovery-rules.ts';
+import {
+  type Consent,
+  consentHash,
+  isConsented,
+  RESTORE_TO_REJOIN,
+  RefusedRecovery,
+  recoveryBody,
+} from './recovery-rules.ts';
 import { planRollback, type RollbackRequest, storedChain } from './rollback.ts';
 import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter.ts';
 import {
   type LoadedRoster,
   loadRoster,
+  MAX_PAST_CONSENTS,
   type RosterSource,
   type RosterWrite,
   saveRoster,
@@ -73,6 +81,8 @@ export interface Certifier {
 
 const REMOVAL_WAIT_MS = 5_000;
 const REMOVAL_POLL_MS = 100;
+/** How long a refused recovery is reported. Its hosts offer it again at least once a minute. */
+const REFUSAL_MS = 120_000;
 
 export class RosterService {
   readonly #deps: RosterDeps;
@@ -85,11 +95,13 @@ export class RosterService {
   #certifier: Certifier | undefined;
   #refusal: (() => BzzzError) | undefined;
   readonly #writes = new SerialQueue();
-  #refused: BzzzError | undefined;
+  #pastConsents: readonly string[];
+  #refused: { readonly refusal: RefusedRecovery; readonly at: number } | undefined;
   #waiting = 0;
   #closed = false;
 
-  private constructor({ chain, signed, consent }: LoadedRoster, deps: RosterDeps) {
+  private constructor({ chain, signed, consent, pastConsents }: LoadedRoster, deps: RosterDeps) {
+    this.#pastConsents = pastConsents;
     this.#chain = chain;
     this.#signed = signed;
     this.#consent = rollbackConsent(chain) ?? consent;
@@ -159,9 +171,10 @@ export class RosterService {
     return this.#consent;
   }
 
-  /** The error for a recovery that other hosts made and the local operator has not confirmed. */
-  get refusedRecovery(): BzzzError | undefined {
-    return this.#refused;
+  /** The recovery that other hosts have recently offered, and the local operator has not accepted. */
+  get refusedRecovery(): RefusedRecovery | undefined {
+    const { refusal, at = 0 } = this.#refused ?? {};
+    return this.#deps.clock.now() - at < REFUSAL_MS ? refusal : undefined;
   }
 
   /** Subscribes to changes. If a listener throws, the error is logged. */
@@ -176,9 +189,9 @@ export class RosterService {
    * already has need not be decoded. That matters when a joining host gets the whole roster from
    * several members at once.
    * @returns the number of new entries.
-   * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; RECOVERY_UNCONFIRMED for a recovery to which
-   * the local operator has not consented, in which case the entries before the recovery are still
-   * appended.
+   * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; {@link RefusedRecovery} for a recovery to which
+   * the local operator has not consented. Unless that is a fork, the entries before the recovery are
+   * still appended.
    */
   extend(entries: readonly Uint8Array[], from?: number): Promise<number> {
     return this.#enqueue(async () => {
@@ -186,11 +199,12 @@ export class RosterService {
       try {
         return (await this.#append(decoded)).length;
       } catch (thrown) {
-        if (!(thrown instanceof BzzzError) || thrown.code !== 'RECOVERY_UNCONFIRMED') throw thrown;
-        const recovery = Number(thrown.details.epoch);
-        await this.#append(decoded.filter(({ body }) => body.epoch < recovery));
-        this.#refuseRecovery(recovery, thrown);
-        throw thrown;
+        const refusal = this.#asRefusal(thrown, decoded);
+        if (refusal === undefined) throw thrown;
+        if (refusal.code === 'RECOVERY_UNCONFIRMED')
+          await this.#append(decoded.filter(({ body }) => body.epoch < refusal.entry.body.epoch));
+        this.#refuseRecovery(refusal);
+        throw refusal;
       }
     });
   }
@@ -211,7 +225,7 @@ export class RosterService {
       const change = recoveryBody(view, time, voters).change;
       checkRecover({ ...membership, members: view.members }, genesis.policy, change);
       const consent: Consent = { voters: change.voters, prev: view.head };
-      await saveRoster(this.#deps.store, { entries: [], consent });
+      await this.#saveEndingConsent({ entries: [], consent });
       this.#consent = consent;
       return consent;
     });
@@ -273,11 +287,27 @@ export class RosterService {
   }
 
   async #switchTo(chain: Chain, rows: Pick<RosterWrite, 'rollback' | 'pending'>): Promise<void> {
-    await saveRoster(this.#deps.store, { entries: [], consent: null, ...rows });
+    await this.#saveEndingConsent({ entries: [], consent: null, ...rows });
     this.#chain = chain;
     this.#consent = rollbackConsent(chain);
     this.#refused = undefined;
     this.#notify([]);
+  }
+
+  /**
+   * Remembers the consent that a write ends. A faulty member may have kept this host's signature,
+   * and could otherwise present it as evidence of a second machine.
+   */
+  async #saveEndingConsent(write: RosterWrite): Promise<void> {
+    if (this.#consent === undefined) return saveRoster(this.#deps.store, write);
+    const pastConsents = this.#allConsents().slice(-MAX_PAST_CONSENTS);
+    await saveRoster(this.#deps.store, { ...write, pastConsents });
+    this.#pastConsents = pastConsents;
+  }
+
+  #allConsents(): readonly string[] {
+    const current = this.#consent === undefined ? [] : [consentHash(this.#consent)];
+    return [...new Set([...this.#pastConsents, ...current])];
   }
 
   #assertNoRollback(): void {
@@ -400,15 +430,30 @@ export class RosterService {
     });
   }
 
+  /** The chain throws these codes only after it has verified the signatures of the entry. */
+  #asRefusal(thrown: unknown, entries: readonly Entry[]): RefusedRecovery | undefined {
+    if (!(thrown instanceof BzzzError)) return undefined;
+    if (thrown.code !== 'RECOVERY_UNCONFIRMED' && thrown.code !== 'ROSTER_FORK') return undefined;
+    const [entry, rival] = entries.filter(({ body }) => body.epoch === thrown.details.epoch);
+    if (rival !== undefined || entry?.body.change.kind !== 'recover') return undefined;
+    const { voters } = entry.body.change;
+    const hasConsented = this.#allConsents().includes(
+      consentHash({ prev: entry.body.prev, voters }),
+    );
+    return new RefusedRecovery(thrown, entry, voters.includes(this.self) && !hasConsented);
+  }
+
   /**
    * Records that a recovery was refused. Logs only once per recovery, because peers offer the entry
    * again in every roster sync.
    */
-  #refuseRecovery(epoch: number, refusal: BzzzError): void {
-    if (this.#refused?.details.epoch === epoch) return;
-    this.#refused = refusal;
-    const { message, why, hint } = refusal;
-    this.#deps.log.warn({ epoch, why, hint }, `ignored roster recovery: ${message}`);
+  #refuseRecovery(refusal: RefusedRecovery): void {
+    const { clock, log } = this.#deps;
+    const { epoch } = refusal.entry.body;
+    const isKnown = this.#refused?.refusal.entry.body.epoch === epoch;
+    this.#refused = { refusal, at: clock.now() };
+    const { code, message, why, hint } = refusal;
+    if (!isKnown) log.warn({ epoch, code, why, hint }, `ignored roster recovery: ${message}`);
   }
 
   async #append(entries: readonly Entry[], signed?: Entry): Promise<readonly Entry[]> {
@@ -417,7 +462,7 @@ export class RosterService {
     const trusted = this.#trustedEpoch;
     const { chain, added, dropped } = extendWithRollback(before, entries, consented, trusted);
     if (added.length === 0) return added;
-    await saveRoster(this.#deps.store, {
+    await this.#saveEndingConsent({
       entries: added,
       drop: dropped,
       ...(signed === undefined ? {} : { signed }),

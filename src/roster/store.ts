@@ -11,6 +11,7 @@
  * | entry/<epoch> | an entry; the epoch is padded to ten digits so that keys sort       |
  * | signed        | the last entry that this node signed as the sole voter              |
  * | consent       | the recovery to which the operator has consented: {voters, prev}    |
+ * | past-consents | hashes of earlier consents, whose signatures may still be in use    |
  * | rollback      | the last completed rollback (rollback.ts)                           |
  * | rolling-back  | the pending rollback. The entries that it undoes are still stored   |
  * @module
@@ -45,6 +46,8 @@ const consentSchema = z.strictObject({
   prev: rosterField.hash,
 });
 const CONSENT_BYTES = 2_048;
+export const MAX_PAST_CONSENTS = 64;
+const pastConsentsSchema = z.array(field.hash<string>()).max(MAX_PAST_CONSENTS);
 const hosts = z.array(field.peerId).max(LIMITS.rosterMembers);
 const rollbackSchema = z.strictObject({
   epoch: field.epoch,
@@ -75,6 +78,7 @@ export interface LoadedRoster {
   /** The last entry that this node signed. It may not be in the chain yet. */
   readonly signed: Entry | undefined;
   readonly consent: Consent | undefined;
+  readonly pastConsents: readonly string[];
 }
 
 /** One atomic write. */
@@ -86,6 +90,7 @@ export interface RosterWrite {
   readonly drop?: readonly Epoch[];
   /** null deletes the stored consent. */
   readonly consent?: Consent | null;
+  readonly pastConsents?: readonly string[];
   readonly rollback?: Rollback | undefined;
   /** null deletes the pending rollback. */
   readonly pending?: Rollback | null;
@@ -121,7 +126,11 @@ export async function loadRoster(store: KeyValue, source: RosterSource): Promise
   if (pending !== undefined) chain = resumeRollback(chain, pending, source.checkpoint);
   const signedBytes = await store.get('signed');
   const signed = signedBytes && stored('signed', () => decodeEntry(genesis.clusterId, signedBytes));
-  return { chain, signed, consent: await storedConsent(store) };
+  const past = await store.get('past-consents');
+  const pastConsents = past
+    ? stored('past-consents', () => decode('consents', pastConsentsSchema, past, ROLLBACK_BYTES))
+    : [];
+  return { chain, signed, consent: await storedConsent(store), pastConsents };
 }
 
 /** An excluded host rejoins with an invitation from the new branch, which replaces the checkpoint. */
@@ -137,7 +146,16 @@ function resumeRollback(stored: Chain, pending: Rollback, invited: Checkpoint | 
  * @throws DISK_FAILED, in which case nothing was written.
  */
 export async function saveRoster(store: KeyValue, write: RosterWrite): Promise<void> {
-  const { entries, signed, drop = [], consent, rollback, pending, checkpoint } = write;
+  const {
+    entries,
+    signed,
+    drop = [],
+    consent,
+    pastConsents,
+    rollback,
+    pending,
+    checkpoint,
+  } = write;
   const ops: KeyValueOp[] = drop.map((epoch) => ({ type: 'del', key: entryKey(epoch) }));
   for (const entry of entries) {
     ops.push({ type: 'put', key: entryKey(entry.body.epoch), value: entry.bytes });
@@ -145,6 +163,7 @@ export async function saveRoster(store: KeyValue, write: RosterWrite): Promise<v
   const rows = {
     signed: signed === null ? null : signed?.bytes,
     consent: consent && encode(consent),
+    'past-consents': pastConsents && encode(pastConsents),
     rollback: rollback && encode(rollback),
     'rolling-back': pending && encode(pending),
     checkpoint: checkpoint && encode(checkpoint),

@@ -125,6 +125,11 @@ export const METRICS: readonly MetricDefinition[] = [
     ({ network }) => network.peers().filter(({ connected }) => !connected).length,
   ),
   gauge(
+    'identities_copied',
+    'Number of hosts, including this one, whose identity a second machine has used within two minutes',
+    ({ network }) => network.duplicateIdentities.confirmed().length,
+  ),
+  gauge(
     'peers_unready',
     'Number of connected hosts that report that they are not ready',
     ({ network }) =>

@@ -16,6 +16,7 @@ import type { Advice } from '../net/diagnostics/types.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
 import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
+import { OLDER_DISK_MS } from '../node/records/disk-rollbacks.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import { type AccessFacts, accessFacts } from './access-facts.ts';
 import { caProblemsOf } from './ca-facts.ts';
@@ -38,6 +39,8 @@ export interface RiskHost {
    * not been demoted since.
    */
   readonly hasOlderDisk: boolean;
+  /** Whether a second machine is using the host's identity. */
+  readonly isCopied?: boolean;
   /** The backup problem that another host announces, if any. */
   readonly backup: BackupGap | undefined;
 }
@@ -110,7 +113,10 @@ export function riskFacts(node: Node): RiskFacts {
   const { roster, network, party, backups, records } = node;
   const peers = network.peers();
   const names = network.names.list();
-  const olderDisks = records.diskRollbacks.list();
+  const copied = network.duplicateIdentities.confirmed();
+  // A copy has an older disk than its original, and the report of that outlasts the copy.
+  const wereCopied = network.duplicateIdentities.confirmed(2 * OLDER_DISK_MS);
+  const olderDisks = records.diskRollbacks.list().filter((peer) => !wereCopied.includes(peer));
   const member = (peerId: PeerId) => ({
     peerId,
     name: shortNameOf(names, peerId),
@@ -118,6 +124,7 @@ export function riskFacts(node: Node): RiskFacts {
     isVoter: roster.view.voters.includes(peerId),
     isTooOld: network.versions.isRefused(peerId),
     hasOlderDisk: olderDisks.includes(peerId),
+    isCopied: copied.includes(peerId),
   });
   const self: RiskHost = {
     ...member(roster.self),

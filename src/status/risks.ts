@@ -10,6 +10,7 @@
 import { counted } from '../base/counted.ts';
 import type { CaProblem } from '../ca/health.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
+import { copiedIdentityAdvice } from '../net/duplicate-identities.ts';
 import { majority } from '../roster/entry.ts';
 import { accessRisks } from './access-risks.ts';
 import { keyRisks, keysAtRisk } from './key-risks.ts';
@@ -33,7 +34,13 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   const ofCas = shownCaProblems(facts).map(
     ({ kind, text, remedy }): Risk => ({ id: `ca-${kind}`, text, remedy }),
   );
-  return [...accessRisks(facts), ...distinct, ...refreshRisks(facts), ...ofCas];
+  return [
+    ...identityRisks(facts),
+    ...accessRisks(facts),
+    ...distinct,
+    ...refreshRisks(facts),
+    ...ofCas,
+  ];
 }
 
 export const shownCaProblems = (facts: RiskFacts): readonly CaProblem[] =>
@@ -66,6 +73,14 @@ export function refreshRisks(facts: RiskFacts): readonly Risk[] {
   ];
 }
 
+export function identityRisks({ hosts }: RiskFacts): readonly Risk[] {
+  const copied = hosts.flatMap(({ isCopied, isSelf, name }) =>
+    isCopied ? { name: isSelf ? 'this host' : name } : [],
+  );
+  if (copied.length === 0) return [];
+  return [{ id: 'identity-copied', ...copiedIdentityAdvice(listNames(copied)) }];
+}
+
 function downHosts({ hosts }: RiskFacts): readonly Risk[] {
   const down = hosts.filter(({ isDown, isTooOld }) => isDown && !isTooOld);
   if (down.length === 0) return [];
@@ -83,7 +98,9 @@ function restoredHosts({ hosts }: RiskFacts): readonly Risk[] {
   const voters = hosts.filter(({ isVoter }) => isVoter);
   const voting = voters.filter(({ restored }) => restored === undefined);
   const canElect = voting.length >= majority(voters.length);
-  return hosts.flatMap(({ name, isSelf, isVoter, restored, hasOlderDisk }): readonly Risk[] => {
+  // The announcements of a copy say nothing about its original.
+  const single = hosts.filter(({ isCopied, isSelf }) => isSelf || !isCopied);
+  return single.flatMap(({ name, isSelf, isVoter, restored, hasOlderDisk }): readonly Risk[] => {
     const host = isSelf ? 'this host' : name;
     const older = `${host} is running from an older copy of its disk`;
     const demote = `run \`bzzz roster demote ${name}\` on another voter`;

@@ -29,7 +29,7 @@ it.each([
     clock,
     log: quietLogger,
     host,
-    gate: { connected: () => {}, membershipChanged: () => {} },
+    gate: { isCleared: () => false, membershipChanged: () => {} },
     versions: { check: async () => 'accepted' },
     roster: { view: () => view, ready: () => true, onChange: () => () => {}, exchange },
   } as unknown as AdmissionDeps);

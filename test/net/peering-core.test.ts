@@ -215,3 +215,31 @@ describe('stepPeering', () => {
     );
   });
 });
+
+describe('a connection that ends with a refused roster', () => {
+  /** Counts the dials in a minute during which `each` runs every 100 ms. */
+  function dialsWith(world: World, each: () => void): number {
+    world.input({ type: 'want', keys: ['a'] });
+    for (let ms = 0; ms < 60_000; ms += 100) {
+      each();
+      world.run(100);
+    }
+    return world.dials.length;
+  }
+
+  it('is redialled with back-off', () => {
+    const world = new World();
+    world.up.add('a');
+    const refuse = () => world.input({ type: 'lost', key: 'a', refused: 'outbound' });
+    expect(dialsWith(world, refuse)).toBeLessThan(12);
+  });
+
+  it('does not keep this host from dialling the original if a copy opens it again and again', () => {
+    const world = new World();
+    const connect = (): void => {
+      world.input({ type: 'connected', key: 'a' });
+      world.input({ type: 'lost', key: 'a', refused: 'inbound' });
+    };
+    expect(dialsWith(world, connect)).toBeGreaterThan(3);
+  });
+});

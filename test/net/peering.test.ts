@@ -35,6 +35,8 @@ it('increases the timeout of a slow relayed dial on each attempt', async () => {
     settings: testSettings(),
     jitter: () => 0,
     isJoining: () => false,
+    isCleared: () => true,
+    wasRefused: () => false,
     roster: () => view as unknown as RosterView,
     addrs: () => ({ proven: [], claimed: [] }),
     relayAddresses: () => [`/p2p/${relay}/p2p-circuit/p2p/${far}`],
@@ -85,6 +87,8 @@ it.each([
     roster: () => ({ members: new Map([[peer, {}]]), statusOf: () => 'member' }),
     addrs: () => ({ proven: ['/ip4/192.0.2.1/tcp/4750'], claimed: [] }),
     isOwn: () => false,
+    isCleared: () => true,
+    wasRefused: () => false,
   } as unknown as PeeringDeps);
   await peering.start();
   connect('direct');

@@ -1,10 +1,20 @@
 /** The refusal of releases before 0.4, and what a host knows about the tags of its peers. */
+
 import type { Connection } from '@libp2p/interface';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { VersionCheck, type VersionCheckDeps } from '../../src/net/members/version-check.ts';
+import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { quietLogger, testClock } from '../support/world.ts';
-import { bootstrapPeerOf, genesisOf, meshed, sleep, TestNetwork, until } from './support.ts';
+import {
+  bootstrapPeerOf,
+  genesisOf,
+  meshed,
+  rawStream,
+  sleep,
+  TestNetwork,
+  until,
+} from './support.ts';
 
 function setup(version: string) {
   const clock = testClock();
@@ -83,7 +93,10 @@ async function network() {
 it('exchanges nothing with an old member until it is upgraded', async () => {
   const { lab, chain, ada, bootstrapPeers } = await network();
   const old = await lab.start('ben', chain, { bootstrapPeers, version: '0.3.0' });
-  await until('a rejected stream', () => ada.network.gate.refused > 0 || meshed([ada, old]));
+  await until('the refusal', () => ada.network.versions.isRefused(old.peerId));
+  // Old releases open their streams without waiting for the roster exchange.
+  await rawStream(old.network.host, ada, protocolNames(ada.roster.view.tag).direct);
+  await until('a rejected stream', () => ada.network.gate.refused > 0);
   expect(ada.network.direct.framesReceived).toBe(0);
   expect(ada.events).toEqual([]);
   await old.network.stop();

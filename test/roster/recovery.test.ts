@@ -171,6 +171,45 @@ describe('a host', () => {
     expect(lines.join()).toContain(`roster recover --voters ${eve.peerId}`);
   });
 
+  test.each([
+    ['next entry', four, 'RECOVERY_UNCONFIRMED'],
+    ['fork', extendChain(four, [entryAfter(four, admit(fay))]).chain, 'ROSTER_FORK'],
+  ])('notices its own signature on a recovery that is a %s', async (_, chain, code) => {
+    const refusalOn = async (host: Signer, { bytes } = good) => {
+      const { roster } = await openNode(host, { entries: bytesOf(chain) });
+      await refusalOf(roster.extend([bytes]));
+      return roster.refusedRecovery;
+    };
+    expect(await refusalOn(ben)).toMatchObject({ code, usesOwnIdentity: true });
+    expect(await refusalOn(dov)).toMatchObject({ code, usesOwnIdentity: false });
+    expect(await refusalOn(ben, recoveryAfter(four, [ben, cyd], { by: [cyd] }))).toBeUndefined();
+  });
+
+  test('does not mistake its signature under an earlier consent for a second machine', async () => {
+    const { roster, disk } = await openNode(ben, { entries: bytesOf(four) });
+    await roster.consentTo(ids(ben, cyd));
+    await roster.consentTo(ids(ben, dov));
+    const { roster: again } = await openNode(ben, { disk, genesis: null });
+    expect(await refusalOf(again.extend([good.bytes]))).toMatchObject({ usesOwnIdentity: false });
+  });
+
+  test('stops reporting a recovery that is no longer offered', async () => {
+    const { roster, clock } = await openNode(dov, { entries: bytesOf(four) });
+    await refusalOf(roster.extend([good.bytes]));
+    clock.advance(119_000);
+    expect(roster.refusedRecovery).toBeDefined();
+    clock.advance(1_000);
+    expect(roster.refusedRecovery).toBeUndefined();
+  });
+
+  test('accepts a recovery that it has refused, without a connection to its voters', async () => {
+    const { roster, recovery } = await new Hosts().up(dov);
+    await refusalOf(roster.extend([good.bytes]));
+    expect((await recovery.recover(ids(ben, cyd))).state).toBe('done');
+    expect(roster.view.voters).toEqual(ids(ben, cyd));
+    await recovery.stop();
+  });
+
   test('appends the entries before a recovery that lacks consent', async () => {
     const { roster } = await openNode(eve, { entries: bytesOf(four).slice(0, 2) });
     expect((await refusalOf(roster.extend(bytesOf(later)))).code).toBe('RECOVERY_UNCONFIRMED');

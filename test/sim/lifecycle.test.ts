@@ -16,8 +16,11 @@ it('protected keys also withstand a thief and the loss of all shares for 80 seed
 it('guarded keys also withstand forged and replayed evidence for 20 seeds', () =>
   lifecycleHolds({ from: 1_000_071, seeds: 20 }, ['forged requests']));
 
-it('K11: holders keep their key after restored copies of them have recovered it', async () => {
-  const { output } = await simulate('lifecycle', ['--seeds', '1', '--from', '8']);
+it.each([
+  ['a recovery', '8'],
+  ['the bare link of a refresh after a recovery', '31000361'],
+])('K11: holders keep their key when restored copies of them send %s', async (_, seed) => {
+  const { output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
   expect(output).toMatch(/ 1 rehearsals, .* 0 violations/);
 });
 

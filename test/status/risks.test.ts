@@ -227,6 +227,20 @@ describe('a restored voter', () => {
     expect(remedies({ cellar: { isVoter: false }, shed: restored })).toEqual([recover]);
   });
 
+  it('is not advised to be demoted if it is a copy that runs beside its original', () => {
+    const hosts = {
+      attic: { isCopied: true },
+      shed: { isCopied: true, restored: 'voter' },
+    } as const;
+    expect(risks({ hosts })).toEqual([
+      {
+        id: 'identity-copied',
+        text: expect.stringContaining('another machine is using the identity of this host, shed'),
+        remedy: expect.stringContaining('shut down the copy'),
+      },
+    ]);
+  });
+
   it('needs no restart if only its data directory was rolled back', () => {
     expect(remedies({ shed: { hasOlderDisk: true } })).toEqual([
       'run `bzzz roster demote shed` on another voter',

@@ -33,7 +33,12 @@ export interface SnapshotKey {
 export type CheckedHostSeal = HostSeal &
   ReturnType<HostSealCheck['of']> & { readonly isOutdated: boolean };
 
-const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
+const OWN_ROWS: readonly string[] = [
+  'roster/signed',
+  'roster/consent',
+  'roster/past-consents',
+  `network/${HOST_NAME_ROW}`,
+];
 
 /**
  * Whether a row is a host's roster vote, recovery consent or name, which other hosts must not

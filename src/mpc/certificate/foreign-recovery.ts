@@ -22,12 +22,14 @@ interface Deps extends HistoryDeps {
 /**
  * Removes a recovery that names this host but ran without it, and the links and changes that follow.
  * Other links that it has no record of are kept, because a rolled-back disk must catch up with them.
- * @returns `evidence` itself if it has no such recovery.
+ * @param isComplete false for a session's bare result, which does not show what preceded it.
+ * @returns `evidence` itself if nothing is removed.
  * @throws BAD_MESSAGE.
  */
 export async function withoutForeignRecovery(
   known: KeyHistory,
   evidence: ParsedCertificate,
+  isComplete: boolean,
   deps: Deps,
 ): Promise<ParsedCertificate> {
   const namesSelf = (holders: Pick<KeyConfig, 'parties'>): boolean =>
@@ -57,5 +59,5 @@ export async function withoutForeignRecovery(
   const at = evidence.changes.findIndex(isForeignChange);
   if (at >= 0) return { links, changes: evidence.changes.slice(0, at) };
   const isRecovery = foreign.some(({ signed }) => hasFlag(signed.proposal, 'recover'));
-  return isRecovery ? { ...evidence, links } : evidence;
+  return isRecovery || !isComplete ? { ...evidence, links } : evidence;
 }

@@ -194,6 +194,7 @@ export interface Advice {
 export interface Risk extends Advice {
   /** The id of the corresponding finding. */
   readonly id:
+    | 'identity-copied'
     | 'member-away'
     | 'key-cannot-sign'
     | 'key-share'

@@ -10,6 +10,11 @@
  * | non-member | identify, roster exchange, join | for `nonMemberMs`, unless evicted earlier |
  * | removed | identify, roster exchange | for `REMOVED_MS`, to learn of its removal |
  * | old release (version-check.ts) | identify | for up to 30 s |
+ * | has a recovery that this host has not accepted | identify, roster exchange | until the exchange shows it |
+ *
+ * A restored copy of a member has the member's identity, so the last rule applies per connection.
+ * None is used before an exchange on it has *cleared* it. A copy therefore neither displaces the
+ * original nor passes on any state.
  *
  * The status value for a non-member is `stranger`, which is its wire name.
  * @module
@@ -25,6 +30,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { graceMs } from '../../base/overload.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
+import { RefusedRecovery } from '../../roster/recovery-rules.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
 import { batchingMs } from '../common/batching.ts';
 import { idOf, openConnections, type ProtocolHost } from '../common/connections.ts';
@@ -50,6 +56,8 @@ export interface AdmissionDeps extends NetEnv {
   readonly gate: MemberGate;
   readonly roster: RosterPort;
   readonly versions: Pick<VersionCheck, 'check'>;
+  /** Called when a second machine, at the other end of `connection`, has used an identity. */
+  readonly onCopy: (identity: PeerId, connection: Connection) => void;
 }
 
 /** The state of a connected peer. Times are monotonic, in ms. */
@@ -88,7 +96,7 @@ const PUSH_MS = 20;
 const FRESH_MS = 1_000;
 /**
  * The side that dialled starts the exchange. If it has not done so after this long, the side that
- * accepted the connection starts it.
+ * accepted the connection starts it. An exchange without a result is repeated at this interval.
  */
 const DIALLER_MS = 2_000;
 
@@ -105,6 +113,20 @@ function shareOf(voter: PeerId, { members, voters }: RosterView): readonly PeerI
   return [...voters.filter((peer) => peer !== voter), ...share];
 }
 
+function close(connection: Connection): void {
+  connection
+    .close({ signal: AbortSignal.timeout(250) })
+    .catch((error: unknown) => connection.abort(toBzzzError(error)));
+}
+
+/** Whether an exchange failed before it could compare the rosters. CONFLICT is a full write queue. */
+function isInconclusive(thrown: unknown): boolean {
+  // Every release serves the exchange. A peer that does not could equally lie about its roster.
+  if (thrown instanceof Error && thrown.name === 'UnsupportedProtocolError') return false;
+  const { code } = toBzzzError(thrown, 'PEER_UNREACHABLE');
+  return ['PEER_UNREACHABLE', 'TIMEOUT', 'CONFLICT', 'INTERRUPTED'].includes(code);
+}
+
 export class Admission implements MembershipCheck {
   readonly #options: Required<AdmissionOptions>;
   readonly #deps: AdmissionDeps;
@@ -115,6 +137,10 @@ export class Admission implements MembershipCheck {
    * The last roster fork (two rosters with conflicting histories) that was logged for each peer.
    */
   readonly #forks = new BoundedMap<PeerId, string>(LIMITS.rosterMembers);
+  /** The connections on which one side has refused the other's roster. */
+  readonly #refused = new WeakSet<Connection>();
+  /** The connections on which an exchange has been attempted. */
+  readonly #tried = new WeakSet<Connection>();
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
   #unsubscribe: (() => void) | undefined;
@@ -142,7 +168,10 @@ export class Admission implements MembershipCheck {
     const serve = async (stream: Stream, connection: Connection): Promise<void> => {
       const state = this.#stateOf(idOf(connection.remotePeer));
       if ((await versions.check(connection)) === 'accepted')
-        await this.#serveExchange(state, stream);
+        await this.#track(
+          state,
+          this.#runExchange(state, connection, async () => stream),
+        );
       else stream.abort(new BzzzError('NOT_SUPPORTED', `${state.peer} failed the version check`));
     };
     await host.handle(this.#options.protocol, serve, {
@@ -176,20 +205,23 @@ export class Admission implements MembershipCheck {
     return isSelfMember ? 'member' : 'stranger';
   }
 
-  async settledStatus(peer: PeerId): Promise<MemberStatus> {
-    const { clock } = this.#deps;
+  async settledStatus(connection: Connection): Promise<MemberStatus> {
+    const { clock, gate } = this.#deps;
+    const peer = idOf(connection.remotePeer);
     await this.#peers.get(peer)?.checked;
     const deadline = clock.now() + SETTLE_MS;
     for (;;) {
-      const status = this.status(peer);
+      const isOpen = connection.status === 'open';
+      const isCleared = isOpen && gate.isCleared(connection);
+      const status = isCleared ? this.status(peer) : 'stranger';
       const state = this.#peers.get(peer);
       const left = deadline - clock.now();
-      if (status === 'member' || state?.isSupported !== true || left <= 0) return status;
+      if (status === 'member' || state?.isSupported !== true || !isOpen || left <= 0) return status;
       // Start an exchange, unless this node is still joining. A joining node waits instead, because
       // a member's streams may arrive before the roster entry that admits this node.
       if (state.running === 0 && !this.#awaitsAdmission(peer)) {
         const recent = state.last !== undefined && clock.now() - state.last < FRESH_MS;
-        if (recent || this.#stopped) return status;
+        if ((recent && this.#tried.has(connection)) || this.#stopped) return status;
         void this.exchange(peer);
       }
       await this.#waitForChange(state, left);
@@ -211,11 +243,12 @@ export class Admission implements MembershipCheck {
       state.again = true;
       return state.own;
     }
-    state.running++;
-    state.own = this.#startExchange(state).finally(() => {
-      state.running--;
+    const { host, gate } = this.#deps;
+    const open = openConnections(host, peer);
+    const inUse = open.find((connection) => gate.isCleared(connection));
+    const chosen = open.filter((connection) => connection === inUse || !gate.isCleared(connection));
+    state.own = Promise.all(chosen.map((one) => this.#startExchange(state, one))).then(() => {
       state.own = undefined;
-      this.#ended(state);
       if (!state.again) return;
       state.again = false;
       void this.exchange(peer);
@@ -223,16 +256,17 @@ export class Admission implements MembershipCheck {
     return state.own;
   }
 
+  /** Whether a connection was closed, or may be closed, because of a recovery or a fork. */
+  wasRefused(connection: Connection): boolean {
+    return this.#refused.has(connection);
+  }
+
   /** Closes every connection to a peer. */
   disconnect(peer: PeerId, reason: string): void {
     const connections = this.#deps.host.getConnections(peerIdFromString(peer));
     if (connections.length === 0) return;
     this.#deps.log.info({ peer, reason }, 'disconnected host');
-    for (const connection of connections) {
-      connection
-        .close({ signal: AbortSignal.timeout(250) })
-        .catch((error: unknown) => connection.abort(toBzzzError(error)));
-    }
+    for (const connection of connections) close(connection);
   }
 
   // -- connections
@@ -240,15 +274,18 @@ export class Admission implements MembershipCheck {
   #opened(connection: Connection): void {
     const state = this.#stateOf(idOf(connection.remotePeer));
     state.checked = this.#checkVersion(state, connection);
-    this.#deps.gate.connected(connection);
     this.#scheduleExpiry(state);
     this.#enforceLimits(connection, state.peer);
-    if (connection.direction === 'outbound') {
-      void this.exchange(state.peer);
-      return;
-    }
-    this.#deps.clock.after(DIALLER_MS, () => {
-      if (state.last === undefined && state.running === 0) void this.exchange(state.peer);
+    if (connection.direction === 'outbound') void this.exchange(state.peer);
+    this.#exchangeUntilCleared(state, connection);
+  }
+
+  #exchangeUntilCleared(state: PeerState, connection: Connection): void {
+    const { clock, gate } = this.#deps;
+    clock.after(DIALLER_MS, () => {
+      if (this.#stopped || connection.status !== 'open' || gate.isCleared(connection)) return;
+      if (state.running === 0) void this.exchange(state.peer);
+      this.#exchangeUntilCleared(state, connection);
     });
   }
 
@@ -324,49 +361,86 @@ export class Admission implements MembershipCheck {
 
   // -- roster exchange
 
-  async #startExchange(state: PeerState): Promise<void> {
-    const { host, versions } = this.#deps;
-    try {
-      const [connection] = openConnections(host, state.peer);
-      if (connection === undefined || (await versions.check(connection)) !== 'accepted') return;
-      const signal = AbortSignal.timeout(EXCHANGE_MS + graceMs(this.#deps.clock));
-      const stream = await connection.newStream(this.#options.protocol, { signal });
-      await this.#runExchange(state, stream);
-    } catch (thrown) {
-      this.#failed(state, thrown);
-    }
+  /** @returns whether the rosters are now equal. */
+  #startExchange(state: PeerState, connection: Connection): Promise<boolean> {
+    const { versions, clock } = this.#deps;
+    const open = (): Promise<Stream> => {
+      const signal = AbortSignal.timeout(EXCHANGE_MS + graceMs(clock));
+      return connection.newStream(this.#options.protocol, { signal });
+    };
+    const run = async (): Promise<boolean> =>
+      (await versions.check(connection)) === 'accepted' &&
+      this.#runExchange(state, connection, open);
+    this.#tried.add(connection);
+    return this.#track(state, run());
   }
 
-  /** Serves an exchange that the peer started. */
-  async #serveExchange(state: PeerState, stream: Stream): Promise<void> {
+  async #track(state: PeerState, exchange: Promise<boolean>): Promise<boolean> {
     state.running++;
     try {
-      await this.#runExchange(state, stream);
-    } catch (thrown) {
-      this.#failed(state, thrown);
+      return await exchange;
     } finally {
       state.running--;
       this.#ended(state);
     }
   }
 
-  async #runExchange(state: PeerState, stream: Stream): Promise<void> {
+  /** Runs either side of an exchange, and decides on the connection. Never rejects. */
+  async #runExchange(
+    state: PeerState,
+    connection: Connection,
+    open: () => Promise<Stream>,
+  ): Promise<boolean> {
     const timeoutMs = EXCHANGE_MS + graceMs(this.#deps.clock);
-    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: timeoutMs });
+    let frames: ReturnType<typeof frameStream> | undefined;
     try {
+      frames = frameStream(await open(), { maxBytes: LIMITS.rosterFrameBytes, stepMs: timeoutMs });
       await this.#deps.roster.exchange(frames, state.peer, timeoutMs);
+      this.#refused.delete(connection);
+      this.#clear(state, connection);
       await frames.close();
+      return true;
     } catch (thrown) {
-      frames.abort(toBzzzError(thrown));
-      throw thrown;
+      frames?.abort(toBzzzError(thrown));
+      if (thrown instanceof RefusedRecovery) this.#refuse(state, connection, thrown);
+      else this.#failed(state, connection, thrown);
+      return false;
     }
   }
 
-  #failed(state: PeerState, thrown: unknown): void {
+  #clear(state: PeerState, connection: Connection): void {
+    const { gate } = this.#deps;
+    if (connection.status !== 'open' || gate.isCleared(connection)) return;
+    gate.connected(connection);
+    this.#wake(state);
+  }
+
+  #refuse(state: PeerState, connection: Connection, refusal: RefusedRecovery): void {
+    const { host, log, onCopy } = this.#deps;
+    const { peer } = state;
+    if (connection.status !== 'open') return;
+    log.debug({ peer, code: refusal.code }, 'disconnected host because of its roster recovery');
+    this.#refused.add(connection);
+    close(connection);
+    if (refusal.usesOwnIdentity) onCopy(this.#options.self, connection);
+    // Another connection leads to the same process, which is then refused too, or to a second one.
+    for (const other of openConnections(host, peer).filter((one) => one !== connection)) {
+      void this.#startExchange(state, other).then((isEqual) => {
+        // The owner may have accepted the recovery in the meantime.
+        const { recoveries } = this.#deps.roster.view();
+        if (isEqual && !recoveries.includes(refusal.entry.body.epoch)) onCopy(peer, connection);
+      });
+    }
+  }
+
+  #failed(state: PeerState, connection: Connection, thrown: unknown): void {
     const { code, message, details } = toBzzzError(thrown, 'PEER_UNREACHABLE');
     const fields = { peer: state.peer, code, message, details };
+    const isUnconfirmed = details.refusal === 'RECOVERY_UNCONFIRMED';
+    if (isUnconfirmed || code === 'ROSTER_FORK') this.#refused.add(connection);
+    if (!isInconclusive(thrown)) this.#clear(state, connection);
     if (code === 'ROSTER_FORK') this.#forked(state.peer, message, fields);
-    else if (code === 'BAD_MESSAGE')
+    else if (code === 'BAD_MESSAGE' && !isUnconfirmed)
       this.#deps.log.warn(
         fields,
         'received an invalid roster exchange message from host; retrying',

@@ -1,7 +1,8 @@
 /**
  * Restricts kad-dht, gossipsub and our own protocols to cluster members. The gate resets streams
  * from non-members and reports only members to the services' topologies. `Admission` decides who is
- * a member, after the two peers have exchanged their rosters (signed member lists). A sweep
+ * a member, after the two peers have exchanged their rosters (signed member lists). It does so on
+ * each connection, and the gate uses no connection before that. A sweep
  * reports a member to the topologies again if its connection is new or a service has lost it, so that
  * the services replace broken streams.
  *
@@ -78,6 +79,10 @@ export class MemberGate {
   readonly #extraSweeps = new Set<Cancel>();
   /** One open connection to each connected peer, member or not. */
   readonly #connections = new Map<PeerId, Connection>();
+  /** The connections that have been passed to {@link connected}. */
+  readonly #cleared = new WeakSet<Connection>();
+  /** libp2p's reports of the other connections, which are handled once those are cleared. */
+  readonly #deferred = new WeakMap<Connection, readonly (() => void)[]>();
   /** Each peer's connection id at the last sweep. */
   readonly #swept = new Map<PeerId, string>();
   /** For each peer that changed recently, the number of sweeps that must still report it. */
@@ -120,6 +125,11 @@ export class MemberGate {
     return this.#membership?.status(peer) === 'member';
   }
 
+  /** Whether the roster exchange has shown that a connection may be used, if its peer is a member. */
+  isCleared(connection: Connection): boolean {
+    return this.#cleared.has(connection);
+  }
+
   /**
    * Wraps a stream handler so that it runs only for members. If a roster exchange with the peer is
    * in progress, the stream waits for its result.
@@ -127,7 +137,7 @@ export class MemberGate {
   guard(handler: StreamHandler): StreamHandler {
     return async (stream: Stream, connection: Connection): Promise<void> => {
       const peer = idOf(connection.remotePeer);
-      const status = (await this.#membership?.settledStatus(peer)) ?? 'stranger';
+      const status = (await this.#membership?.settledStatus(connection)) ?? 'stranger';
       if (stream.status !== 'open') return;
       if (status === 'member') {
         await handler(stream, connection);
@@ -177,7 +187,7 @@ export class MemberGate {
 
   /**
    * Wraps a topology so that it sees only members.
-   * @param immediate if true, the gate itself reports connections as soon as they open. Otherwise,
+   * @param immediate if true, the gate itself reports connections as soon as they are cleared. Otherwise,
    * the caller must register the returned topology with libp2p, which reports them after identify.
    */
   topology(inner: Topology, immediate = false): Topology {
@@ -191,8 +201,12 @@ export class MemberGate {
     return {
       notifyOnLimitedConnection: inner.notifyOnLimitedConnection ?? false,
       onConnect: (peer, connection) => {
-        guarded.candidates.set(idOf(peer), connection);
-        if (this.isMember(idOf(peer))) this.#reportConnect(guarded, idOf(peer));
+        const report = (): void => {
+          guarded.candidates.set(idOf(peer), connection);
+          if (this.isMember(idOf(peer))) this.#reportConnect(guarded, idOf(peer));
+        };
+        if (this.isCleared(connection)) report();
+        else this.#deferred.set(connection, [...(this.#deferred.get(connection) ?? []), report]);
       },
       onDisconnect: (peer) => {
         guarded.candidates.delete(idOf(peer));
@@ -201,9 +215,12 @@ export class MemberGate {
     };
   }
 
-  /** Call when a connection opens. */
+  /** Call when the roster exchange has cleared a new connection. */
   connected(connection: Connection): void {
     const peer = idOf(connection.remotePeer);
+    this.#cleared.add(connection);
+    for (const report of this.#deferred.get(connection) ?? []) report();
+    this.#deferred.delete(connection);
     this.#changed.set(peer, SWEEPS_AFTER_CHANGE);
     const known = this.#connections.get(peer);
     if (known?.status === 'open') return;
@@ -232,9 +249,12 @@ export class MemberGate {
    * remaining connection to the topologies itself.
    */
   closed(closed: Connection, remaining: readonly Connection[]): void {
+    if (!this.isCleared(closed)) return;
     const peer = idOf(closed.remotePeer);
     this.#changed.set(peer, SWEEPS_AFTER_CHANGE);
-    const next = remaining.find((c) => c.id !== closed.id && c.status === 'open');
+    const next = remaining.find(
+      (c) => c.id !== closed.id && c.status === 'open' && this.isCleared(c),
+    );
     if (next === undefined) this.#lost(peer, closed);
     else this.#connections.set(peer, next);
     for (const guarded of this.#guarded) {

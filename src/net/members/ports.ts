@@ -4,6 +4,7 @@
  * hash-linked entries.
  * @module
  */
+import type { Connection } from '@libp2p/interface';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
@@ -29,7 +30,7 @@ export interface RosterPort {
   onChange(listener: () => void): () => void;
   /**
    * Compares chains with a peer and extends the shorter one. Both sides call this.
-   * @throws ROSTER_FORK, BAD_MESSAGE, TIMEOUT, PEER_UNREACHABLE.
+   * @throws `RefusedRecovery`, ROSTER_FORK, BAD_MESSAGE, TIMEOUT, PEER_UNREACHABLE.
    */
   exchange(stream: FrameStream, remote: PeerId, timeoutMs: number): Promise<void>;
   /** Admits or refuses a joining host. Never rejects. */
@@ -67,8 +68,8 @@ export interface JoinPort {
 export interface MembershipCheck {
   /** The peer's status as known now. It is `member` only if this node is a member too. */
   status(peer: PeerId): MemberStatus;
-  /** Like `status`, but waits up to a few seconds for the roster exchange with the peer. */
-  settledStatus(peer: PeerId): Promise<MemberStatus>;
+  /** Like `status`, but waits up to a few seconds for the roster exchange on this connection. */
+  settledStatus(connection: Connection): Promise<MemberStatus>;
 }
 
 export function rosterPort(

@@ -11,6 +11,7 @@
  * | dialling | connected | none |
  * | waiting | hint | dial at once, but at most every 0.5 s |
  * | connected | lost | dial after a short pause |
+ * | connected | lost, after a refused roster | back off as after a failed dial |
  * | any | want, without this target | drop the target |
  *
  * A host that accepts the connection but does not finish the handshake in time is overloaded. Each
@@ -30,6 +31,8 @@ interface Target {
   readonly attempts: number;
   /** Consecutive dials that were accepted but timed out in the handshake. */
   readonly slow: number;
+  /** Consecutive dials that ended with a refused roster. */
+  readonly refusals: number;
   /** When to dial next, in monotonic ms. Meaningful only while waiting. */
   readonly dueAt: number;
   readonly lastDialAt: number;
@@ -44,7 +47,8 @@ export type PeeringInput = { readonly now: number } & (
   /** Discovery found the target. `fresh` means at a new address, which resets the back-off. */
   | { readonly type: 'hint'; readonly key: TargetKey; readonly fresh: boolean }
   | { readonly type: 'connected'; readonly key: TargetKey }
-  | { readonly type: 'lost'; readonly key: TargetKey }
+  /** `refused` is the direction of a connection that ended with a refused roster. */
+  | { readonly type: 'lost'; readonly key: TargetKey; readonly refused?: 'inbound' | 'outbound' }
   /** The dial failed. `slow` means that it was accepted but timed out in the handshake. */
   | { readonly type: 'failed'; readonly key: TargetKey; readonly slow: boolean }
   | { readonly type: 'tick' }
@@ -148,9 +152,15 @@ function transition(
   switch (input.type) {
     case 'connected':
       return { ...target, state: 'connected', attempts: 0, slow: 0 };
-    case 'lost':
+    case 'lost': {
       if (target.state !== 'connected') return target;
-      return { ...target, state: 'waiting', dueAt: soon + REDIAL_MS };
+      if (input.refused === undefined)
+        return { ...target, state: 'waiting', refusals: 0, dueAt: soon + REDIAL_MS };
+      // Count from the last dial, so that a copy that keeps connecting cannot postpone the next one.
+      const refusals = target.refusals + (input.refused === 'outbound' ? 1 : 0);
+      const dueAt = target.lastDialAt + retryDelay(refusals, deps);
+      return { ...target, state: 'waiting', refusals, dueAt };
+    }
     case 'hint': {
       if (target.state !== 'waiting') return target;
       const dueAt = Math.min(target.dueAt, Math.max(soon, target.lastDialAt + HINT_GAP_MS));
@@ -176,7 +186,14 @@ function want(
   for (const key of wanted) {
     if (targets.has(key)) continue;
     const dueAt = input.now + initialDelay(key, deps);
-    targets.set(key, { state: 'waiting', attempts: 0, slow: 0, dueAt, lastDialAt: -HINT_GAP_MS });
+    targets.set(key, {
+      state: 'waiting',
+      attempts: 0,
+      slow: 0,
+      refusals: 0,
+      dueAt,
+      lastDialAt: -HINT_GAP_MS,
+    });
   }
 }
 
@@ -189,7 +206,7 @@ function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringE
     if (free-- <= 0) return;
     targets.set(key, { ...target, state: 'dialling', lastDialAt: now });
     const timeoutMs = backoff(target.slow, DIAL_TIMEOUT_MS.first, DIAL_TIMEOUT_MS.longest);
-    effects.push({ type: 'dial', key, attempt: target.attempts, timeoutMs });
+    effects.push({ type: 'dial', key, attempt: target.attempts + target.refusals, timeoutMs });
   }
 }
 

@@ -44,6 +44,10 @@ export interface PeeringDeps extends NetEnv {
   readonly roster: () => RosterView;
   /** Whether this node is asking to join. A removed host may do so with a new invitation. */
   readonly isJoining: () => boolean;
+  /** Whether the roster exchange has cleared a connection. */
+  readonly isCleared: (connection: Connection) => boolean;
+  /** Whether one side has refused the other's roster on a connection. */
+  readonly wasRefused: (connection: Connection) => boolean;
   readonly addrs: (peer: PeerId) => Addresses;
   /** Relay multiaddrs for a peer that is online but cannot be dialled directly. */
   readonly relayAddresses: (peer: PeerId) => readonly string[];
@@ -222,8 +226,11 @@ export class Peering {
     const peer = idOf(connection.remotePeer);
     const others = this.#open(peer).filter((c) => c.id !== connection.id);
     if (others.some((c) => c.direct || !connection.direct)) return;
+    const refusal = this.#deps.wasRefused(connection) && { refused: connection.direction };
     for (const key of this.#keysOf(peer)) {
-      this.#step(connection.direct ? { type: 'lost', key } : { type: 'hint', key, fresh: false });
+      this.#step(
+        connection.direct ? { type: 'lost', key, ...refusal } : { type: 'hint', key, fresh: false },
+      );
     }
     this.refresh();
   }
@@ -240,6 +247,11 @@ export class Peering {
     if (this.#stopped) return;
     const open = [...this.#open(peer)].sort((a, b) => a.timeline.open - b.timeline.open);
     if (open.length < 2 || this.#options.self > peer) return;
+    // The newest connection may come from a copy of the peer, which must not displace the original.
+    if (!open.every((connection) => this.#deps.isCleared(connection))) {
+      this.#deps.clock.after(DUPLICATE_MS, () => this.#dropDuplicates(peer));
+      return;
+    }
     const last = open.at(-1)?.timeline.open ?? 0;
     const recent = open.filter((c) => last - c.timeline.open < SIMULTANEOUS_MS);
     const best = recent.some((c) => c.direct) ? recent.filter((c) => c.direct) : recent;

@@ -15,7 +15,7 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 import type { Change } from '../../roster/entry.ts';
 
 /** How long a voter is reported if it is not demoted. */
-const REPORTED_MS = 3_600_000;
+export const OLDER_DISK_MS = 3_600_000;
 /** Detections within this window count as the same rollback. */
 const SAME_ROLLBACK_MS = 60_000;
 
@@ -74,7 +74,7 @@ export class DiskRollbacks {
    * since.
    */
   list(): readonly PeerId[] {
-    return [...this.#voters].filter((peer) => this.#since(this.#noticed, peer) <= REPORTED_MS);
+    return [...this.#voters].filter((peer) => this.#since(this.#noticed, peer) <= OLDER_DISK_MS);
   }
 
   #canBeDemoted(peer: PeerId): boolean {

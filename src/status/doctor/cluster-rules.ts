@@ -17,6 +17,7 @@ import type {
   Risk,
   Rule,
 } from '../../net/diagnostics/types.ts';
+import { copiedIdentityAdvice } from '../../net/duplicate-identities.ts';
 import { advise } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
@@ -68,12 +69,7 @@ export const IDENTITY_RULES: readonly Rule[] = [
         (id) => members.find((m) => m.peerId === id)?.name ?? id,
       );
       if (duplicateIdentities.length === 0) return NONE;
-      const who = isOwn ? 'this host' : named.join(', ');
-      const text = `two daemons are running with the identity of ${who}, possibly because a disk was cloned`;
-      return advise(
-        text,
-        'stop one of the daemons, move its data directory aside, and join that host again',
-      );
+      return [copiedIdentityAdvice(isOwn ? 'this host' : named.join(', '))];
     }),
   },
   {

@@ -36,6 +36,7 @@ export type KeyEvent = keyof typeof KEY_PROBLEMS;
 
 /** The risks and notes that are sent with the text that `bzzz status` shows. */
 export const RISK_EVENTS = {
+  'identity.copied': 'identity-copied',
   'snapshot.missing': 'no-snapshot',
   'snapshot.old': 'snapshot-old',
   'snapshot.failed': 'snapshot-failed',

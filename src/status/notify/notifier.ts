@@ -29,7 +29,7 @@ import { accessNotes, accessRisks, dueUsers, EXPIRY_STATES } from '../access-ris
 import { keysAtRisk } from '../key-risks.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
-import { isIgnored, shownCaProblems } from '../risks.ts';
+import { identityRisks, isIgnored, shownCaProblems } from '../risks.ts';
 import { snapshotRisks } from '../snapshot-risks.ts';
 import { Debouncer } from './debouncer.ts';
 import { type Body, type BodyFormat, encodeBody, formatFor } from './formats.ts';
@@ -64,6 +64,7 @@ const CA_DELAY_MS = 600_000;
 
 /** These delays leave time for retries, and for an operator to set the list on every host. */
 const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
+  ['identity.copied', 0],
   ['snapshot.missing', BACKUP_GRACE_MS],
   ['snapshot.old', 600_000],
   ['snapshot.failed', 600_000],
@@ -80,6 +81,7 @@ const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
  * Every host that notices one of these reports it, because the sender may not see it.
  */
 const LOCAL_EVENTS: readonly RiskEvent[] = [
+  'identity.copied',
   'snapshot.failed',
   'recovery.mismatch',
   'recovery.unprotected',
@@ -133,6 +135,7 @@ export class OutageTracker {
     const self = hosts.find(({ isSelf }) => isSelf)?.name ?? '';
     const risks = [
       ...snapshotRisks(facts).filter(({ id }) => !isIgnored(id, facts)),
+      ...identityRisks(facts),
       ...accessRisks(facts),
       ...accessNotes(facts),
     ];

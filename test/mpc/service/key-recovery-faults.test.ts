@@ -12,7 +12,7 @@ import { proposalHeader, signPlan } from '../../../src/mpc/runtime/plan.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
 import { testSettings } from '../../support/settings.ts';
-import { clusterId, forever, type TestNode, until } from './cluster.ts';
+import { clusterId, forever, restoreDisk, type TestNode, until } from './cluster.ts';
 import { decrypt, encrypt, refusedBy, SECRET } from './decryption-fixture.ts';
 import { consented, converged, entryAt, idsOf, key, send } from './key-fixture.ts';
 import {
@@ -231,5 +231,29 @@ describe('a withheld link', () => {
     await c.party.changeKey({ key, threshold: 2, participants: idsOf([a, c, d]) }, forever());
     await converged([a, c, d], epoch + 1);
     expect(entryAt(d).isPortable).toBe(true);
+  });
+});
+
+describe('a holder that has no record of a recovery that names it', () => {
+  it('K11: adopts it only with `key trust` if its disk was rolled back', async () => {
+    const { cluster, a, b, c } = await start();
+    const disk = new Map(c.disk);
+    await recover(a, b, c);
+    await cluster.kill(c);
+    restoreDisk(c, disk);
+    await cluster.boot(c);
+    const { configHash, key: recovered } = entryAt(a);
+    await until('the advice', () => c.party.key(key).redundancy?.remedy?.action === 'trust');
+    expect(entryAt(c).key.epoch).toBe(0);
+    await c.party.trustKey({ key, configHash });
+    await a.party.repairKey({ key, peer: c.peerId }, forever());
+    await converged([a, b, c], recovered.epoch);
+  });
+
+  it('adopts it at once if it was restored from a backup', async () => {
+    const { a, b, c, restore } = await start();
+    await recover(a, b, c);
+    await restore(c);
+    await until('it has caught up', () => entryAt(c).key.sid === entryAt(a).key.sid);
   });
 });

@@ -567,4 +567,10 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     expects: 'AUTHORIZED',
     seed: 1_000_089,
   },
+  {
+    name: 'a holder adopts the recovery of its restored copy',
+    edits: [edit('mpc/certificate/foreign-recovery.ts', 'foreign.length === 0', 'true')],
+    expects: 'RECOVERABLE',
+    seed: 8,
+  },
 ];
