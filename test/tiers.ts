@@ -80,6 +80,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/recipes',
   'cluster/records',
   'cluster/recovery-keys',
+  'cluster/rehearsal',
   'cluster/release-build',
   'cluster/release-record',
   'cluster/rest',
