@@ -9,8 +9,16 @@ let cluster: Cluster;
 afterAll(() => cluster?.stop());
 
 const keyOn = (node: TestNode) => node.get<KeyView>('/v1/keys/release');
-const warningsOn = async (node: TestNode): Promise<string> =>
-  (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
+
+async function expectReport(node: TestNode, report: RegExp): Promise<void> {
+  let warnings = '';
+  const isReported = async (): Promise<boolean> => {
+    warnings = (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
+    return report.test(warnings);
+  };
+  await until(() => `${node.name} reports the copy:\n${warnings}`, isReported, 90_000);
+  expect(warnings).not.toMatch(/older copy|roster (demote|recover)/);
+}
 
 it('K11, K12: the live hosts keep their key, and report the copies', async () => {
   cluster = await Cluster.start(3);
@@ -39,17 +47,18 @@ it('K11, K12: the live hosts keep their key, and report the copies', async () =>
 
   await Promise.all(live.map((node) => node.start()));
   await cluster.meshed();
-  for (const copy of copies) copy.spawn();
-  for (const [node, who] of [
-    [a, /identity of this host, n2/],
-    [b, /identity of this host, n1/],
-    [c, /identity of (n1, n2|n2, n1)/],
+  // The copies return one at a time, because they do not dial a host whose copy is connected.
+  const bootstrap = { BZZZ_DHT_BOOTSTRAP_NODES: live.map(({ port }) => `127.0.0.1:${port}`).join() };
+  for (const [copy, name, other] of [
+    [copies[0], 'n1', b],
+    [copies[1], 'n2', a],
   ] as const) {
-    await until(`${node.name} reports the copies`, async () => who.test(await warningsOn(node)));
-    expect(await warningsOn(node)).not.toMatch(/older copy|roster (demote|recover)/);
+    copy.spawn(bootstrap);
+    await expectReport(other, new RegExp(`identity of this host, ${name}`));
+    await expectReport(c, new RegExp(`identity of (n1, |n2, )?${name}`));
+    await sign(c, `beside the copy of ${name}`);
+    await copy.kill();
   }
-  await sign(c, 'beside the copies');
-  await Promise.all(copies.map((copy) => copy.kill()));
   await sign(b, 'after the copies');
   for (const node of live) expect(await keyOn(node)).toMatchObject({ status: 'active', epoch: 0 });
 });
