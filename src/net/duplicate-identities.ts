@@ -17,7 +17,6 @@
 
 import type { PeerId } from '../base/brands.ts';
 import type { NetEnv } from './common/env.ts';
-import type { Advice } from './diagnostics/types.ts';
 
 /** After this long without a sighting, assume that one of the two processes has stopped. */
 const RECENT_MS = 120_000;
@@ -26,7 +25,7 @@ const REMEDY =
   'shut down the copy and erase its data directory, or do that to the original if the copy replaces it';
 
 /** @param who host names, or "this host". */
-export const copiedIdentityAdvice = (who: string): Advice => ({
+export const copiedIdentityAdvice = (who: string): { text: string; remedy: string } => ({
   text: `another machine is using the identity of ${who}, possibly after a trial restore or because a disk was cloned`,
   remedy: REMEDY,
 });
