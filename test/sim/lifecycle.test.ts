@@ -24,6 +24,14 @@ it.each([
   expect(output).toMatch(/ 1 rehearsals, .* 0 violations/);
 });
 
+it.each([
+  ['the holders of the newest link were all restored', '47000558'],
+  ['a stopped holder has lost its share since a recovery', '47001673'],
+])('the advice makes a key usable if %s', async (_, seed) => {
+  const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
+  expect(code, output).toBe(0);
+});
+
 it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) => {
   const trace = async (): Promise<readonly string[]> => {
     const flags = ['--seeds', '1', '--from', seed, '--trace', '--verbose'];

@@ -436,7 +436,10 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     if (quorum === undefined) return undefined;
     // This host is about to fetch a link that the others already have.
     const isBehind = quorum.link.epoch > key.epoch && !ids(quorum.hosts).includes(facts.self);
-    if (isBehind && facts.conflicts.length === 0) return step('wait', quorum.hosts);
+    // Restored holders of a protected key do not prove their link, so this host may never adopt it.
+    const provers = quorum.hosts.filter((host) => !host.isUnconfirmed);
+    const canFetch = facts.conflicts.length === 0 && provers.length >= quorum.link.threshold;
+    if (isBehind && canFetch) return step('wait', quorum.hosts);
     const on = participants(group, quorum);
     // They already use that link, so a recovery without this host would change nothing.
     const usesLink = ({ peerId }: HolderReport): boolean =>
