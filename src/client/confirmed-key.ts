@@ -2,20 +2,68 @@
  * Has two hosts confirm a key and its configuration.
  * @module
  */
+
+import { canonicalJson } from '../base/canonical-json.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
-import { canonicalJson, quorumRead } from './quorum-read.ts';
+import { quorumRead } from './quorum-read.ts';
 import type { RouteInput, Routes } from './types.ts';
 
 export type Key = Routes['GET /v1/keys/{name}']['result'];
 export type Lookup = RouteInput<'GET /v1/keys/{name}'>;
 
-/** The fields that are equal on all hosts. The others describe the responding host. */
-const CONFIRMED = [
-  ...['name', 'keyId', 'suite', 'publicKey', 'taproot', 'transitVersion', 'imported'],
-  ...['threshold', 'parties', 'requesters', 'purpose', 'policy', 'limits', 'allow', 'ca', 'guard'],
-] as const;
+/**
+ * Whether two hosts must agree on a field. The others describe the responding host, or may lag behind.
+ * A new field must be absent unless it is used, because hosts of the previous release omit it.
+ */
+const IS_CONFIRMED = {
+  name: true,
+  keyId: true,
+  suite: true,
+  publicKey: true,
+  taproot: true,
+  transitVersion: true,
+  imported: true,
+  threshold: true,
+  parties: true,
+  requesters: true,
+  purpose: true,
+  policy: true,
+  limits: true,
+  allow: true,
+  ca: true,
+  guard: true,
+  epoch: false,
+  address: false,
+  sessionId: false,
+  createdAt: false,
+  status: false,
+  validity: false,
+  waitingFor: false,
+  redundancy: false,
+  changes: false,
+  configHash: false,
+  configNumber: false,
+  lastChange: false,
+  undecidedReshare: false,
+  historyPercent: false,
+  duplicate: false,
+  creator: false,
+  conflicts: false,
+  unconfirmedBy: false,
+  restored: false,
+  shadowed: false,
+  commitmentRound: false,
+  guardWarnings: false,
+  ruleWarnings: false,
+  existedInFull: false,
+} satisfies Record<keyof Key, boolean>;
 
-type Confirmed = { readonly [Field in (typeof CONFIRMED)[number]]?: unknown };
+const CONFIRMED = (Object.keys(IS_CONFIRMED) as (keyof Key)[]).filter(
+  (field) => IS_CONFIRMED[field],
+);
+
+type Confirmed = { readonly [Field in keyof Key]?: unknown };
 
 /** Returns the first field of the identity or the configuration in which two views differ. */
 export const differenceOf = (a: Confirmed, b: Confirmed): string | undefined =>
@@ -23,9 +71,24 @@ export const differenceOf = (a: Confirmed, b: Confirmed): string | undefined =>
 
 export const configOf = (key: Confirmed): unknown => CONFIRMED.map((field) => key[field]);
 
+/** The fields that never change. */
+export const identityOf = ({ keyId, name, suite, publicKey }: Confirmed): string =>
+  JSON.stringify([keyId, name, suite, publicKey]);
+
 /** `retired` with `waitingFor` is only one operator's vote. */
-export const isRetired = ({ status, waitingFor }: Key): boolean =>
+const isRetired = ({ status, waitingFor }: Confirmed): boolean =>
   status === 'retired' && waitingFor === undefined;
+
+/** @throws REFUSED_BY_POLICY if the key may never decrypt, so that the data would be lost. */
+export function checkEncryptable(key: Confirmed & Pick<Key, 'name' | 'status'>): void {
+  const { name, status } = key;
+  if (!isRetired(key) && status !== 'pending') return;
+  throw new BzzzError('REFUSED_BY_POLICY', `cannot encrypt to key ${name}, which is ${status}`, {
+    why: 'the data might never be decryptable',
+    hint: `use another key, or check this one with \`bzzz key show ${name}\``,
+    details: { rule: status },
+  });
+}
 
 /** Two hosts also agree on whether the key is retired or pending. */
 export const confirmedKey = (
@@ -35,7 +98,7 @@ export const confirmedKey = (
 ): Promise<Key> =>
   quorumRead(
     client,
-    (host) => host.request('GET /v1/keys/{name}', input),
+    (host) => host.unchecked('GET /v1/keys/{name}', input),
     (key) => [configOf(key), isRetired(key), key.status === 'pending'],
     mayFallBack,
   );

@@ -10,7 +10,8 @@ import { DECLARED } from './routes/declared.ts';
  * - `joined`: a key's holders sign or decrypt, and an identical request joins the running session,
  *   unless it is `fresh`. A login adds evidence to these requests.
  * - `with-key`: the write is applied once for each idempotency key.
- * - `if-unsent`: the request may be repeated only if no host can have received it.
+ * - `if-unsent`: the request may be repeated only if no host has received it, or the host says that it
+ *   refused it.
  * - `same-host`: the request concerns the serving host alone, so a user must name that host.
  */
 export type Retry = 'always' | 'joined' | 'with-key' | 'if-unsent' | 'same-host';

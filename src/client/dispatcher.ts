@@ -172,7 +172,7 @@ export class Dispatcher {
 
   /** The error of a host that was running but busy at its latest call. */
   get busy(): BzzzError | undefined {
-    return this.#errors.find((error) => error?.code === 'BUSY');
+    return this.#errors.find((error, i) => error?.code === 'BUSY' && !this.hosts[i]?.isRemoved);
   }
 
   get loads(): readonly HostLoad[] {
@@ -181,7 +181,7 @@ export class Dispatcher {
 
   /**
    * Runs a call, with failover and retries.
-   * @throws the error that a host responded with, or the last error if no host could serve the
+   * @throws the error that a host responded with, or the most telling one if no host could serve the
    * call; INTERRUPTED if the caller's signal aborts.
    */
   async run<T>(call: AnyCall<T>): Promise<T> {

@@ -3,15 +3,8 @@
  * implement it.
  * @module
  */
-import type { HostAddress } from '../access/types.ts';
+import type { LoginHosts } from './known-hosts.ts';
 import type { RouteInput, Routes } from './types.ts';
-
-/** The hosts that a login knows. known-hosts.ts explains the terms. */
-export interface LoginHosts {
-  readonly link: { readonly hosts: readonly HostAddress[] };
-  readonly linkedHosts: readonly HostAddress[];
-  readonly selectableHosts: readonly HostAddress[];
-}
 
 /** A client for one host, or one that fails over between several. */
 export interface HostClient {
@@ -21,7 +14,7 @@ export interface HostClient {
   readonly peerId: string | undefined;
   readonly login: LoginHosts | undefined;
   /** Returns the response of one host, which is neither validated nor confirmed. */
-  request<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
+  unchecked<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Returns a client whose calls also end when the signal aborts. */
   until(signal: AbortSignal): HostClient;
   /** Returns a client for each witness of a login, or undefined if the user trusts the host. */

@@ -8,6 +8,13 @@ import type { Link } from '../access/link.ts';
 import { type HostAddress, isEndpoint, TLS_PIN } from '../access/types.ts';
 import { LIMITS } from '../base/limits.ts';
 
+/** The hosts that a login knows. */
+export interface LoginHosts {
+  readonly link: { readonly hosts: readonly HostAddress[] };
+  readonly linkedHosts: readonly HostAddress[];
+  readonly selectableHosts: readonly HostAddress[];
+}
+
 /** One host's view of the cluster. A member is missing from `hosts` if its address is unknown. */
 export interface HostReport {
   readonly hosts: readonly HostAddress[];
@@ -138,3 +145,42 @@ export const selectableHosts = (
     if (original) return original.pin === host.pin ? { ...host, name: original.name } : [];
     return linked.some(({ name }) => name === host.name) ? [] : host;
   });
+
+/** No TLS key has this hash. */
+const NO_PIN = `${'A'.repeat(43)}=`;
+
+/**
+ * Returns the hosts for another user's link: this client's witnesses. One voter can remove a witness
+ * and admit a host of its own, which would then fill up the shorter link. A lost witness therefore
+ * keeps its place if necessary, with a pin that no host can match.
+ */
+export function hostsToPassOn({ linkedHosts, link }: LoginHosts): readonly HostAddress[] {
+  const witnesses = witnessesOf(linkedHosts, link.hosts);
+  const lost = linkedHosts.filter(({ peerId }) => !witnesses.some((one) => one.peerId === peerId));
+  const kept = lost.slice(0, Math.max(0, MIN_WITNESSES - witnesses.length));
+  return [...witnesses, ...kept.map((host) => ({ ...host, pin: NO_PIN }))];
+}
+
+/**
+ * Whether every host of the link is still known at its addresses. Otherwise one voter may have made
+ * the witnesses unavailable, by having them removed or readdressed.
+ */
+export const isLinkIntact = ({ linkedHosts, link }: LoginHosts): boolean =>
+  linkedHosts.every(({ peerId, pin, endpoints }) => {
+    const known = link.hosts.find((one) => one.peerId === peerId && one.pin === pin);
+    return endpoints.every((address) => known?.endpoints.includes(address));
+  });
+
+/** Warns about the names that select an observer which is not in the link. */
+export const learnedNameWarnings = (
+  login: LoginHosts,
+  names: readonly string[],
+): readonly string[] =>
+  login.selectableHosts
+    .filter(
+      (host) => host.observer && names.includes(host.name) && !hasHost(login.linkedHosts, host),
+    )
+    .map(
+      ({ name, peerId }) =>
+        `the observer ${name} is not in your link, and one compromised voter could take its name; if ${peerId} is its peer ID, specify that instead`,
+    );

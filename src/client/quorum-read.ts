@@ -3,10 +3,11 @@
  * host is arbitrary and may lie, so two witnesses (known-hosts.ts) must agree.
  * @module
  */
+import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
-import { MIN_WITNESSES } from './known-hosts.ts';
+import { isLinkIntact, type LoginHosts, MIN_WITNESSES } from './known-hosts.ts';
 import { isUnavailable, mostTelling } from './retry-policy.ts';
 
 /** A client whose witnesses have its own type. */
@@ -15,20 +16,24 @@ type Witnessed<Self> = Pick<HostClient, 'name' | 'login' | 'warn'> & {
   witnesses(): Promise<readonly Self[] | undefined>;
 };
 
-/** Equal values have equal texts, whatever the order of their fields. */
-export const canonicalJson = (value: unknown): string =>
-  JSON.stringify(value, (_, one) =>
-    one instanceof Object && !Array.isArray(one)
-      ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
-      : one,
-  );
+/** Whether to go on with the only available witness. See {@link quorumRead}. */
+export const mayTrustOne = (login: LoginHosts | undefined, mayFallBack: boolean): boolean =>
+  login === undefined ||
+  login.linkedHosts.length < MIN_WITNESSES ||
+  (mayFallBack && isLinkIntact(login));
+
+export const tooFewWitnesses = (): BzzzError =>
+  new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
+    why: 'two hosts must give the same response, because one could be compromised',
+    hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
+  });
 
 /**
  * A host that the user has chosen is trusted. So is the only available host, with a warning, if
  * the link has too few hosts to tolerate an outage otherwise.
  * @param factOf selects the part of a response that is equal on all honest hosts. The rest of the
  * result may come from a host that lies.
- * @param mayFallBack trusts the only available host, with a warning, whatever the size of the link.
+ * @param mayFallBack does so whatever the size of the link, unless its hosts have changed.
  * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
  */
 export async function quorumRead<Client extends Witnessed<Client>, T>(
@@ -67,13 +72,7 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
-  // One voter can make the other witnesses unavailable, by having them removed or readdressed.
-  if (!mayFallBack && (client.login?.linkedHosts.length ?? 0) >= MIN_WITNESSES) {
-    throw new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
-      why: 'two hosts must give the same response, because one could be compromised',
-      hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
-    });
-  }
+  if (!mayTrustOne(client.login, mayFallBack)) throw tooFewWitnesses();
   const { name, value } = only ?? { value: await read(client), name: client.name };
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;

@@ -39,7 +39,7 @@ function find(...hosts: readonly Host[]) {
   const witnesses = hosts.map((host) => ({
     until: () => ({
       name: 'attic',
-      request: async (_: string, { query }: { query: { after: string } }) => ({
+      unchecked: async (_: string, { query }: { query: { after: string } }) => ({
         silent: [],
         isComplete: true,
         ...host(query.after),

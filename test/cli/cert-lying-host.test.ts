@@ -14,7 +14,7 @@ import { inProcess } from './harness.ts';
 const ca = testCa({}, { suite: 'ed25519' });
 const STRANGER = `12D3KooW${'x'.repeat(44)}`;
 const heldBy = (...ids: string[]) => ({
-  parties: ids.map((peerId) => ({ peerId })),
+  parties: ids.map((peerId) => ({ peerId, role: 'persistent' })),
   requesters: ids.toSorted(),
 });
 

@@ -47,7 +47,7 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number) 
     until: (): unknown => clientOf(host),
     witnesses: async (): Promise<unknown> => hosts,
     allHosts: (): unknown => hosts,
-    request(route: string, { path, body, ...input }: { path?: object; body?: object } = {}) {
+    unchecked(route: string, { path, body, ...input }: { path?: object; body?: object } = {}) {
       const call = { ...input, params: path, json: body };
       return this.invoke(route.replaceAll(/\{(\w+)\}/g, ':$1') as never, call);
     },

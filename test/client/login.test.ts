@@ -423,6 +423,16 @@ describe('the known hosts', () => {
     expect(login().witnessIds()).not.toContain(monitor.address.peerId);
   });
 
+  it('are polled for at most half of a short timeout', async () => {
+    const { b, c, command } = await setUp();
+    b.mode = c.mode = 'frozen';
+    await (await command({ timeout: '1s' })).witnesses();
+    // A poll that had waited for the frozen hosts would count, and the next command would skip it.
+    b.mode = c.mode = 'up';
+    await (await command()).witnesses();
+    expect([...b.received, ...c.received]).not.toEqual([]);
+  });
+
   it('are asked every hour, in case a chosen host conceals a change', async () => {
     const { b, c, home, login, known } = await setUp();
     let skippedMs = 0;

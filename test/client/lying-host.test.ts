@@ -2,6 +2,7 @@
  * Puts a lying host in front of a logged-in client, for every route that is declared as verified or
  * confirmed. The liar is whichever host gets the request first, so it also wins every race.
  */
+
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -16,6 +17,7 @@ import { pemChain } from '../../src/ca/x509/pem.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import type { CheckedRoute } from '../../src/client/declarations.ts';
 import { type ConnectOptions, connect, connectCluster } from '../../src/client/node/connect.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
 import { hashToScalar, RISTRETTO } from '../../src/mpc/protocols/decrypt/groups.ts';
@@ -24,7 +26,7 @@ import { systemClock } from '../../src/system/system.ts';
 import { KEY } from '../api/fake-node.ts';
 import { testCa } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
-import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
+import { FakeHost, fakeCluster, loginText, mesh } from './login-hosts.ts';
 
 const OTHER = 'ab'.repeat(32);
 const STRANGER = `12D3KooW${'x'.repeat(44)}`;
@@ -65,6 +67,8 @@ interface Lie {
 
 interface Case {
   readonly body?: object;
+  /** A change is made only once, so a lie makes it fail. Other requests succeed on the other hosts. */
+  readonly isChange?: true;
   /** Overrides of the key, and the same after the request. */
   readonly key?: object;
   readonly after?: object;
@@ -94,6 +98,13 @@ const decrypted = (ciphertext: string): string => {
 };
 
 const CASES: Readonly<Record<CheckedRoute, Case>> = {
+  'GET /v1/keys': {
+    truth: [{ publicKey: KEY.publicKey }],
+    lies: {
+      'adds a key of its own': { response: { name: 'eve', keyId: OTHER, publicKey: OTHER } },
+      'has another public key too': { response: { publicKey: OTHER } },
+    },
+  },
   'GET /v1/keys/{name}': {
     key: GUARDED,
     truth: { publicKey: KEY.publicKey, ...GUARDED },
@@ -122,6 +133,7 @@ const CASES: Readonly<Record<CheckedRoute, Case>> = {
     },
   },
   'POST /v1/keys': {
+    isChange: true,
     body: { name: 'k', suite: 'ed25519', threshold: 2, parties: 3, ...GUARDED },
     key: GUARDED,
     truth: { publicKey: KEY.publicKey, ...GUARDED },
@@ -134,6 +146,7 @@ const CASES: Readonly<Record<CheckedRoute, Case>> = {
     },
   },
   'POST /v1/keys/{name}/refresh': {
+    isChange: true,
     body: {},
     after: { epoch: 1 },
     truth: { epoch: 1 },
@@ -143,11 +156,13 @@ const CASES: Readonly<Record<CheckedRoute, Case>> = {
     },
   },
   'POST /v1/keys/{name}/repair': {
+    isChange: true,
     body: { peer: 'b' },
     truth: { publicKey: KEY.publicKey },
     lies: { 'reports another public key': { response: { publicKey: OTHER } } },
   },
   'POST /v1/ca': {
+    isChange: true,
     body: { name: 'k', names: ['*.lab'], subject: 'CN=Lab CA', guard: GUARDED.guard },
     key: { ...CA_KEY, guard: GUARDED.guard, chain: CHAIN },
     truth: { publicKey: CA_KEY.publicKey, chain: CHAIN },
@@ -213,6 +228,8 @@ function serve(hosts: readonly FakeHost[], base: object, route: string, one: Cas
       if (isRequest(path) || route.endsWith('/encrypt')) liar ??= host;
       if (isRequest(path)) after = { ...one.after };
       const key = { ...base, ...one.key, ...after };
+      if (route === 'GET /v1/keys')
+        return host === liar && lie.response ? [key, { ...key, ...lie.response }] : [key];
       if (path.endsWith('/lists')) return { floor: '0' };
       if (isRequest(path)) return { ...(one.response ?? key), ...(host === liar && lie.response) };
       return { ...key, ...(host === liar ? lie.view : after && lie.actual) };
@@ -223,6 +240,7 @@ function serve(hosts: readonly FakeHost[], base: object, route: string, one: Cas
 it('has a case for every route that is declared as verified or confirmed', () => {
   const checked = ROUTES.filter(({ operation }) => typeof operation.trust === 'string');
   const names = checked.map(({ name }) => name.replaceAll(/:(\w+)/g, '{$1}'));
+  for (const { lies } of Object.values(CASES)) expect(lies).not.toEqual({});
   expect(Object.keys(CASES).sort()).toEqual(names.sort());
 });
 
@@ -242,16 +260,14 @@ describe.each(['library', 'cli'] as const)('the %s', (transport) => {
       const { hosts, key, transports } = await setUp();
       serve(hosts, key, route, one, lie);
       const result = transports[transport](route, one.body);
-      // A read and a revocation succeed on the other hosts. A change was made only once.
-      const isChange = /^POST \/v1\/(?:keys|ca|.*\/(?:refresh|repair))$/.test(route);
-      if (isChange) await expect(result).rejects.toMatchObject(DETECTED);
+      if (one.isChange) await expect(result).rejects.toMatchObject(DETECTED);
       else expect(await result).toMatchObject(one.truth);
     });
   });
 });
 
 describe('with one other host', () => {
-  const reads = Object.entries(CASES).filter(([route]) => /^GET|verify|encrypt/.test(route));
+  const reads = Object.entries(CASES).filter(([route]) => /^GET.*\}|verify|encrypt/.test(route));
   it.each(reads)('%s fails if the two disagree', async (route, one) => {
     const { c, hosts, key, transports } = await setUp();
     c.mode = 'down';
@@ -318,4 +334,73 @@ it('the ssh-agent offers only the keys that two hosts know', async () => {
   expect(offered.map(({ name, publicKey }) => [name, toHex(publicKey)])).toEqual([
     ['k', key.publicKey],
   ]);
+});
+
+it.each([[5], [[]]])(
+  'the ssh-agent ignores a host that lists a key with the rules %j',
+  async (allow) => {
+    const { c, hosts, key, options } = await setUp();
+    for (const host of hosts)
+      host.serve = () => [{ ...key, purpose: 'ssh', ...(host === c && { allow }) }];
+    const cluster = connectCluster(options);
+    onTestFinished(() => cluster.close());
+    expect(
+      await new RemoteAgent(cluster, { clock: systemClock, report() {} }).start(),
+    ).toHaveLength(1);
+  },
+);
+
+it('trusts no single host after a voter has had the other witnesses removed', async () => {
+  const { a, hosts, key, env, options, library } = await setUp();
+  const planted = await Promise.all([FakeHost.start('d'), FakeHost.start('e')]);
+  const login = loginFromTokens([env.BZZZ_TOKEN], process.env, {})!;
+  mesh(...hosts, ...planted);
+  await login.refresh();
+  mesh(a, ...planted);
+  await login.refresh();
+  for (const host of [a, ...planted])
+    host.serve = ({ path }) =>
+      path === '/v1/keys' ? [{ ...key, purpose: 'ssh' }] : { valid: true };
+  const verify = { path: { name: 'k' }, body: { message: '', signature: '' } };
+  const refused = { code: 'NO_QUORUM' };
+  await expect(library().call('POST /v1/keys/{name}/verify', verify)).rejects.toMatchObject(
+    refused,
+  );
+  await expect(library().call('GET /v1/keys')).rejects.toMatchObject(refused);
+  const cluster = connectCluster(options);
+  onTestFinished(() => cluster.close());
+  expect(await new RemoteAgent(cluster, { clock: systemClock, report() {} }).start()).toEqual([]);
+});
+
+it('warns about a key that exists although its creation failed', async () => {
+  const { hosts, key, library } = await setUp();
+  for (const host of hosts) {
+    host.serve = ({ path }) => {
+      if (path === '/v1/keys') throw new BzzzError('TIMEOUT', 'the key may still be created');
+      return { ...key, imported: true };
+    };
+  }
+  const warnings: string[] = [];
+  const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+  const client = library({ onWarning: (text) => warnings.push(text) });
+  await expect(client.call('POST /v1/keys', { body })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  expect(warnings).toEqual([expect.stringContaining('was not checked against this request')]);
+});
+
+it('refuses temporary holders that the user did not ask for', async () => {
+  const { hosts, key, library } = await setUp();
+  const parties = key.parties.map((one) => ({ ...one, role: 'temporary' }));
+  for (const host of hosts) host.serve = () => ({ ...key, parties });
+  const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+  await expect(library().call('POST /v1/keys', { body })).rejects.toThrow('in: composition');
+});
+
+it('checks a route into which an untyped program has put the name', async () => {
+  const { hosts, key, transports } = await setUp();
+  const route = 'POST /v1/keys/{name}/encrypt';
+  serve(hosts, key, route, CASES[route], {});
+  expect(await transports.library('POST /v1/keys/k/encrypt', CASES[route].body)).toMatchObject(
+    CASES[route].truth,
+  );
+  expect(hosts.flatMap((host) => host.requests('/v1/keys/k/encrypt'))).toEqual([]);
 });

@@ -13,11 +13,11 @@ export const ONE_HOST_REASONS = {
   statements:
     'These carry statements that users or a CA have signed. The `user`, `access`, `session` and `cert` commands verify them, and ask several hosts. A program that calls these routes must do the same.',
   listing:
-    'Honest hosts may list different entries. Commands that rely on an entry confirm it with a second host, and a program should read the key or the CA by its name.',
+    'Honest hosts may list different entries. Commands that rely on an entry confirm it with a second host, and a program should read a CA by its name.',
   files:
     'Any member may write shared files and publish messages, so a second host would prove nothing about their content. Sign content that must be authentic.',
   action:
-    'The request asks the host to act with its own rights. A host that only pretends to do so gains nothing that it could not do without the request. Check the effect on another host.',
+    'The request asks the host to act with its own rights, and returns nothing that others rely on. The host may only pretend to do so, so check an effect that matters, such as that of a refresh job, on another host.',
   ownState: 'The response describes the serving host, or its view of the cluster.',
   otherProtocol:
     'The client speaks a standard protocol to one host, and verifies what that protocol lets it verify.',

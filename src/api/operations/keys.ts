@@ -126,7 +126,7 @@ const listKeys = operation({
   users: { with: 'key' },
   budget: API_BUDGETS.read,
   retry: 'always',
-  trust: { oneHost: 'listing' },
+  trust: 'confirmed',
   query: z.strictObject({ signable: flagParam }),
   response: z.array(s.key),
   run: ({ node }, { query, grant }) => {

@@ -182,13 +182,3 @@ export function planCa(options: NewCa): CaPlan {
   // Browsers do not accept Ed25519.
   return { suite: suite ?? 'ecdsa-p256', allow, ca: { kind: 'x509', ...ca } };
 }
-
-const sortedJson = (value: unknown): string =>
-  JSON.stringify(value instanceof Object ? Object.entries(value).sort() : value);
-
-/** Returns the first field that `wanted` sets, and in which the key differs. */
-export const differingField = (key: object, wanted: object): string | undefined =>
-  Object.entries(wanted).find(
-    ([field, value]) =>
-      value !== undefined && sortedJson(value) !== sortedJson(Reflect.get(key, field)),
-  )?.[0];

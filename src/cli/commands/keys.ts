@@ -98,7 +98,7 @@ async function listKeys(context: Context): Promise<void> {
  * command to diagnose outages and conflicts, so it only warns if no second host confirms the view.
  */
 async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
-  const own = await client.request('GET /v1/keys/{name}', { path: { name } });
+  const own = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
   if ((await client.witnesses()) === undefined) return own;
   const { confirmedKey, differenceOf } = await import('../../client/confirmed-key.ts');
   try {

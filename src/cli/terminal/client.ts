@@ -16,7 +16,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { subscription } from '../../client/channels.ts';
-import { isChecked } from '../../client/declarations.ts';
+import { isChecked, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
@@ -164,7 +164,9 @@ export class ControlClient implements HostClient {
 
   /** Returns a client for each witness of a login, unless the user has chosen the host. */
   async witnesses(): Promise<readonly ControlClient[] | undefined> {
-    return (await this.#options.failover?.witnesses?.())?.map((endpoint) => this.#on({ endpoint }));
+    const { failover, signal } = this.#options;
+    const witnesses = await failover?.witnesses?.({ limitMs: this.#limitMs({}), signal });
+    return witnesses?.map((endpoint) => this.#on({ endpoint }));
   }
 
   allHosts(): readonly ControlClient[] {
@@ -198,13 +200,13 @@ export class ControlClient implements HostClient {
     const route = name.replaceAll(/:(\w+)/g, '{$1}') as keyof Routes;
     const input = { ...rest, path, body } as never;
     if (this.login === undefined || !isChecked(route))
-      return (await this.request(route, input)) as RouteResult<Name>;
+      return (await this.unchecked(route, input)) as RouteResult<Name>;
     const { runCheck } = await import('../../client/checks/checks.ts');
     return (await runCheck(this, route, input, false)) as RouteResult<Name>;
   }
 
   /** Like `invoke`, but believes the serving host. Use it if a false response can do no harm. */
-  request<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
+  unchecked<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
     const {
       path: params = {},
       body: json,
@@ -230,8 +232,7 @@ export class ControlClient implements HostClient {
 
   /**
    * Calls a route that returns text. Throws the same errors as `call`. If the connection to a remote
-   * host goes dead, a read or a signing request is sent again until the timeout. Identical signing
-   * requests join one session.
+   * host goes dead, a request that is safe to repeat is sent again until the timeout.
    */
   text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
     return this.#onAnyHost(method, path, call, (client, one) => client.#text(method, path, one));
@@ -649,7 +650,7 @@ const isNotListening = (thrown: unknown): boolean =>
   ['ENOENT', 'ECONNREFUSED'].includes(systemCode(thrown));
 
 const isRepeatable = (method: Method, path: string): boolean =>
-  method === 'GET' || path === '/v1/sign';
+  method === 'GET' || ['always', 'joined'].includes(retryOf(routeOf(method, path)));
 
 const connectTo = (path: string): Connection => ({
   socket: connect(path),

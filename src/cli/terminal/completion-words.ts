@@ -14,7 +14,7 @@ const settingsOf = (client: ControlClient): Promise<readonly SettingView[]> =>
 
 const SOURCES = {
   keys: async (client) => {
-    const keys = await client.invoke('GET /v1/keys');
+    const keys = await client.unchecked('GET /v1/keys');
     return keys.map(({ name }) => name);
   },
   hosts: async (client) => {

@@ -139,7 +139,9 @@ export class Context {
 
   /** Returns a copy for one host of the login. */
   withEndpoint(endpoint: string): Context {
-    return this.#copy({ options: { ...this.options, endpoint } });
+    const copy = this.#copy({ options: { ...this.options, endpoint } });
+    copy.#shared = { ...this.#shared, failovers: new Map() };
+    return copy;
   }
 
   /** Returns a copy that writes its messages to `err`. */
@@ -238,10 +240,13 @@ export class Context {
     const { endpoints, clientOf } = await this.#connect(options);
     const login = endpoints[0]?.login && (await this.login());
     if (login !== undefined) {
-      const { loginFailover } = await import('./remote.ts');
+      const { learnedNameWarnings, loginFailover } = await import('./remote.ts');
       const selected = await this.endpoints();
       const { failovers } = this.#shared;
-      if (!failovers.has(login)) failovers.set(login, loginFailover(login, selected));
+      if (!failovers.has(login)) {
+        this.warnAlways(learnedNameWarnings(login, selected));
+        failovers.set(login, loginFailover(login, selected));
+      }
       return clientOf(undefined, failovers.get(login));
     }
     if (options.onTokenFailover === undefined || endpoints.length < 2)
@@ -257,7 +262,11 @@ export class Context {
     const selected = await this.endpoints();
     // A renewal may ask for a passphrase, which must not count toward a call's timeout.
     await login?.loginKey();
-    if (selected.length === 0) await login?.updateHosts();
+    if (login && selected.length === 0) {
+      const { updateHosts } = await import('./remote.ts');
+      const limitMs = Math.min(CALL_MS, options.timeoutMs ?? this.callTimeoutMs(0));
+      await updateHosts(login, { limitMs, signal: this.signal });
+    }
     const [first, ...others] = login?.endpoints(selected) ?? endpoints;
     return [clientOf(first), ...others.map((one) => clientOf(one))];
   }

@@ -20,13 +20,16 @@ import { queryText } from '../../client/responses.ts';
 import { ANY_HOST, isWrite, UNTIL_HOLDERS } from '../../client/retry-policy.ts';
 import type { ClientCall } from './routes.ts';
 
-interface FailoverRequest {
-  readonly method: HostRequest['method'];
-  readonly path: string;
-  readonly call: ClientCall;
+interface Limits {
   /** The timeout of all attempts together. */
   readonly limitMs: number;
   readonly signal: AbortSignal | undefined;
+}
+
+interface FailoverRequest extends Limits {
+  readonly method: HostRequest['method'];
+  readonly path: string;
+  readonly call: ClientCall;
 }
 
 interface Attempt {
@@ -43,7 +46,7 @@ export interface Failover {
   readonly endpoints: readonly Endpoint[];
   run<T>(request: FailoverRequest, send: (attempt: Attempt) => Promise<T>): Promise<T>;
   /** Returns the hosts that can confirm a response, unless the user has chosen the hosts. */
-  witnesses?(): Promise<readonly Endpoint[] | undefined>;
+  witnesses?(limits: Limits): Promise<readonly Endpoint[] | undefined>;
 }
 
 class CommandHost implements Host {
@@ -106,6 +109,15 @@ function dispatcherOf(
 const endpointsOf = ({ ordered }: Dispatcher): readonly Endpoint[] =>
   ordered.map((host) => (host as CommandHost).endpoint);
 
+/** Learns of changed hosts, in at most half of the time of the request that follows. */
+export function updateHosts(
+  login: Login,
+  { limitMs, signal }: Limits,
+): Promise<unknown> | undefined {
+  const late = AbortSignal.timeout(Math.ceil(limitMs / 2));
+  return login.updateHosts(signal ? AbortSignal.any([signal, late]) : late);
+}
+
 /** @param selected the hosts that the user has named, if any. */
 export function loginFailover(login: Login, selected: readonly string[]): Failover {
   const create = (endpoint: Endpoint): CommandHost => new CommandHost(endpoint);
@@ -115,15 +127,16 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
   const policy = selected.length === 1 ? { ...ANY_HOST, check: () => undefined } : ANY_HOST;
   let saving: Promise<void> | undefined;
   const dispatcher = dispatcherOf(hosts, policy, {
-    race: (race) => firstConnected(hosts, race),
+    // Each connection has its own timeout, whose error says more.
+    race: (race) => firstConnected(hosts, { ...race, limitMs: Number.POSITIVE_INFINITY }),
     onMove: (host) => {
       if (!isChosen) saving = login.prefer((host as CommandHost).endpoint.peerId);
     },
   });
   // A renewal may ask for a passphrase, which must not count toward a timeout.
-  const prepare = async (untilMs?: number): Promise<void> => {
+  const prepare = async (limits: Limits, untilMs?: number): Promise<void> => {
     await login.loginKey(untilMs);
-    if (!isChosen) await login.updateHosts();
+    if (!isChosen) await updateHosts(login, limits);
   };
   return {
     get endpoints() {
@@ -136,7 +149,7 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
       policy.check(method, path, call.json);
       const kind = policy.kindOf(method, path, call.json);
       const daemonMs = Number(fieldsOf(call.json).timeoutMs ?? call.query?.timeoutMs) || undefined;
-      await prepare(Date.now() + (daemonMs ?? 0));
+      await prepare(request, Date.now() + (daemonMs ?? 0));
       // The timeout of a transfer restarts with its progress, and so with each host.
       const isTransfer = call.onProgress !== undefined;
       let since: number | undefined;
@@ -164,9 +177,9 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
       await login.settled();
       return result;
     },
-    async witnesses() {
+    async witnesses(limits) {
       if (isChosen) return undefined;
-      await prepare();
+      await prepare(limits);
       const ids = login.witnessIds();
       return ids && endpointsOf(dispatcher).filter(({ peerId = '' }) => ids.includes(peerId));
     },

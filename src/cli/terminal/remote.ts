@@ -4,8 +4,9 @@
  * @module
  */
 export { readSavedLogin } from '../../auth/credentials/saved-login.ts';
+export { learnedNameWarnings } from '../../client/known-hosts.ts';
 export { loginFromTokens } from '../../client/node/login-file.ts';
-export { loginFailover, tokenFailover } from './failover.ts';
+export { loginFailover, tokenFailover, updateHosts } from './failover.ts';
 
 /** Loads the code that an agent needs hours later, when an upgrade may have deleted its files. */
 export const preloadRenewal = (credential: string): Promise<unknown> =>

@@ -29,7 +29,7 @@ import {
 } from '../../mpc/api/approval-schemas.ts';
 import type { HostClient } from '../host-client.ts';
 
-export type ApprovalHost = Pick<HostClient, 'name' | 'peerId' | 'request' | 'until'>;
+export type ApprovalHost = Pick<HostClient, 'name' | 'peerId' | 'unchecked' | 'until'>;
 
 export interface Pending {
   readonly clusterId: ClusterId;
@@ -81,7 +81,7 @@ export async function listRequests(
   const found = new AbortController();
   const ask = async (host: ApprovalHost): Promise<readonly Pending[]> => {
     try {
-      const response = await host.until(found.signal).request('GET /v1/approvals');
+      const response = await host.until(found.signal).unchecked('GET /v1/approvals');
       const all = parseResponse(host, listSchema, response).map((view) =>
         checked(clusterId, host, view),
       );
@@ -174,14 +174,14 @@ export async function approveRequest(
   };
   const body = { approval: toBase64(signStatement('approval', statement, loginKey)), reason };
   const path = { id: view.id };
-  return updated(reviewed, await host.request('POST /v1/approvals/{id}/approve', { path, body }));
+  return updated(reviewed, await host.unchecked('POST /v1/approvals/{id}/approve', { path, body }));
 }
 
 /** @throws unless the request's host confirms the denial. */
 export async function denyRequest(pending: Pending, reason: string): Promise<Pending> {
   const { host, view } = pending;
   const input = { path: { id: view.id }, body: { reason } };
-  const next = updated(pending, await host.request('POST /v1/approvals/{id}/deny', input));
+  const next = updated(pending, await host.unchecked('POST /v1/approvals/{id}/deny', input));
   if (next.view.state !== 'denied') throw falseResponse(host, 'did not confirm the denial');
   return next;
 }

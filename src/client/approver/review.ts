@@ -78,7 +78,9 @@ function signingDisplay(
 }
 
 async function fetchContent({ host, view }: Pending, subject: SignSubject): Promise<Content> {
-  const response = await host.request('GET /v1/approvals/{id}/message', { path: { id: view.id } });
+  const response = await host.unchecked('GET /v1/approvals/{id}/message', {
+    path: { id: view.id },
+  });
   const texts = parseResponse(host, pendingContent, response);
   const [message, shown] = [texts.message, texts.shown].map((text) =>
     text === undefined ? undefined : new Uint8Array(Buffer.from(text, 'base64')),

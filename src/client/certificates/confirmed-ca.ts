@@ -51,7 +51,7 @@ export function managedCaOf(client: HostClient, view: CaView): ConfirmedCa | und
 export const confirmedStatus = ({ client, key }: ConfirmedCa) =>
   quorumRead(
     client,
-    (host) => host.request('GET /v1/ca/{key}', { path: { key: key.keyId } }),
+    (host) => host.unchecked('GET /v1/ca/{key}', { path: { key: key.keyId } }),
     ({ isAdopted, isRetired }) => [isAdopted, isRetired],
   );
 
@@ -67,7 +67,7 @@ export async function withoutFakes(
   const proven: string[] = [];
   for (const keyId of all) {
     const isProven = async (host: HostClient): Promise<boolean> => {
-      const { duplicate } = await host.request('GET /v1/keys/{name}', { path: { name: keyId } });
+      const { duplicate } = await host.unchecked('GET /v1/keys/{name}', { path: { name: keyId } });
       return duplicate?.proven !== false;
     };
     if (await quorumRead(client, isProven, String)) proven.push(keyId);
@@ -88,7 +88,7 @@ export function x509KeyOf({ key }: ConfirmedCa): IssuingKey {
 export async function storedPath(ca: ConfirmedCa, { mayBeExpired = false } = {}): Promise<Path> {
   const key = x509KeyOf(ca);
   const read = async (host: HostClient): Promise<Path> => {
-    const { chain } = await host.request('GET /v1/ca/{key}', { path: { key: key.keyId } });
+    const { chain } = await host.unchecked('GET /v1/ca/{key}', { path: { key: key.keyId } });
     if (!chain) throw noCaCertificate(key);
     const all = decodeCertificates(Buffer.from(String(chain.pem)), `the chain from ${host.name}`);
     const at = Math.min(Date.now(), (mayBeExpired && all[0]?.until) || Infinity);

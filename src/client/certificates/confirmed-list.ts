@@ -95,8 +95,8 @@ async function requestList(
   const { serials, certificates, earlier, meta, timeoutMs } = request;
   const path = { key: ca.key.keyId };
   for (const { encoded } of earlier)
-    await host.request('POST /v1/ca/{key}/lists', { path, body: { list: toBase64(encoded) } });
-  const response = await host.request('POST /v1/ca/{key}/revoke', {
+    await host.unchecked('POST /v1/ca/{key}/lists', { path, body: { list: toBase64(encoded) } });
+  const response = await host.unchecked('POST /v1/ca/{key}/revoke', {
     path,
     body: {
       serials: [...serials],
@@ -128,7 +128,9 @@ async function confirm(
   const handTo = async (host: HostClient): Promise<void> => {
     try {
       const call = { path: { key: ca.key.keyId }, body, timeoutMs: CONFIRM_MS };
-      const { data } = storedSchema.safeParse(await host.request('POST /v1/ca/{key}/lists', call));
+      const { data } = storedSchema.safeParse(
+        await host.unchecked('POST /v1/ca/{key}/lists', call),
+      );
       if (data === undefined) throw new BzzzError('BAD_MESSAGE', 'invalid response');
       floors.set(host.peerId, data.floor);
     } catch (thrown) {

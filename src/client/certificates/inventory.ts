@@ -47,7 +47,7 @@ async function readPages(host: HostClient, key: string, filter: Filter): Promise
   const silent = new Set<string>();
   let [after, characters, isComplete] = ['', 0, true];
   for (let pages = 0; pages < MAX.pages; pages++) {
-    const response = await host.request('GET /v1/ca/{key}/certificates', {
+    const response = await host.unchecked('GET /v1/ca/{key}/certificates', {
       path: { key },
       query: { ...filter, after },
       timeoutMs: PAGE_TIMEOUT_MS,

@@ -24,7 +24,7 @@ const keysSchema = z.array(z.object({ keyId: field.hash<string>(), ca: z.unknown
 /** Returns the key IDs that any witness reports as a managed CA, the most often reported first. */
 export async function reportedCas(client: HostClient) {
   const { responses, isComplete } = await readFromWitnesses(client, async (host) => {
-    const keys = keysSchema.safeParse(await host.request('GET /v1/keys')).data;
+    const keys = keysSchema.safeParse(await host.unchecked('GET /v1/keys')).data;
     const ids = new Set(keys?.flatMap(({ keyId, ca }) => (ca ? keyId : [])));
     if (keys === undefined || ids.size > MAX_CAS)
       throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid list of keys`);

@@ -2,7 +2,9 @@
  * Checks the creation of a managed certificate authority (CA), and its revocations.
  * @module
  */
+
 import { toBase64 } from '../../base/base64.ts';
+import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { planCa } from '../../ca/key/setup.ts';
 import type { Serial } from '../../ca/types.ts';
@@ -15,7 +17,7 @@ import { confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { falseResult } from './key-change.ts';
-import { confirmNewKey, mismatchOf, trustedHosts, withPeerIds } from './new-key.ts';
+import { confirmNewKey, create, trustedHosts, withPeerIds } from './new-key.ts';
 
 /** The daemon's default. */
 const REVOKE_MS = 60_000;
@@ -25,16 +27,18 @@ export async function createCa(
   input: RouteInput<'POST /v1/ca'>,
 ): Promise<Routes['POST /v1/ca']['result']> {
   const trusted = await trustedHosts(client);
-  if (trusted === undefined) return client.request('POST /v1/ca', input);
+  if (trusted === undefined) return client.unchecked('POST /v1/ca', input);
   const body = withPeerIds(input.body, trusted);
   const plan = planCa(body);
-  const created = await client.request('POST /v1/ca', { ...input, body });
+  const created = await create(client, body.name, () =>
+    client.unchecked('POST /v1/ca', { ...input, body }),
+  );
   // The request may repeat an interrupted one with fewer options, so omitted ones are not compared.
   const { name, guard, policy, limits, purpose } = body;
   const { keyId, publicKey, chain } = created;
   const config = { ...plan, guard, policy, limits, purpose, keyId, publicKey };
   const view = await confirmNewKey(client, 'CA', body, config, trusted);
-  const field = mismatchOf(created, { ...plan, name });
+  const field = differingField(created, { ...plan, name });
   if (field !== undefined)
     throw falseResult(`CA ${name} differs from the request in: ${field}`, 'do not use this CA');
   const key = managedCaOf(client, view)?.key;
@@ -54,7 +58,7 @@ export async function revoke(
   input: RouteInput<'POST /v1/ca/{key}/revoke'>,
 ): Promise<Routes['POST /v1/ca/{key}/revoke']['result']> {
   if ((await client.witnesses()) === undefined)
-    return client.request('POST /v1/ca/{key}/revoke', input);
+    return client.unchecked('POST /v1/ca/{key}/revoke', input);
   const name = input.path.key;
   const ca = managedCaOf(client, await confirmedKey(client, { path: { name } }));
   if (ca === undefined) {
@@ -69,7 +73,7 @@ export async function revoke(
     earlier: [],
     isAdopted: (await confirmedStatus(ca)).isAdopted,
     meta,
-    timeoutMs,
+    timeoutMs: Math.min(timeoutMs, input.timeoutMs ?? timeoutMs),
   });
   return {
     list: toBase64(list.encoded),

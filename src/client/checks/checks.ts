@@ -10,6 +10,7 @@ import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { changeKey } from './key-change.ts';
+import { listKeys } from './key-list.ts';
 
 /** @param mayFallBack lets a read succeed with a warning if no second host is available. */
 type Check<R extends CheckedRoute> = (
@@ -22,18 +23,19 @@ type Check<R extends CheckedRoute> = (
 const agreeing =
   <R extends CheckedRoute>(route: R, factOf: (result: Routes[R]['result']) => unknown): Check<R> =>
   (client, input, mayFallBack) =>
-    quorumRead(client, (host) => host.request(route, input), factOf, mayFallBack);
+    quorumRead(client, (host) => host.unchecked(route, input), factOf, mayFallBack);
 
 const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
 
 const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
+  'GET /v1/keys': listKeys,
   'GET /v1/keys/{name}': confirmedKey,
   'GET /v1/keys/{name}/export': (client, input) => exportKey(client, input, false),
   'POST /v1/keys/{name}/verify': agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid),
   'POST /v1/keys/{name}/refresh': (client, input) =>
-    changeKey(client, input, 1, () => client.request('POST /v1/keys/{name}/refresh', input)),
+    changeKey(client, input, 1, () => client.unchecked('POST /v1/keys/{name}/refresh', input)),
   'POST /v1/keys/{name}/repair': (client, input) =>
-    changeKey(client, input, 0, () => client.request('POST /v1/keys/{name}/repair', input)),
+    changeKey(client, input, 0, () => client.unchecked('POST /v1/keys/{name}/repair', input)),
   'POST /v1/keys/{name}/encrypt': async (client, input) =>
     (await import('./encrypt.ts')).encrypt(client, input),
   'POST /v1/keys': async (client, input) => (await import('./new-key.ts')).createKey(client, input),

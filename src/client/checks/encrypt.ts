@@ -4,10 +4,9 @@
  */
 import { validate } from '../../base/api-input.ts';
 import { toBase64 } from '../../base/base64.ts';
-import { BzzzError } from '../../base/errors.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
 import { encryptTo } from '../../mpc/protocols/decrypt/tdh2.ts';
-import { confirmedKey, isRetired } from '../confirmed-key.ts';
+import { checkEncryptable, confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostRandom } from '../host-clock.ts';
 import type { RouteInput, Routes } from '../types.ts';
@@ -20,14 +19,8 @@ export async function encrypt(
 ): Promise<Routes[Route]['result']> {
   const message = messageOf(validate('body', encryptRequest, body));
   const key = await confirmedKey(client, lookup);
-  const { name, keyId, status, transitVersion } = key;
-  if (isRetired(key) || status === 'pending') {
-    throw new BzzzError('REFUSED_BY_POLICY', `cannot encrypt to key ${name}, which is ${status}`, {
-      why: 'the data might never be decryptable',
-      hint: `use another key, or check this one with \`bzzz key show ${name}\``,
-      details: { rule: status },
-    });
-  }
+  checkEncryptable(key);
+  const { name, keyId, transitVersion } = key;
   const groupKey = Buffer.from(key.publicKey, 'hex');
   const ciphertext = toBase64(encryptTo({ ...key, groupKey }, message, { bytes: hostRandom }));
   return { ciphertext, key: name, keyId, ...(transitVersion !== undefined && { transitVersion }) };

@@ -29,7 +29,7 @@ export async function keyAfterChange(
   factOf: (key: Key) => unknown,
   isCurrent: (key: Key) => boolean = () => true,
 ): Promise<Key> {
-  const read = (host: HostClient) => host.request('GET /v1/keys/{name}', { path: { name } });
+  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', { path: { name } });
   for (let attempt = 1; ; attempt++) {
     const isLast = attempt === CATCH_UP.attempts;
     try {
@@ -64,7 +64,7 @@ export async function changeKey(
   const factOf = (key: Key): unknown => [configOf(key), key.epoch];
   const before = await quorumRead(
     client,
-    (host) => host.request('GET /v1/keys/{name}', { path }),
+    (host) => host.unchecked('GET /v1/keys/{name}', { path }),
     factOf,
   );
   const result = await send();

@@ -4,13 +4,14 @@
  * @module
  */
 import type { HostAddress } from '../../access/types.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { differingField } from '../../base/canonical-json.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import { configOf, differenceOf, type Key } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
-import { canonicalJson } from '../quorum-read.ts';
+import { quorumRead } from '../quorum-read.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
 
@@ -50,21 +51,14 @@ export function withPeerIds<R extends Holders>(request: R, trusted: readonly Hos
   };
 }
 
-/** Returns the first field that `wanted` sets, and in which the key differs. */
-export const mismatchOf = (key: object, wanted: object): string | undefined =>
-  Object.entries(wanted).find(
-    ([field, value]) =>
-      value !== undefined &&
-      canonicalJson(value) !== canonicalJson(Reflect.get(key, field) ?? null),
-  )?.[0];
-
 /** Compares the holders with the request, and with the defaults for what the request leaves out. */
 function holderMismatch(key: Key, wanted: Holders): string | undefined {
   const participants = key.parties.map(({ peerId }) => peerId).sort();
   const roles = Object.entries(wanted.composition ?? {}).flatMap(([role, count]) =>
     Array.from({ length: count }, () => role),
   );
-  return mismatchOf(
+  const defaultRoles = wanted.participants ? undefined : participants.map(() => 'persistent');
+  return differingField(
     {
       ...key,
       participants,
@@ -76,7 +70,7 @@ function holderMismatch(key: Key, wanted: Holders): string | undefined {
     {
       participants: wanted.participants?.toSorted(),
       parties: wanted.parties,
-      composition: roles.length > 0 ? roles.sort() : undefined,
+      composition: roles.length > 0 ? roles.sort() : defaultRoles,
       threshold: wanted.threshold ?? Math.floor(participants.length / 2) + 1,
       requesters: wanted.requesters?.length ? [...new Set(wanted.requesters)].sort() : participants,
       // Earlier holders would still have their shares.
@@ -102,7 +96,7 @@ export async function confirmNewKey(
   const { name } = request;
   const what = `${noun} ${name}`;
   const mismatchIn = (one: Key): string | undefined =>
-    mismatchOf(one, { ...config, name, imported: false }) ?? holderMismatch(one, request);
+    differingField(one, { ...config, name, imported: false }) ?? holderMismatch(one, request);
   // A pending key may never be completed, which would leave its name to another key.
   const isComplete = ({ status }: Key): boolean => status !== 'pending';
   const factOf = (one: Key): unknown => [mismatchIn(one), configOf(one), isComplete(one)];
@@ -121,14 +115,43 @@ export async function confirmNewKey(
   });
 }
 
+/**
+ * Sends the request. A host could import a key of its own under the name, and report a failure. The
+ * user would then take that key for the result of the request.
+ */
+export async function create<T>(
+  client: HostClient,
+  name: string,
+  send: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await send();
+  } catch (thrown) {
+    const { code, details } = toBzzzError(thrown);
+    if (code === 'INTERRUPTED' || (code === 'DAEMON_UNREACHABLE' && details.sent === false))
+      throw thrown;
+    const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', { path: { name } });
+    // If the hosts cannot tell, the request's own error is the one to report.
+    const exists = await quorumRead(client, read, () => true).then(Boolean, () => false);
+    if (exists) {
+      client.warn(
+        `a key named ${name} exists, but it was not checked against this request; any member can create a key under any name, so check its origin, holders and rules with \`bzzz key show ${name}\` before you use it`,
+      );
+    }
+    throw thrown;
+  }
+}
+
 export async function createKey(
   client: HostClient,
   input: RouteInput<'POST /v1/keys'>,
 ): Promise<Key> {
   const trusted = await trustedHosts(client);
-  if (trusted === undefined) return client.request('POST /v1/keys', input);
+  if (trusted === undefined) return client.unchecked('POST /v1/keys', input);
   const body = withPeerIds(input.body, trusted);
-  const created = await client.request('POST /v1/keys', { ...input, body });
+  const created = await create(client, body.name, () =>
+    client.unchecked('POST /v1/keys', { ...input, body }),
+  );
   const { suite, policy, purpose = '', guard = null, ca = null, allow } = body;
   const { namedTokens, ...limits } = body.limits ?? {};
   const config = {
@@ -143,7 +166,10 @@ export async function createKey(
       ...limits,
       ...(namedTokens && { namedTokens }),
     }),
-  };
+  } satisfies Record<
+    Exclude<keyof Request, keyof Holders | 'ephemeral' | 'meta' | 'timeoutMs'>,
+    unknown
+  >;
   const field = differenceOf(created, await confirmNewKey(client, 'key', body, config, trusted));
   if (field === undefined) return created;
   throw falseResult(

@@ -5,9 +5,10 @@
  */
 import { unlessAborted } from '../../base/pause.ts';
 import { Client, type Platform } from '../client.ts';
-import { isChecked } from '../declarations.ts';
+import { isChecked, routeOf } from '../declarations.ts';
 import type { Host } from '../host.ts';
 import type { HostClient } from '../host-client.ts';
+import type { LoginHosts } from '../known-hosts.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type { ConnectorOptions, RouteInput, Routes } from '../types.ts';
 import type { Login } from './login.ts';
@@ -34,6 +35,25 @@ interface Options extends ConnectorOptions, TrustOptions {
  */
 const LINGER_MS = 1_000;
 
+/** Untyped programs may put the values into the route, as in `GET /v1/keys/release`. */
+function withPlaceholders(route: string, input: object): readonly [route: string, input: object] {
+  const [method = '', target = ''] = route.split(' ');
+  const declared = routeOf(method, target);
+  if (declared === route) return [route, input];
+  const [path = '', query] = target.split('?');
+  const parts = path.split('/');
+  const values = declared
+    .split('/')
+    .flatMap((part, i) =>
+      part[0] === '{' ? [[part.slice(1, -1), decodeURIComponent(parts[i] ?? '')]] : [],
+    );
+  const given = {
+    path: Object.fromEntries(values),
+    query: Object.fromEntries(new URLSearchParams(query)),
+  };
+  return [declared, { ...given, ...input }];
+}
+
 export class ClusterClient extends Client {
   readonly #options: Options;
   readonly #platform: Platform;
@@ -50,20 +70,39 @@ export class ClusterClient extends Client {
     input?: RouteInput<R>,
   ): Promise<Routes[R]['result']> {
     const { login, requireQuorum = false } = this.#options;
-    if (login === undefined || !isChecked(route)) return super.call(route, input);
+    if (login === undefined) return super.call(route, input);
+    const [declared, values] = withPlaceholders(route, input ?? {});
+    if (!isChecked(declared)) return super.call(route, input);
     const { runCheck } = await import('../checks/checks.ts');
-    return runCheck(this.#clientOf(undefined, input?.signal), route, input, !requireQuorum);
+    const client = this.#clientOf(undefined, input?.signal);
+    return runCheck(client, declared, values as never, !requireQuorum) as Promise<
+      Routes[R]['result']
+    >;
   }
 
-  /** A client that fails over, and checks nothing. */
-  get unchecked(): HostClient {
-    return this.#clientOf(undefined, undefined);
+  get login(): LoginHosts | undefined {
+    return this.#options.login;
   }
 
-  /** Returns the current hosts. */
-  async hosts(): Promise<readonly (HostClient & Pick<Host, 'id'>)[]> {
-    await this.#platform.updateHosts?.();
-    return this.#hosts.map((host) => ({ ...this.#clientOf(host, undefined), id: host.id }));
+  /** Returns the current hosts. `isWitness` is undefined if the user trusts them. */
+  async hosts(): Promise<
+    readonly { host: Host; client: HostClient; isWitness: boolean | undefined }[]
+  > {
+    const ids = await this.#witnessIds(undefined);
+    return this.#hosts.map((host) => ({
+      host,
+      client: this.#clientOf(host, undefined),
+      isWitness: ids?.includes(host.peerId ?? ''),
+    }));
+  }
+
+  async #witnessIds(signal: AbortSignal | undefined): Promise<readonly string[] | undefined> {
+    const { login, isChosen } = this.#options;
+    if (isChosen) return undefined;
+    const updating = this.#platform.updateHosts?.();
+    // After an abort, the request that follows reports the interruption.
+    if (updating) await Promise.allSettled([signal ? unlessAborted(signal, updating) : updating]);
+    return login?.witnessIds();
   }
 
   get #hosts(): readonly Host[] {
@@ -79,15 +118,15 @@ export class ClusterClient extends Client {
     caller: AbortSignal | undefined,
     unneeded: readonly AbortSignal[] = [],
   ): HostClient {
-    const { login, isChosen } = this.#options;
-    const { idleClock, closed, updateHosts } = this.#platform;
+    const { login } = this.#options;
+    const { idleClock, closed } = this.#platform;
     const clientsOf = (hosts: readonly Host[]): readonly HostClient[] =>
       hosts.map((one) => this.#clientOf(one, caller, unneeded));
     return {
       name: host?.name ?? 'the serving host',
       peerId: host?.peerId,
       login,
-      request: async <R extends keyof Routes>(route: R, input?: RouteInput<R>) => {
+      unchecked: async <R extends keyof Routes>(route: R, input?: RouteInput<R>) => {
         const [sending, waiting] = [new AbortController(), new AbortController()];
         const stopSending = onAbort(() => sending.abort(), caller, input?.signal);
         const stopWaiting = onAbort(
@@ -108,9 +147,7 @@ export class ClusterClient extends Client {
       },
       until: (signal) => this.#clientOf(host, caller, [...unneeded, signal]),
       witnesses: async () => {
-        if (host !== undefined || isChosen) return undefined;
-        await updateHosts?.();
-        const ids = login?.witnessIds();
+        const ids = host === undefined ? await this.#witnessIds(caller) : undefined;
         return ids && clientsOf(this.#hosts.filter(({ peerId = '' }) => ids.includes(peerId)));
       },
       allHosts: () => clientsOf(host ? [host] : this.#hosts),

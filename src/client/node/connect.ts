@@ -99,7 +99,7 @@ export function connectCluster(options: ConnectOptions): ClusterClient {
       ...platform,
       hosts,
       anyHost: isAnyHost ? ANY_HOST : undefined,
-      updateHosts: isChosen ? undefined : () => login?.updateHosts(),
+      updateHosts: isChosen ? undefined : () => login?.updateHosts(closed.signal),
       race: (race) => firstConnected(hosts, race),
       store: outboxStore(outbox),
     },

@@ -17,7 +17,7 @@ import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
-import type { LoginHosts } from '../host-client.ts';
+import type { LoginHosts } from '../known-hosts.ts';
 import type { OutgoingRequest } from './evidence.ts';
 
 /** One address of a daemon. */

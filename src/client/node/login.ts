@@ -32,6 +32,7 @@ import {
   witnessesOf,
 } from '../known-hosts.ts';
 import { isKeyOperation, mostTelling } from '../retry-policy.ts';
+import { interrupted, onAbort } from '../signals.ts';
 import {
   type Authenticator,
   type Endpoint,
@@ -158,9 +159,10 @@ export class Login implements Authenticator {
   /**
    * Asks all hosts for changes, unless that was done within the last minute. A client calls this
    * before it chooses a host, so that no request goes to a removed host or an observer.
+   * @param signal ends the poll, which the next request then repeats.
    * @returns undefined if the hosts are current. It never rejects: the request reports any failure.
    */
-  updateHosts(): Promise<unknown> | undefined {
+  updateHosts(signal?: AbortSignal): Promise<unknown> | undefined {
     const isRecent = (at: unknown): boolean => Math.abs(this.#now() - Number(at)) < CURRENT_MS;
     if (this.#known.length < 2 || isRecent(this.#askedAt)) return undefined;
     const askedAt = this.#store.get('asked');
@@ -168,7 +170,7 @@ export class Login implements Authenticator {
       this.#askedAt = Number(askedAt);
       return void this.#setHosts(validHosts(this.#store.get('hosts')));
     }
-    this.#updating ??= Promise.allSettled([this.refresh(POLL_TIMEOUT_MS)]).finally(() => {
+    this.#updating ??= Promise.allSettled([this.refresh(POLL_TIMEOUT_MS, signal)]).finally(() => {
       this.#updating = undefined;
     });
     return this.#updating;
@@ -249,7 +251,7 @@ export class Login implements Authenticator {
    * @returns the user's name.
    * @throws the most telling error, if no host accepts the login.
    */
-  async refresh(timeoutMs?: number): Promise<string> {
+  async refresh(timeoutMs?: number, signal?: AbortSignal): Promise<string> {
     await this.loginKey();
     this.#setHosts(validHosts(this.#store.get('hosts')));
     const { hosts } = this.#link;
@@ -257,6 +259,7 @@ export class Login implements Authenticator {
     const errors: BzzzError[] = [];
     const decided = new AbortController();
     setMaxListeners(0, decided.signal);
+    const stopListening = onAbort(() => decided.abort(), signal);
     const ask = async (host: HostAddress): Promise<void> => {
       const report = readReport(await this.#whoami(host, { signal: decided.signal, timeoutMs }));
       if (report === undefined) throw invalidResponse(host);
@@ -274,6 +277,8 @@ export class Login implements Authenticator {
     await Promise.all(
       hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
     );
+    stopListening();
+    if (signal?.aborted) throw interrupted();
     this.#askedAt = this.#now();
     const user = this.#user();
     if (reports.length === 0 || user === undefined) throw mostTelling(errors);

@@ -50,7 +50,7 @@ export const DECLARED = {
   'GET /v1/jobs': ['always', 'one-host'],
   'POST /v1/jobs': ['if-unsent', 'one-host'],
   'POST /v1/keys': ['if-unsent', 'confirmed'],
-  'GET /v1/keys': ['always', 'one-host'],
+  'GET /v1/keys': ['always', 'confirmed'],
   'GET /v1/keys/{name}': ['always', 'confirmed'],
   'GET /v1/keys/{name}/export': ['always', 'confirmed'],
   'POST /v1/keys/{name}/share': ['if-unsent', 'one-host'],

@@ -11,10 +11,12 @@
 
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
+import { identityOf } from '../../client/confirmed-key.ts';
 import { toHex } from '../../client/hex.ts';
+import type { Host } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
 import type { ClusterClient } from '../../client/node/cluster-client.ts';
-import { readFromWitnesses } from '../../client/quorum-read.ts';
+import { mayTrustOne } from '../../client/quorum-read.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { FrameHandler } from './connection.ts';
 import { isUsable, type OfferedKey, orderKeys } from './offered-keys.ts';
@@ -35,8 +37,12 @@ export interface RemoteDeps {
 }
 
 interface HostState {
-  readonly id: string;
+  readonly host: Host;
   readonly client: HostClient;
+  /** Undefined if the user trusts the hosts. */
+  isWitness: boolean | undefined;
+  /** The facts of all keys that a witness last listed. A key may have only one requester. */
+  known: ReadonlySet<string> | undefined;
   /** The keys that the host can sign with for this agent. Empty while the host is failing. */
   keys: readonly KeyView[];
   /** The error of the latest listing, if it failed. */
@@ -45,18 +51,15 @@ interface HostState {
   listing: Promise<void> | undefined;
 }
 
-/** What a user of the agent relies on. It never changes. */
-const identityOf = ({ keyId, name, suite, publicKey }: KeyView): string =>
-  JSON.stringify([keyId, name, suite, publicKey]);
+/** The fields that decide whether a key is offered, and as what. */
+const factsOf = (key: KeyView): string =>
+  JSON.stringify([identityOf(key), key.allow, key.purpose, key.duplicate?.proven === false]);
 
 const withHint = (error: BzzzError): string => `${errorText(error)}; ${error.hint}`;
 
 export class RemoteAgent {
   #hosts: readonly HostState[] = [];
-  /** The identities of the keys that two witnesses have listed. */
-  readonly #confirmed = new Set<string>();
-  /** Whether to offer other keys too, because the hosts are trusted or only one is available. */
-  #offersAll = false;
+  #hasWarned = false;
   readonly #cluster: ClusterClient;
   readonly #deps: RemoteDeps;
 
@@ -77,7 +80,6 @@ export class RemoteAgent {
     if (errors.every((one) => one?.code === 'NO_TOKEN' || one?.code === 'UNAUTHORISED')) {
       throw errors[0];
     }
-    await this.#confirm();
     return this.#offered(undefined);
   }
 
@@ -106,8 +108,20 @@ export class RemoteAgent {
     };
   }
 
-  #keysOf({ keys }: HostState): readonly KeyView[] {
-    return keys.filter((key) => this.#offersAll || this.#confirmed.has(identityOf(key)));
+  #keysOf({ keys, isWitness }: HostState): readonly KeyView[] {
+    if (isWitness === undefined || keys.length === 0) return keys;
+    const lists = this.#hosts.flatMap(({ known, isWitness: counts }) =>
+      counts && known ? [known] : [],
+    );
+    const needed = lists.length === 1 && mayTrustOne(this.#cluster.login, true) ? 1 : 2;
+    if (lists.length < 2 && !this.#hasWarned) {
+      this.#hasWarned = true;
+      const effect = needed === 1 ? 'they are unconfirmed' : 'none are offered';
+      this.#deps.report(
+        `warning: fewer than two hosts of your link have listed the keys, so ${effect}`,
+      );
+    }
+    return keys.filter((key) => lists.filter((list) => list.has(factsOf(key))).length >= needed);
   }
 
   #offered(server: string | undefined): readonly OfferedKey[] {
@@ -117,35 +131,9 @@ export class RemoteAgent {
 
   async #followHosts(): Promise<void> {
     const hosts = await this.#cluster.hosts();
-    const known = new Map(this.#hosts.map((host) => [host.id, host]));
-    const empty = { keys: [], error: undefined, listing: undefined };
-    this.#hosts = hosts.map(
-      (client) => known.get(client.id) ?? { id: client.id, client, ...empty },
-    );
-  }
-
-  /** A key may have only one requester, so this compares the lists of all keys. Never rejects. */
-  async #confirm(): Promise<void> {
-    const client = this.#cluster.unchecked;
-    const listed = this.#hosts.flatMap(({ keys }) => keys.map(identityOf));
-    if (listed.every((one) => this.#confirmed.has(one))) return;
-    if ((await client.witnesses()) === undefined) {
-      this.#offersAll = true;
-      return;
-    }
-    const identitiesOn = async (host: HostClient) =>
-      new Set((await host.request('GET /v1/keys')).map(identityOf));
-    // The listing has already reported the hosts that fail.
-    const { responses } = await readFromWitnesses(client, identitiesOn).catch(() => ({
-      responses: [],
-    }));
-    for (const one of listed) {
-      if (responses.filter((known) => known.has(one)).length >= 2) this.#confirmed.add(one);
-    }
-    const wasOfferingAll = this.#offersAll;
-    this.#offersAll = responses.length < 2;
-    if (this.#offersAll && !wasOfferingAll)
-      this.#deps.report('warning: no second host is available to confirm the keys');
+    const states = new Map(this.#hosts.map((state) => [state.host, state]));
+    const empty = { known: undefined, keys: [], error: undefined, listing: undefined };
+    this.#hosts = hosts.map((one) => Object.assign(states.get(one.host) ?? { ...empty }, one));
   }
 
   /** Resolves when all hosts have responded or failed, or `STRAGGLER_MS` after the first list. */
@@ -160,7 +148,6 @@ export class RemoteAgent {
       void Promise.all(listings).then(() => done());
     });
     for (const cancel of timers) cancel();
-    await this.#confirm();
   }
 
   /** Never rejects. */
@@ -169,7 +156,14 @@ export class RemoteAgent {
     const list = async (): Promise<void> => {
       try {
         // A key that is stopped on one host still works on the others.
-        host.keys = (await signableKeys(host.client)).filter(isUsable);
+        const [keys, all] = await Promise.all([
+          signableKeys(host.client),
+          host.isWitness ? host.client.unchecked('GET /v1/keys') : undefined,
+        ]);
+        // A malformed list must fail here, and not when it is merged with the other hosts' lists.
+        orderKeys(keys);
+        host.known = all && new Set(all.map(factsOf));
+        host.keys = keys.filter(isUsable);
         if (host.error !== undefined) report(`${host.client.name} is available again`);
         host.error = undefined;
       } catch (thrown) {
@@ -197,9 +191,9 @@ export class RemoteAgent {
       publicKey: toHex(key.publicKey),
       timeoutMs,
       signal,
-      isEligible: (host) => hosts.some(({ id }) => id === host.id),
+      isEligible: (host) => hosts.some((one) => one.host === host),
       // Prefer a host that has responded to the latest listing.
-      preferred: hosts.find(({ listing }) => listing === undefined)?.id,
+      preferred: hosts.find(({ listing }) => listing === undefined)?.host.id,
     });
     return signature;
   }
@@ -208,12 +202,12 @@ export class RemoteAgent {
 /** Lists the keys for which the host is a requester, and that its token may sign with. */
 async function signableKeys(host: HostClient): Promise<readonly KeyView[]> {
   try {
-    return (await host.request('GET /v1/keys', { query: { signable: '1' } })) as KeyView[];
+    return (await host.unchecked('GET /v1/keys', { query: { signable: '1' } })) as KeyView[];
   } catch (thrown) {
     if (toBzzzError(thrown).code !== 'BAD_REQUEST') throw thrown;
     // An older host does not know the parameter, and reveals the token's scopes only when it signs.
-    const { peerId } = await host.request('GET /v1/status');
-    const keys = (await host.request('GET /v1/keys')) as KeyView[];
+    const { peerId } = await host.unchecked('GET /v1/status');
+    const keys = (await host.unchecked('GET /v1/keys')) as KeyView[];
     return keys.filter(({ requesters }) => requesters.some((peer) => peer === peerId));
   }
 }

@@ -95,7 +95,7 @@ function setUp() {
 
   function hostFor(name: string, lies: Lies = {}): ApprovalHost {
     type Input = { path?: { id: string }; body?: { approval: string; reason: string } };
-    const request = async (
+    const unchecked = async (
       route: string,
       { path: params, body: json }: Input = {},
     ): Promise<unknown> => {
@@ -112,7 +112,7 @@ function setUp() {
         reason,
       );
     };
-    const host = { name: 'attic', peerId: VIA, request, until: (): unknown => host };
+    const host = { name: 'attic', peerId: VIA, unchecked, until: (): unknown => host };
     return host as ApprovalHost;
   }
 

@@ -88,7 +88,7 @@ async function typedSerials({ client, key }: ManagedCa, values: readonly string[
   if (!isX509Key(key) || values.length === 0)
     return { typed: splitSerials(values).map(sshSerial), warnings: [] };
   const parsed = parseSerials(values, { hasInventory: true });
-  const { chain } = await client.request('GET /v1/ca/{key}', { path: { key: key.keyId } });
+  const { chain } = await client.unchecked('GET /v1/ca/{key}', { path: { key: key.keyId } });
   const all = chain ? decodeCertificates(Buffer.from(chain.pem), "the CA's chain") : [];
   rejectOwnSerial(parsed, { name: key.name, publicKey: caPublicKey(key) }, all);
   return { typed: parsed.serials.map(serialHex), warnings: parsed.warnings };

@@ -3,20 +3,14 @@
  * checks the signed revocation lists itself.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { readList } from '../../../ca/state/revocations.ts';
-import { CA_LIMITS, type ListContent } from '../../../ca/types.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { draftLeaf, leafSummary } from '../../../ca/x509/issuance.ts';
 import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
-import {
-  checkRenewable,
-  decodeLeaf,
-  fileUpdater,
-  renewalRequest,
-  renewalTime,
-} from '../../../ca/x509/renewal.ts';
+import { decodeLeaf, fileUpdater, renewalRequest, renewalTime } from '../../../ca/x509/renewal.ts';
 import { storedPath, withoutFakes, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
+import { checkLists } from '../../../client/certificates/renewal.ts';
 import { quorumRead } from '../../../client/quorum-read.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../formats/x509-key.ts';
@@ -37,8 +31,6 @@ export interface RenewOptions {
   readonly exec?: string;
   readonly meta?: string;
 }
-
-const LIST_TIMEOUT_MS = 10_000;
 
 /** Returns the IDs of the CAs whose key signed the certificate. Any member can reuse a CA's name. */
 async function signersOf(host: ControlClient, leaf: SignedCertificate): Promise<string[]> {
@@ -82,31 +74,6 @@ async function findIssuer(
   });
 }
 
-/** A host can hide a revocation behind an older list, but it cannot invent one. So ask them all. */
-async function checkLists(context: Context, ca: ManagedCa, leaf: SignedCertificate): Promise<void> {
-  const seen: ListContent[] = [];
-  const fetchLists = async (host: ControlClient): Promise<true> => {
-    const call = { params: { key: ca.key.keyId }, timeoutMs: LIST_TIMEOUT_MS };
-    const { newest, unmerged } = await host.invoke('GET /v1/ca/:key/lists', call);
-    const lists = [newest, ...unmerged.slice(0, CA_LIMITS.storedLists)].flatMap(
-      (text) => readList(ca.format, Buffer.from(String(text), 'base64')) ?? [],
-    );
-    seen.push(...lists);
-    if (lists.some(({ isManaged, until }) => isManaged && until > Date.now())) return true;
-    throw new BzzzError(
-      'NO_QUORUM',
-      `${host.name} has no current revocation list of CA ${ca.key.name}`,
-      { hint: 'check the CA with `bzzz status`' },
-    );
-  };
-  const hosts = await allHosts(context);
-  // A quorum must respond with a current list. The other hosts may fail.
-  const quorum = quorumRead(ca.client, fetchLists, String);
-  await Promise.allSettled([quorum, ...(hosts.length > 1 ? hosts.map(fetchLists) : [])]);
-  checkRenewable(leaf, seen, Date.now());
-  await quorum;
-}
-
 /** Runs while the file is locked, so that concurrent commands renew it only once. */
 async function renewLocked(
   context: Context,
@@ -126,7 +93,7 @@ async function renewLocked(
   let ca: ManagedCa;
   try {
     ca = await findIssuer(context, file, leaf, options);
-    await checkLists(context, ca, leaf);
+    await checkLists(ca, await allHosts(context), leaf);
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isOutage = isUnavailable(error) || error.code === 'NO_QUORUM' || error.code === 'TIMEOUT';

@@ -9,6 +9,7 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
+import { checkEncryptable } from '../../../client/confirmed-key.ts';
 import { hostRandom } from '../../../client/host-clock.ts';
 import { wrapFileKey } from '../../../frontends/age-plugin/wrap.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
@@ -96,15 +97,6 @@ async function transitCiphertext(
   return Buffer.from(`vault:v${key.transitVersion ?? 1}:${toBase64(ciphertext)}\n`);
 }
 
-/** Data that is encrypted to a key that never decrypts again is lost. */
-function checkUsable({ name, status }: KeyView): void {
-  if (status !== 'retired' && status !== 'pending') return;
-  throw new BzzzError('REFUSED_BY_POLICY', `cannot encrypt to key ${name}, which is ${status}`, {
-    why: 'the data might never be decryptable',
-    hint: `use another key, or check this one with \`bzzz key show ${name}\``,
-  });
-}
-
 export async function encrypt(
   context: Context,
   nameOrId: string,
@@ -114,7 +106,8 @@ export async function encrypt(
   const output = await prepareOutput(context, options.out, { inputs: [source], secret: false });
   checkJsonOutput(context, output, 'ciphertext');
   const { key } = await findDecryptionKey(context, nameOrId, 'encrypt');
-  checkUsable(key);
+  // A person gets the chance to choose another key as soon as its retirement is proposed.
+  checkEncryptable({ name: key.name, status: key.status });
   const { path: file } = output;
   // The prompt would consume the input if that is stdin.
   if (file !== undefined && source !== '-') await confirmOverwrite(context, file, isEncrypted);

@@ -86,7 +86,7 @@ async function findClusterKey(
     const key = readSshKey(await readFile(file, 'utf8'));
     if (typeof key !== 'object') return undefined;
     const wanted = toHex(key.publicKey);
-    const keys = withoutFakes(await client.invoke('GET /v1/keys'));
+    const keys = withoutFakes(await client.unchecked('GET /v1/keys'));
     const found = keys.filter(({ suite, publicKey }) => isSshSuite(suite) && publicKey === wanted);
     // A retired key can have been imported again.
     return found.find(isUsable) ?? found[0];

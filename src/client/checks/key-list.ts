@@ -1,0 +1,45 @@
+/**
+ * Has two hosts confirm the names and public keys in a list of keys.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { identityOf, type Key } from '../confirmed-key.ts';
+import type { HostClient } from '../host-client.ts';
+import { mayTrustOne, tooFewWitnesses } from '../quorum-read.ts';
+import { interrupted } from '../signals.ts';
+import type { RouteInput } from '../types.ts';
+
+/** Returns the serving host's list, without the keys that fewer than two witnesses know. */
+export async function listKeys(
+  client: HostClient,
+  input: RouteInput<'GET /v1/keys'>,
+): Promise<Key[]> {
+  const listed = await client.unchecked('GET /v1/keys', input);
+  const hosts = await client.witnesses();
+  if (hosts === undefined || listed.length === 0) return listed;
+  const lists: ReadonlySet<string>[] = [];
+  const isConfirmed = (key: Key): boolean =>
+    lists.filter((one) => one.has(identityOf(key))).length >= 2;
+  const decided = new AbortController();
+  const ask = async (host: HostClient): Promise<void> => {
+    // A filter such as `signable` depends on the host.
+    const all = await host.until(decided.signal).unchecked('GET /v1/keys', { ...input, query: {} });
+    lists.push(new Set(all.map(identityOf)));
+    if (listed.every(isConfirmed)) decided.abort();
+  };
+  const results = await Promise.allSettled(hosts.map(ask));
+  if (decided.signal.aborted) return listed;
+  if (results.some((one) => one.status === 'rejected' && one.reason?.code === 'INTERRUPTED'))
+    throw interrupted();
+  const [only, other] = lists;
+  if (other === undefined) {
+    if (only === undefined || !mayTrustOne(client.login, true)) throw tooFewWitnesses();
+    client.warn('no other host of your link is available to confirm the list of keys');
+  }
+  const kept = listed.filter((key) => (other ? isConfirmed(key) : only?.has(identityOf(key))));
+  if (kept.length < listed.length)
+    client.warn(
+      `omitted ${counted(listed.length - kept.length, 'key')} that no second host confirms`,
+    );
+  return kept;
+}
