@@ -32,6 +32,10 @@ Options:
       file: 'lifecycle/run.ts',
       summary: "A key's whole life, with backups and disasters; also --verbose and --no-shrink",
     },
+    messages: {
+      file: 'messages/run.ts',
+      summary: "A faulty member's generated messages on every topic; --long sends more",
+    },
     roster: { file: 'roster/run.ts', summary: "A faulty voter's takeover, and the rollback" },
     sessions: {
       file: 'sessions/run.ts',

@@ -31,6 +31,7 @@ export const SEARCHES: readonly Search[] = [
   { simulator: 'keys-cluster', batch: 6 },
   { simulator: 'lifecycle', batch: 60, range: LOW },
   { simulator: 'lifecycle', batch: 60, range: GUARDED },
+  { simulator: 'messages', batch: 1, flags: ['--long'] },
   { simulator: 'roster', batch: 400 },
   { simulator: 'sessions', batch: 200 },
   { simulator: 'sessions', batch: 200, flags: ['--ecdsa'] },

@@ -28,7 +28,15 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
-type Simulated = 'access' | 'ca' | 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
+type Simulated =
+  | 'access'
+  | 'ca'
+  | 'keys'
+  | 'lifecycle'
+  | 'messages'
+  | 'roster'
+  | 'sessions'
+  | 'versions';
 
 export interface Ended {
   readonly code: number | null;

@@ -8,6 +8,8 @@ import { expect, it } from 'vitest';
 import { ACCESS_MUTANTS } from './access/mutants.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
 import { LIFECYCLE_MUTANTS } from './lifecycle/mutants.ts';
+import { MESSAGE_MUTANTS } from './messages/mutants.ts';
+import { PROBE_EDITS } from './messages/probes.ts';
 import { type Edit, MUTANTS } from './mutants.ts';
 import { ROSTER_MUTANTS } from './roster/mutants.ts';
 import { ECDSA_MUTANTS } from './sessions/ecdsa/mutants.ts';
@@ -17,6 +19,8 @@ import { VERSION_MUTANTS } from './versions/mutants.ts';
 const EDITS: readonly Edit[] = [
   ...KEY_MUTANTS,
   ...ROSTER_MUTANTS,
+  ...MESSAGE_MUTANTS,
+  ...PROBE_EDITS,
   ...ACCESS_MUTANTS.map(({ edit }) => edit),
   ...[MUTANTS, LIFECYCLE_MUTANTS, SESSION_MUTANTS, ECDSA_MUTANTS, VERSION_MUTANTS]
     .flat()

@@ -1,0 +1,213 @@
+/**
+ * The work that users expect of a cluster. It provides the honest messages that the generator
+ * mutates, and shows afterwards that every service still works.
+ */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { ALL_ROUTES } from '../../../scripts/generate/all-routes.ts';
+import { encodeSignedList, nextList } from '../../../src/access/list.ts';
+import { toBase64 } from '../../../src/base/base64.ts';
+import type { PeerId } from '../../../src/base/brands.ts';
+import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
+import { systemRandom } from '../../../src/system/system.ts';
+import { admin, firstList, signedBy, user } from '../../access/support.ts';
+import { hex } from '../../budget/row.ts';
+import { type Host, http } from '../../budget/world.ts';
+import { testCsr } from '../../ca/support.ts';
+import { testSigner } from '../../support/world.ts';
+import { Violation } from '../violation.ts';
+import type { Cluster } from './cluster.ts';
+
+/** Uses a service through one host. @throws if it does not work. */
+type Service = (host: Host) => Promise<unknown>;
+
+const TIMEOUT = { timeoutMs: 5_000 };
+
+const KEYS = [
+  { name: 'release', suite: 'ed25519' },
+  { name: 'wallet', suite: 'ecdsa-secp256k1' },
+  { name: 'secrets', suite: 'tdh2' },
+  { name: 'tls', suite: 'ed25519', names: ['*.lab'] },
+] as const;
+
+export class Services {
+  readonly #cluster: Cluster;
+  readonly #written: string[] = [];
+  #count = 0;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Creates 2-of-n keys, a CA and an access list. */
+  async setUp(holders: readonly Host[], isProtected: boolean): Promise<void> {
+    const cluster = this.#cluster;
+    const { ada, hosts } = cluster;
+    if (isProtected) {
+      const list = holders.map(({ peerId: host }) => {
+        using key = RecoveryKey.generate(systemRandom);
+        return { host, recipient: key.recipient, passKey: key.passKey };
+      });
+      for (const host of holders) await host.call('POST', '/v1/recovery', { hosts: list });
+    }
+    const participants = holders.map(({ peerId }) => peerId);
+    for (const key of KEYS) {
+      const path = 'names' in key ? '/v1/ca' : '/v1/keys';
+      await cluster.until(`creating ${key.name}`, () =>
+        ada.call('POST', path, { ...key, threshold: 2, participants }),
+      );
+    }
+    await cluster.until('all hosts have the keys', () =>
+      holders.every(({ node }) => node.party.keys().length === KEYS.length),
+    );
+    const { clusterId } = ada.node.roster.view;
+    const list = toBase64(encodeSignedList(firstList([admin('admin')], { clusterId })));
+    for (const host of hosts) await host.call('POST', '/v1/access/init', { list });
+  }
+
+  /** The services that need only the honest hosts. */
+  readonly essential: Readonly<Record<string, Service>> = {
+    election: async (host) => {
+      const { ada, ben } = this.#cluster;
+      const to = ada.node.leadership.election.isLeader ? ben : ada;
+      const { election } = host.node.leadership;
+      await election.transfer(to.peerId, { force: true });
+    },
+    'roster change': async (host) => {
+      const peer = await this.admitSpare(host);
+      await host.call('POST', '/v1/roster/remove', { peer });
+    },
+    signing: (host) => this.#sign(host, 'release'),
+    'ECDSA signing': (host) => this.#sign(host, 'wallet'),
+    decryption: async (host) => {
+      const plaintext = btoa(this.#unique());
+      const { ciphertext } = await host.call<{ ciphertext: string }>(
+        'POST',
+        '/v1/keys/secrets/encrypt',
+        { plaintext },
+      );
+      const opened = await host.call<{ plaintext: string }>('POST', '/v1/decrypt', {
+        ciphertext,
+        ...TIMEOUT,
+      });
+      assert.equal(opened.plaintext, plaintext);
+    },
+    certificates: async (host) => {
+      const csr = toBase64(testCsr([`host-${this.#count++}.lab`]));
+      const { serial } = await host.call<{ serial: string }>('POST', '/v1/ca/tls/certificates', {
+        csr,
+        ...TIMEOUT,
+      });
+      await host.call('POST', '/v1/ca/tls/revoke', { serials: [serial], ...TIMEOUT });
+    },
+    records: async (host) => {
+      await this.#store(host, this.#unique(), { ifVersion: 0 });
+      await this.#store(host, this.#unique().repeat(2_500));
+    },
+    'user list': async (via) => {
+      const { ada, ben, mallory } = this.#cluster;
+      // Mallory could withhold a list, and the next one would then be a fork.
+      const host = via === mallory ? ben : via;
+      const { current } = host.node.accessLists;
+      assert(current !== undefined, 'there is no list');
+      const users = [admin('admin'), user(`user-${this.#count++}`)];
+      const list = signedBy(nextList([current], { users }), 'admin');
+      await host.call('POST', '/v1/access', { list: toBase64(encodeSignedList(list)) });
+      await this.#cluster.until('the honest hosts serve the new list', () =>
+        [ada, ben].every(({ node }) => node.accessLists.serving().serial === list.list.serial),
+      );
+    },
+    'key generation': (host) => {
+      const { ada, ben } = this.#cluster;
+      return this.#create(host, [ada, ben]);
+    },
+  };
+
+  /** The services that mallory can block by not taking part. They only provide traffic. */
+  readonly cooperative: Readonly<Record<string, Service>> = {
+    'key generation': (host) => this.#create(host, this.#cluster.hosts),
+    refresh: (host) => host.call('POST', '/v1/keys/release/refresh', TIMEOUT),
+    'change of rules': (host) =>
+      host.call('POST', '/v1/keys/release/rules', {
+        limits: { perMinute: 1_000 + this.#count++ },
+        timeoutMs: 300,
+      }),
+    job: (host) => host.call('POST', '/v1/jobs', { kind: 'index', subject: this.#address() }),
+    channel: (host) => host.call('POST', '/v1/channels/publish', { channel: 'news', message: 'a' }),
+  };
+
+  /** Admits a member that never runs. */
+  async admitSpare({ node }: Host): Promise<PeerId> {
+    const { peerId: peer } = await testSigner(this.#unique());
+    const change = { kind: 'admit', peer, role: 'persistent', noVoter: false } as const;
+    await node.leadership.election.propose(change);
+    return peer;
+  }
+
+  /**
+   * Reads every listing and report of the API, which show what peers have claimed.
+   * @throws a violation if one fails with INTERNAL.
+   */
+  async readAll({ dir }: Host): Promise<void> {
+    const socketPath = join(dir, 'control.sock');
+    const get = async (path: string): Promise<string> => {
+      const { status, text } = await http({ socketPath, method: 'GET', path });
+      if (status === 500) throw new Violation('ANSWER', `GET ${path}: ${text}`);
+      return text;
+    };
+    const sessions = new Set((await get('/v1/sessions')).match(/(?<=Id":")[0-9a-f]{64}/g));
+    const pathsOf = (path: string): readonly string[] => {
+      const withAny = (values: readonly string[]) => values.map((one) => path.replace(/:\w+/, one));
+      if (/:(name|key)/.test(path)) return withAny(KEYS.map(({ name }) => name));
+      if (path.includes(':id')) return withAny([...sessions].slice(0, 32));
+      if (!path.startsWith('/v1/records/')) return [path];
+      const withAddress = (address: string) => `${path}?${new URLSearchParams({ address })}`;
+      return [path, ...this.#written.slice(0, 4).map(withAddress)];
+    };
+    const routes = ALL_ROUTES.filter(({ name }) => name.startsWith('GET /v1/'));
+    const reads = routes.map(async ({ path }) => {
+      for (const one of pathsOf(path)) await get(one);
+    });
+    await this.#cluster.patiently('reading the API', Promise.all(reads));
+  }
+
+  #unique(): string {
+    return hex(this.#count++);
+  }
+
+  #address(): string {
+    return `ucxl://shared:notes@lab:messages/page-${this.#count++}`;
+  }
+
+  #create(host: Host, holders: readonly Host[]): Promise<unknown> {
+    const participants = holders.map(({ peerId }) => peerId);
+    const key = { name: `key-${this.#count++}`, suite: 'ed25519', threshold: 2, participants };
+    return host.call('POST', '/v1/keys', { ...key, ...TIMEOUT });
+  }
+
+  async #sign(host: Host, key: string): Promise<void> {
+    const message = this.#unique();
+    const { signature } = await host.call<{ signature: string }>('POST', '/v1/sign', {
+      key,
+      message,
+      ...TIMEOUT,
+    });
+    const verdict = await host.call<{ valid: boolean }>('POST', `/v1/keys/${key}/verify`, {
+      message,
+      signature,
+    });
+    assert.equal(verdict.valid, true);
+  }
+
+  /** Writes a record, and reads it on an honest host other than the writer. */
+  async #store(host: Host, bytes: string, options: object = {}): Promise<void> {
+    const { ada, ben } = this.#cluster;
+    const address = this.#address();
+    await host.call('POST', '/v1/records/put', { address, bytes, encoding: 'hex', ...options });
+    this.#written.push(address);
+    const path = `/v1/records/get?${new URLSearchParams({ address })}`;
+    const reader = host === ada ? ben : ada;
+    const { response } = await reader.call<{ response: { data: { bytes: string } } }>('GET', path);
+    assert(response.data.bytes === bytes, 'the record has different content');
+  }
+}
