@@ -117,6 +117,17 @@ export class TableBatch {
   }
 }
 
+/** Honest leaders never count this far, and it leaves as many steps before an overflow. */
+const MAX_COUNT = 2 ** 52;
+
+/**
+ * Whether a faulty leader has set a counter so high that incrementing it could overflow. The voters
+ * would then reject every later version of the table.
+ */
+export const isExhausted = ({ version, jobs }: JobTable): boolean =>
+  version > MAX_COUNT ||
+  [...jobs.values()].some(({ attempt, failures }) => Math.max(attempt, failures) > MAX_COUNT);
+
 /**
  * `put` is the updated job, or the reason why nothing changes. `evict` is the id of a job to delete
  * to make room.

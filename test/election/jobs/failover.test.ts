@@ -3,7 +3,11 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { type ClusterOptions, JobCluster, sleep, until } from './cluster.ts';
+import { signSnapshot } from '../../../src/election/jobs/snapshot.ts';
+import { TableBatch } from '../../../src/election/jobs/table.ts';
+import { EMPTY_TABLE, isEnded, type Job } from '../../../src/election/jobs/types.ts';
+import { jobRpc } from '../../../src/election/jobs/wire.ts';
+import { type ClusterOptions, clusterId, JobCluster, sleep, until } from './cluster.ts';
 
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
 
@@ -451,5 +455,30 @@ describe('a leader with a silent predecessor', () => {
     await withCluster(3, {}, async (cluster) => {
       expect(await succeed(cluster, () => cluster.kill(cluster.node(2)))).toEqual([0]);
     });
+  });
+});
+
+it.each([
+  ['version', Number.MAX_SAFE_INTEGER, {}],
+  ['attempt', 1, { attempt: Number.MAX_SAFE_INTEGER }],
+  ['failures', 1, { failures: Number.MAX_SAFE_INTEGER, began: true }],
+])('jobs run after a faulty leader has exhausted the counter %s', async (_, version, fields) => {
+  await withCluster(3, {}, async (cluster) => {
+    const [faulty, term] = [cluster.node(0), 1 as Term];
+    const submit = { type: 'submit', id: 'old', kind: 'repair', subject: '', leaseMs: 1 } as const;
+    const { job } = new TableBatch(EMPTY_TABLE, { term, time: 0 }).apply(submit);
+    const old = { ...job, state: 'assigned', owner: faulty.peerId, ...fields } as Job;
+    const table = { version, jobs: new Map([[old.id, old]]) };
+    const { signed, chunks } = signSnapshot(table, term, faulty.signer, clusterId);
+    const request = { v: 1, term, manifest: signed.bytes, chunks: [...chunks.values()] } as const;
+    cluster.kill(faulty);
+    const { direct } = cluster.net.join(faulty.peerId);
+    for (const i of [1, 2]) await jobRpc.store.call(direct, cluster.node(i).peerId, request);
+    cluster.net.leave(faulty.peerId);
+    cluster.promote(cluster.node(1), 2);
+    const isSettled = () => [...cluster.jobsAt(cluster.node(2)).values()].every(isEnded);
+    await until('the old job has ended or is gone', isSettled, 10_000);
+    await cluster.node(2).service.submit('repair', 'subject', 'new');
+    await until('the new job is done', allDone(cluster, 2, ['new']));
   });
 });
