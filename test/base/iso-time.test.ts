@@ -9,6 +9,11 @@ test('formats times like Date, within and across seconds', () => {
   expect(times.map(isoTime)).toEqual(times.map((ms) => new Date(ms).toISOString()));
 });
 
+test('clamps a time that is beyond the range of Date', () => {
+  expect(isoTime(Number.MAX_SAFE_INTEGER)).toBe('+275760-09-13T00:00:00.000Z');
+  expect(isoTime(Number.MIN_SAFE_INTEGER)).toBe('-271821-04-20T00:00:00.000Z');
+});
+
 test('rejects an invalid time', () => {
   expect(() => isoTime(Number.NaN)).toThrow(RangeError);
 });

@@ -8,7 +8,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { LAST_INSTANT_MS } from '../../base/limits.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import type { Node } from '../../node/node.ts';
 import type { Entry } from '../../roster/entry.ts';
 import { resolvePreferring } from '../../roster/reference.ts';
@@ -32,7 +32,7 @@ function entryView({ network }: Node, { body, hash }: Entry): s.RosterEntryView 
     epoch,
     hash: toHex(hash),
     term,
-    time: new Date(Math.min(time, LAST_INSTANT_MS)).toISOString(),
+    time: isoTime(time),
     change: change.kind === 'remove' && change.reason === 'left' ? 'leave' : change.kind,
     hosts: peers.map((peer) => network.names.of(peer)),
   };

@@ -5,11 +5,13 @@
  * the job with the executor (handler function) for the job's kind.
  * @module
  */
+
 import { z } from 'zod';
 import { count, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import type { PeerId, Term } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 export const JOB_KINDS = ['repair', 'refresh', 'index'] as const;
@@ -97,8 +99,8 @@ export const jobView = (job: Job): JobView => ({
   owner: job.owner ?? job.doneBy,
   term: job.term,
   attempt: job.attempt,
-  createdAt: new Date(job.createdAt).toISOString(),
-  endedAt: isEnded(job) ? new Date(job.endedAt).toISOString() : null,
+  createdAt: isoTime(job.createdAt),
+  endedAt: isEnded(job) ? isoTime(job.endedAt) : null,
   result: job.result,
 });
 

@@ -6,6 +6,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import type { Service } from '../../base/ports.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
@@ -84,7 +85,7 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
   [...blocks.own.list(), ...blocks.own.listOrphaned()]
     .sort((a, b) => b.size - a.size)
     .map(({ root, at, ...content }) => {
-      const storedAt = at === undefined ? null : new Date(at).toISOString();
+      const storedAt = at === undefined ? null : isoTime(at);
       return { pin: root, storedAt, ...content };
     });
 

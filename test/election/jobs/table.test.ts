@@ -4,7 +4,13 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { type ChangeResult, type JobChange, TableBatch } from '../../../src/election/jobs/table.ts';
-import { EMPTY_TABLE, isEnded, type Job, type JobTable } from '../../../src/election/jobs/types.ts';
+import {
+  EMPTY_TABLE,
+  isEnded,
+  type Job,
+  type JobTable,
+  jobView,
+} from '../../../src/election/jobs/types.ts';
 
 const A = 'A' as PeerId;
 const B = 'B' as PeerId;
@@ -227,4 +233,12 @@ describe('the job table', () => {
     expect(finished).toBeGreaterThan(200);
     expect(byEarlier).toBeGreaterThan(20);
   });
+});
+
+it('shows a job whatever times a faulty leader gave it', () => {
+  const { job } = walk(submit(), assign(A), begin(A, 1), ended(A, 1));
+  const time = Number.MAX_SAFE_INTEGER;
+  const last = '+275760-09-13T00:00:00.000Z';
+  const view = jobView({ ...job, createdAt: time, endedAt: time });
+  expect(view).toMatchObject({ createdAt: last, endedAt: last });
 });
