@@ -6,9 +6,10 @@
 import * as dagCbor from '@ipld/dag-cbor';
 import { publicKeyFromRaw } from '@libp2p/crypto/keys';
 import { z } from 'zod';
-import { toHex } from '../../../src/base/bytes.ts';
+import { sha256, toHex } from '../../../src/base/bytes.ts';
 import { contentCid, contentPin, encode } from '../../../src/base/codec.ts';
 import { readStoredEnvelope } from '../../../src/base/envelope.ts';
+import { LAST_INSTANT_MS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { sessionIdOf } from '../../../src/mpc/proposal.ts';
 import { type RequestParts, requestIdOf } from '../../../src/mpc/request-id.ts';
@@ -46,6 +47,7 @@ const STEPS = 600;
 const MAX_NESTING = 8;
 const MAX_BYTES = 70_000;
 const MAX_ITEMS = 40;
+const DAY_MS = 86_400_000;
 
 /** The last two are the first invalid `Date`, and the first that has a year with five digits. */
 const NUMBERS = [
@@ -59,7 +61,7 @@ const NUMBERS = [
   2 ** 16,
   2 ** 31,
   2 ** 32,
-  864e13 + 1,
+  LAST_INSTANT_MS + 1,
   253_402_300_800_000,
 ];
 const STRINGS = [
@@ -158,8 +160,8 @@ export class Generator {
   #steps = 0;
   #nesting = 0;
   #values: unknown[] = [];
-  /** The new IDs of the payloads that were mutated in this message, by their old IDs. */
-  readonly #renamed = new Map<string, string>();
+  /** The new hashes of the payloads that were mutated in this message, by their old ones. */
+  readonly #renamed = new Map<unknown, unknown>();
 
   constructor(deps: GeneratorDeps) {
     this.#deps = deps;
@@ -181,7 +183,12 @@ export class Generator {
   mutated(slot: string, message: Uint8Array): Generated | undefined {
     return this.#attempt(slot, () => {
       const format = this.#formats.formatOf(message) ?? this.#formatFitting(slot, message);
-      return this.#rename(this.#mutateBytes(message, format), format);
+      const skewed = this.#rng.chance(0.2) ? this.#skewClock(message) : message;
+      const mutated = skewed === message ? this.#mutateBytes(message, format) : skewed;
+      const bytes = this.#rewrite(mutated, (value) => this.#renamed.get(idOf(value)) ?? value);
+      const isValid = !format || 'domain' in format || accepts(format.schema, read(format, bytes));
+      if (!isValid) throw new Unsatisfied();
+      return bytes;
     });
   }
 
@@ -448,8 +455,8 @@ export class Generator {
   }
 
   #mutateBytes(bytes: Uint8Array, format = this.#formats.formatOf(bytes)): Uint8Array {
-    if (format === undefined) return this.#corrupt(bytes);
-    return this.#nested(() => {
+    if (format === undefined) return this.#replace(bytes, this.#corrupt(bytes));
+    const mutated = this.#nested(() => {
       if (!('domain' in format)) {
         const place = { slot: format.name, field: '' };
         let value: unknown = dagCbor.decode(bytes.subarray(format.header.length));
@@ -464,9 +471,10 @@ export class Generator {
       let changed = this.#mutateBytes(payload, inner);
       // A payload often names its signer. All peer IDs have the same length.
       if (this.#rng.chance(0.8)) changed = replaceText(changed, author, signer.peerId);
-      this.#renamed.set(sessionIdOf(payload), sessionIdOf(changed));
+      this.#replace(payload, changed);
       return signer.seal(format.domain, this.#formats.generated(slot, changed));
     });
+    return this.#replace(bytes, mutated);
   }
 
   #corrupt(bytes: Uint8Array): Uint8Array {
@@ -486,26 +494,57 @@ export class Generator {
       .find((format) => 'schema' in format && accepts(format.schema, read(format, bytes)));
   }
 
-  /** Updates the references to mutated proposals, and signs the envelopes that contain them again. */
-  #rename(bytes: Uint8Array, format = this.#formats.formatOf(bytes)): Uint8Array {
-    const view = Buffer.from(bytes);
-    const stale = [...this.#renamed].filter(([old]) => view.includes(old));
-    if (stale.length === 0) return bytes;
+  /** Records that bytes were changed, so that the references to their hashes can follow. */
+  #replace(old: Uint8Array, bytes: Uint8Array): Uint8Array {
+    for (const hash of [sha256, contentPin, sessionIdOf]) {
+      this.#renamed.set(idOf(hash(old)), hash(bytes));
+    }
+    return bytes;
+  }
+
+  /** Replaces every current timestamp in a message by one extreme value. */
+  #skewClock(message: Uint8Array): Uint8Array {
+    const now = Number(this.#live.timeMs?.[0]);
+    const extreme = this.#rng.pick([
+      0,
+      LAST_INSTANT_MS,
+      LAST_INSTANT_MS + 1,
+      Number.MAX_SAFE_INTEGER,
+    ]);
+    return this.#rewrite(message, (value) =>
+      typeof value === 'number' && Math.abs(value - now) < 2 * DAY_MS ? extreme : value,
+    );
+  }
+
+  /** Maps the values at every depth, and signs the changed envelopes again. */
+  #rewrite(bytes: Uint8Array, map: (value: unknown) => unknown): Uint8Array {
+    const format = this.#formats.formatOf(bytes);
     if (format !== undefined && 'domain' in format) {
       const { payload } = readStoredEnvelope('', bytes);
-      return this.#deps.signer.seal(format.domain, this.#rename(payload));
+      const changed = this.#rewrite(payload, map);
+      if (changed === payload) return bytes;
+      return this.#replace(bytes, this.#deps.signer.seal(format.domain, changed));
     }
-    const rename = (value: unknown): unknown => {
-      if (typeof value === 'string') return this.#renamed.get(value) ?? value;
-      if (value instanceof Uint8Array) return this.#rename(value);
-      if (Array.isArray(value)) return value.map(rename);
-      if (!isMap(value)) return value;
-      return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, rename(item)]));
+    let isChanged = false;
+    const visit = (value: unknown): unknown => {
+      if (Array.isArray(value)) return value.map(visit);
+      if (isMap(value)) {
+        return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, visit(item)]));
+      }
+      const mapped = map(value);
+      const isNested = mapped === value && value instanceof Uint8Array;
+      const result = isNested ? this.#rewrite(value, map) : mapped;
+      isChanged ||= result !== value;
+      return result;
     };
-    const value = read({ header: new Uint8Array() }, bytes);
-    return value === undefined ? bytes : encode(rename(value));
+    const value = visit(read({ header: new Uint8Array() }, bytes));
+    return isChanged ? this.#replace(bytes, encode(value)) : bytes;
   }
 }
+
+/** Makes binary hashes usable as keys of a map. */
+const idOf = (value: unknown): unknown =>
+  value instanceof Uint8Array && value.length === 32 ? `bytes ${toHex(value)}` : value;
 
 /** @returns undefined if the bytes are not CBOR. */
 function read({ header }: Pick<Encoded, 'header'>, bytes: Uint8Array): unknown {
