@@ -5,7 +5,7 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { signSnapshot } from '../../../src/election/jobs/snapshot.ts';
 import { TableBatch } from '../../../src/election/jobs/table.ts';
-import { EMPTY_TABLE, isEnded, type Job } from '../../../src/election/jobs/types.ts';
+import { EMPTY_TABLE, type Job } from '../../../src/election/jobs/types.ts';
 import { jobRpc } from '../../../src/election/jobs/wire.ts';
 import { type ClusterOptions, clusterId, JobCluster, sleep, until } from './cluster.ts';
 
@@ -476,7 +476,8 @@ it.each([
     for (const i of [1, 2]) await jobRpc.store.call(direct, cluster.node(i).peerId, request);
     cluster.net.leave(faulty.peerId);
     cluster.promote(cluster.node(1), 2);
-    const isSettled = () => [...cluster.jobsAt(cluster.node(2)).values()].every(isEnded);
+    const isSettled = () =>
+      [...cluster.jobsAt(cluster.node(2)).values()].every(({ endedAt }) => endedAt !== null);
     await until('the old job has ended or is gone', isSettled, 10_000);
     await cluster.node(2).service.submit('repair', 'subject', 'new');
     await until('the new job is done', allDone(cluster, 2, ['new']));

@@ -101,7 +101,8 @@ export class Formats {
   }
 
   see(slot: string, bytes: Uint8Array): void {
-    if (bytes.length === 0) return;
+    // Constant bytes occur in many slots, and would suggest the format of another one.
+    if (bytes.every((byte) => byte === 0 || byte === 255)) return;
     const id = fingerprint(bytes);
     this.#places.set(id, slot);
     const { formats, samples } = this.#slot(slot);

@@ -389,7 +389,6 @@ export class Generator {
       return this.#formats.generated(slot, this.#fill(rng.pick(formats)));
     }
     const bytes = this.randomBytes(rng.pick(lengths));
-    // Constant bytes occur in many slots, so they cannot reveal a format.
     if (rng.chance(0.2)) return bytes.fill(rng.pick([0, 255]));
     return bytes.length < 8 ? bytes : this.#formats.generated(slot, bytes);
   }

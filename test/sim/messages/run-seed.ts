@@ -286,7 +286,7 @@ class Run {
     await this.#restoreRoster();
     this.#note(`topic ${topic}`);
 
-    const kinds = messages.kinds(topic);
+    const kinds = topic in WITHOUT_SCHEMA ? [] : messages.kinds(topic);
     for (const [i, kind] of kinds.entries()) {
       let tries = 0;
       while (tries < PERSISTENCE && !(await send(kind()))) tries++;
@@ -298,7 +298,7 @@ class Run {
       if (isFresh) return this.#rng.pick(kinds)();
       return messages.mutated(
         topic,
-        samples.length > 0 ? this.#rng.pick(samples) : new Uint8Array(8),
+        samples.length > 0 ? this.#rng.pick(samples) : messages.randomBytes(8),
       );
     };
     // The size grows as the messages reveal nested formats.
