@@ -30,6 +30,15 @@ const KEYS = [
   { name: 'tls', suite: 'ed25519', names: ['*.lab'] },
 ] as const;
 
+const roleOf = ({ node, peerId }: Host) => node.roster.view.members.get(peerId)?.role;
+
+/** The fields of a request for a 2-of-n key on these hosts. */
+function heldBy(holders: readonly Host[]): object {
+  const roles = [...Map.groupBy(holders, roleOf)].map(([role, { length }]) => [role, length]);
+  const participants = holders.map(({ peerId }) => peerId);
+  return { threshold: 2, participants, composition: Object.fromEntries(roles) };
+}
+
 export class Services {
   readonly #cluster: Cluster;
   readonly #written: string[] = [];
@@ -50,11 +59,14 @@ export class Services {
       });
       for (const host of holders) await host.call('POST', '/v1/recovery', { hosts: list });
     }
-    const participants = holders.map(({ peerId }) => peerId);
     for (const key of KEYS) {
       const path = 'names' in key ? '/v1/ca' : '/v1/keys';
+      // Some kinds of key need persistent holders.
+      const parties = holders.filter(
+        (host) => key.name === 'release' || roleOf(host) === 'persistent',
+      );
       await cluster.until(`creating ${key.name}`, () =>
-        ada.call('POST', path, { ...key, threshold: 2, participants }),
+        ada.call('POST', path, { ...key, ...heldBy(parties) }),
       );
     }
     await cluster.until('all hosts have the keys', () =>
@@ -180,8 +192,7 @@ export class Services {
   }
 
   #create(host: Host, holders: readonly Host[]): Promise<unknown> {
-    const participants = holders.map(({ peerId }) => peerId);
-    const key = { name: `key-${this.#count++}`, suite: 'ed25519', threshold: 2, participants };
+    const key = { name: `key-${this.#count++}`, suite: 'ed25519', ...heldBy(holders) };
     return host.call('POST', '/v1/keys', { ...key, ...TIMEOUT });
   }
 
