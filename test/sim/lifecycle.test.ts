@@ -41,3 +41,8 @@ it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) 
   expect(first.length).toBeGreaterThan(50);
   expect(await trace()).toEqual(first);
 });
+
+it('a late set of seals does not undo `key retire --wipe`', async () => {
+  const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', '58000684']);
+  expect(code, output).toBe(0);
+});

@@ -120,7 +120,7 @@ export class SealStore {
    * @throws DISK_FAILED.
    */
   settle(keyId: KeyId, link: SessionId): Promise<boolean> {
-    const { seals: kv, keyring, protection } = this.#deps;
+    const { seals: kv, keyring, protection, stops } = this.#deps;
     return this.#queue.run(keyId, async () => {
       const entry = keyring.byId(keyId);
       if (entry?.key.sid !== link) return false;
@@ -129,6 +129,8 @@ export class SealStore {
       const seals = this.current(key);
       const before = (await this.stored(keyId))?.receipts.map(sealIn) ?? [];
       if (seals.every((seal, i) => isSame(seal, before[i]))) return true;
+      // As in `record`, the write could undo `key retire --wipe`.
+      if (stops.reason(keyId) === 'retired') return false;
       const latest = this.#latest.get(keyId);
       const former = [...(latest?.keys() ?? [])].filter((peer) => !isHolder(key, peer));
       const put = SETS.put(keyId, { link: linkRef(key), set: createSet(entry, seals) });
