@@ -22,7 +22,7 @@ export interface BlockStreamsOptions {
 
 export interface BlockStreamsDeps {
   readonly host: ProtocolHost;
-  readonly gate: Pick<MemberGate, 'guard'>;
+  readonly gate: Pick<MemberGate, 'guard' | 'isCleared'>;
 }
 
 /**
@@ -58,7 +58,8 @@ export class BlockStreams implements BlockNet {
   }
 
   async open(peer: PeerId, signal: AbortSignal): Promise<BlockStream> {
-    const [connection] = openConnections(this.#deps.host, peer);
+    const { host, gate } = this.#deps;
+    const connection = openConnections(host, peer).find((one) => gate.isCleared(one));
     if (connection === undefined) {
       throw new BzzzError('PEER_UNREACHABLE', `${peer} is not connected`);
     }

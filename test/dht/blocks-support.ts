@@ -73,7 +73,7 @@ export async function blockCluster(
   for (const node of nodes) {
     const streams = new BlockStreams(
       { protocol: PROTOCOL, stepMs },
-      { host: node.libp2p, gate: { guard: (handler) => handler } },
+      { host: node.libp2p, gate: { guard: (handler) => handler, isCleared: () => true } },
     );
     const { id: self, dht: kad, counters, level } = node;
     const roster = (): PeerId[] => members.filter((peer) => !removed.has(peer));

@@ -135,7 +135,7 @@ export class Restoration {
 
   /** Returns the reason why a run cannot succeed yet. */
   #blocker(entry: KeyEntry, online: ReadonlySet<PeerId>): string | undefined {
-    const { protection } = this.#services.deps;
+    const { protection, roster } = this.#services.deps;
     const consent = this.#restore?.consents.get(entry.key.keyId);
     if (this.#hasResult(entry)) return undefined;
     if (consent === undefined && entry.isRestored)
@@ -144,7 +144,12 @@ export class Restoration {
       return 'has paused because the pass has expired: run `bzzz recovery unlock -i FILE` on this host';
     if (consent === undefined) return undefined;
     const away = consent.participants.filter((peer) => !online.has(peer));
-    return away.length === 0 ? undefined : `is waiting for ${this.#names(away)} to connect`;
+    if (away.length > 0) return `is waiting for ${this.#names(away)} to connect`;
+    // Until the roster is recovered, the hosts of a live cluster cannot tell this host from its original.
+    const isRollbackPending = roster().voters.length === 0;
+    return isRollbackPending
+      ? 'is waiting for the recovery of the roster: start every host in --hosts'
+      : undefined;
   }
 
   /** Whether the key has the result of the consented recovery, which a restart interrupted here. */

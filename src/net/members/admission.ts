@@ -13,7 +13,7 @@
  * | has a recovery that this host has not accepted | identify, roster exchange | until the exchange shows it |
  *
  * A restored copy of a member has the member's identity, so the last rule applies per connection.
- * None is used before an exchange on it has *cleared* it. A copy therefore neither displaces the
+ * None carries messages before an exchange on it has *cleared* it. A copy therefore neither displaces the
  * original nor passes on any state.
  *
  * The status value for a non-member is `stranger`, which is its wire name.
@@ -477,15 +477,15 @@ export class Admission implements MembershipCheck {
   }
 
   /**
-   * Every host pushes a removal at once. In a large cluster, only the voters push other changes, in
+   * Every host pushes a removal or a recovery at once. In a large cluster, only the voters push other changes, in
    * batches. The leader sends its entries to all members anyway, and a host that still misses one
    * fetches it when a member reports a later epoch.
    */
   #schedulePush(): void {
-    const { members, voters } = this.#deps.roster.view();
+    const { members, voters, recoveries, epoch } = this.#deps.roster.view();
     const isRemoval = this.#members.some((peer) => !members.has(peer));
     this.#members = [...members.keys()];
-    const delayMs = isRemoval ? 0 : batchingMs(members.size);
+    const delayMs = isRemoval || recoveries.at(-1) === epoch ? 0 : batchingMs(members.size);
     if (delayMs > 0 && !voters.includes(this.#options.self)) return;
     this.#isPushToAll ||= delayMs === 0;
     const dueAt = this.#deps.clock.now() + PUSH_MS + delayMs;

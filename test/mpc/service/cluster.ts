@@ -164,6 +164,7 @@ export class TestCluster {
   readonly nodes: TestNode[] = [];
   readonly #setup: ClusterOptions;
   #processes = 0;
+  isRollbackPending = false;
   /** Hosts that have been removed from the roster. */
   readonly removed = new Set<PeerId>();
   readonly unavailable = new Map<PeerId, Partial<AnnouncedParty>>();
@@ -225,7 +226,7 @@ export class TestCluster {
       term: 0 as Term,
       head: new Uint8Array(32),
       members,
-      voters: [],
+      voters: this.isRollbackPending ? [] : [this.node(0).peerId],
       recoveries: [],
       formerMembers,
       statusOf: (peer) =>

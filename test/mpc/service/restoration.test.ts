@@ -77,6 +77,16 @@ it('recovers after the pass has expired and is renewed, and then deletes the con
   expect(replacing(d, c)).toEqual({ state: 'unaffected' });
 });
 
+it('recovers no key before the roster is recovered', async () => {
+  const { a, b, cluster, restore, destroy } = await setUp();
+  await destroy();
+  cluster.isRollbackPending = true;
+  for (const node of [a, b]) await restore(node);
+  for (const node of [a, b]) await says(node, /waiting for the recovery of the roster/);
+  cluster.isRollbackPending = false;
+  await active(a, b);
+});
+
 it('explains snapshots of different epochs, and continues once they match', async () => {
   const { a, b, restore, destroy, refresh } = await setUp();
   await refresh();
