@@ -150,15 +150,20 @@ export const selectableHosts = (
 const NO_PIN = `${'A'.repeat(43)}=`;
 
 /**
- * Returns the hosts for another user's link: this client's witnesses. One voter can remove a witness
- * and admit a host of its own, which would then fill up the shorter link. A lost witness therefore
- * keeps its place if necessary, with a pin that no host can match.
+ * Returns the link for a login file or another user. Every host in a link becomes a witness, so it has
+ * only this client's witnesses, under the names in its own link.
+ *
+ * One voter can remove a witness and admit a host of its own, which would then fill up the shorter
+ * link. A lost witness therefore keeps its place if necessary, with a pin that no host can match.
  */
-export function hostsToPassOn({ linkedHosts, link }: LoginHosts): readonly HostAddress[] {
-  const witnesses = witnessesOf(linkedHosts, link.hosts);
+export function trustedLink({
+  linkedHosts,
+  link,
+}: Pick<LoginHosts, 'linkedHosts'> & { readonly link: Link }): Link {
+  const witnesses = selectableHosts(linkedHosts, link.hosts);
   const lost = linkedHosts.filter(({ peerId }) => !witnesses.some((one) => one.peerId === peerId));
   const kept = lost.slice(0, Math.max(0, MIN_WITNESSES - witnesses.length));
-  return [...witnesses, ...kept.map((host) => ({ ...host, pin: NO_PIN }))];
+  return { ...link, hosts: [...witnesses, ...kept.map((host) => ({ ...host, pin: NO_PIN }))] };
 }
 
 /**

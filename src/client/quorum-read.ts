@@ -16,11 +16,22 @@ type Witnessed<Self> = Pick<HostClient, 'name' | 'login' | 'warn'> & {
   witnesses(): Promise<readonly Self[] | undefined>;
 };
 
-/** Whether to go on with the only available witness. See {@link quorumRead}. */
-export const mayTrustOne = (login: LoginHosts | undefined, mayFallBack: boolean): boolean =>
+/** A host that was removed, or serves no users, is not merely unavailable: one voter can cause that. */
+const isOutage = (error: BzzzError): boolean =>
+  isUnavailable(error) && error.details.access === undefined;
+
+/**
+ * Whether to go on with the only available witness. See {@link quorumRead}.
+ * @param errors those of the other witnesses.
+ */
+export const mayTrustOne = (
+  login: LoginHosts | undefined,
+  mayFallBack: boolean,
+  errors: readonly BzzzError[],
+): boolean =>
   login === undefined ||
   login.linkedHosts.length < MIN_WITNESSES ||
-  (mayFallBack && isLinkIntact(login));
+  (mayFallBack && isLinkIntact(login) && errors.every(isOutage));
 
 export const tooFewWitnesses = (): BzzzError =>
   new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
@@ -72,7 +83,7 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
-  if (!mayTrustOne(client.login, mayFallBack)) throw tooFewWitnesses();
+  if (!mayTrustOne(client.login, mayFallBack, errors)) throw tooFewWitnesses();
   const { name, value } = only ?? { value: await read(client), name: client.name };
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;

@@ -4,9 +4,11 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { formatLink } from '../../src/access/link.ts';
 import { ROUTES } from '../../src/api/routes.ts';
 import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
@@ -404,3 +406,44 @@ it('checks a route into which an untyped program has put the name', async () => 
   );
   expect(hosts.flatMap((host) => host.requests('/v1/keys/k/encrypt'))).toEqual([]);
 });
+
+it('trusts no single host if the other witnesses say that they were removed', async () => {
+  const { a, b, c, key, library } = await setUp();
+  a.serve = ({ path }) => (path === '/v1/keys' ? [key] : key);
+  b.onRequest = c.onRequest = () => {
+    throw new BzzzError('REMOVED_FROM_ROSTER', 'removed', { details: { access: 'removed' } });
+  };
+  const refused = { code: 'NO_QUORUM' };
+  await expect(
+    library().call('GET /v1/keys/{name}', { path: { name: 'k' } }),
+  ).rejects.toMatchObject(refused);
+  await expect(library().call('GET /v1/keys')).rejects.toMatchObject(refused);
+});
+
+it('the ssh-agent ignores a host whose keys cannot be sorted', async () => {
+  const { c, hosts, key, options } = await setUp();
+  const keys = [key, { ...key, keyId: OTHER, publicKey: OTHER }].map((one) => ({
+    ...one,
+    purpose: 'ssh',
+  }));
+  for (const host of hosts)
+    host.serve = () => (host === c ? [{ ...keys[0], createdAt: { toString: 0 } }] : keys);
+  const cluster = connectCluster(options);
+  onTestFinished(() => cluster.close());
+  expect(await new RemoteAgent(cluster, { clock: systemClock, report() {} }).start()).toHaveLength(
+    2,
+  );
+});
+
+it.each([true, false])(
+  'an updated login file has no host that a voter has admitted (link: %s)',
+  async (hasLink) => {
+    const { hosts, link, home, env } = await setUp();
+    mesh(...hosts, await FakeHost.start('planted'));
+    await inProcess(['whoami'], { home, env });
+    const out = join(home, 'new.login');
+    const words = ['login', ...(hasLink ? [formatLink(link)] : []), '--out', out];
+    expect(await inProcess(words, { home, env })).toMatchObject({ code: 0 });
+    expect(loginFromTokens([readFileSync(out, 'utf8')], {}, {})?.linkedHosts).toEqual(link.hosts);
+  },
+);

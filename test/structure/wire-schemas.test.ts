@@ -97,6 +97,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/frontends/http/',
     'src/schemas/',
     'src/ca/api-schemas.ts',
+    'src/base/api-input.ts',
   ],
 };
 

@@ -13,7 +13,7 @@ import {
 } from '../../auth/credentials/saved-login.ts';
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { isLink, MIN_WITNESSES } from '../../client/known-hosts.ts';
+import { isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
 import { hasSavedLogin } from '../../client/node/home.ts';
 import { Login } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
@@ -219,10 +219,10 @@ async function copyLoginFile(context: Context, link: Link | undefined, out: stri
       hint: 'run `bzzz whoami --token-file FILE` to check a login file',
     });
   }
-  const accepted = await authenticate(context, link ?? old.link, old.credential);
+  const accepted = await authenticate(context, link ?? trustedLink(old), old.credential);
   const { seed } = old.credential;
   await confirmOverwrite(context, out, ({ head }) => Buffer.from(head).includes(seed));
-  const text = formatLoginFile(Buffer.from(seed, 'base64url'), accepted.login.link);
+  const text = formatLoginFile(Buffer.from(seed, 'base64url'), trustedLink(accepted.login));
   await writeOutput(context, out, Buffer.from(text), { secret: true });
   printLogin(context, accepted, []);
 }
@@ -258,7 +258,10 @@ export async function logIn(
   await store.set('hosts', login.knownHosts);
   // Those hosts do not become witnesses by logging in again.
   const linked = given?.hosts ?? previous?.linkedHosts ?? [];
-  const hosts = linked.length < MIN_WITNESSES ? login.link.hosts : linked;
+  const hosts =
+    linked.length < MIN_WITNESSES
+      ? trustedLink({ linkedHosts: linked, link: login.link }).hosts
+      : linked;
   await saveLogin(env, { id, link: { ...link, hosts }, credential }, store);
 
   const warnings: string[] = [];

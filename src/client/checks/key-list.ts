@@ -2,7 +2,9 @@
  * Has two hosts confirm the names and public keys in a list of keys.
  * @module
  */
+
 import { counted } from '../../base/counted.ts';
+import { toBzzzError } from '../../base/errors.ts';
 import { identityOf, type Key } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { mayTrustOne, tooFewWitnesses } from '../quorum-read.ts';
@@ -29,11 +31,13 @@ export async function listKeys(
   };
   const results = await Promise.allSettled(hosts.map(ask));
   if (decided.signal.aborted) return listed;
-  if (results.some((one) => one.status === 'rejected' && one.reason?.code === 'INTERRUPTED'))
-    throw interrupted();
+  const errors = results.flatMap((one) =>
+    one.status === 'rejected' ? toBzzzError(one.reason) : [],
+  );
+  if (errors.some(({ code }) => code === 'INTERRUPTED')) throw interrupted();
   const [only, other] = lists;
   if (other === undefined) {
-    if (only === undefined || !mayTrustOne(client.login, true)) throw tooFewWitnesses();
+    if (only === undefined || !mayTrustOne(client.login, true, errors)) throw tooFewWitnesses();
     client.warn('no other host of your link is available to confirm the list of keys');
   }
   const kept = listed.filter((key) => (other ? isConfirmed(key) : only?.has(identityOf(key))));

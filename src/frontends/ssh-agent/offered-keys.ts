@@ -137,9 +137,14 @@ export const offeredKeys = (
 export function orderKeys(keys: readonly KeyView[], server?: string): readonly OfferedKey[] {
   return withoutFakes(keys)
     .filter((key) => isSshSuite(key.suite) && isUsable(key))
-    .map((key) => ({ key, formats: formatsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
+    .map((key) => ({
+      key,
+      age: ageOrder(key),
+      formats: formatsOf(key),
+      rank: ORDER.indexOf(classOf(key, server)),
+    }))
     .filter(({ formats }) => formats.length > 0)
-    .sort((a, b) => a.rank - b.rank || (ageOrder(a.key) < ageOrder(b.key) ? -1 : 1))
+    .sort((a, b) => a.rank - b.rank || (a.age < b.age ? -1 : 1))
     .slice(0, MAX_KEYS)
     .map(({ key: { keyId, name, publicKey }, formats }) => ({
       keyId,

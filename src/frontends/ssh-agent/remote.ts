@@ -113,7 +113,8 @@ export class RemoteAgent {
     const lists = this.#hosts.flatMap(({ known, isWitness: counts }) =>
       counts && known ? [known] : [],
     );
-    const needed = lists.length === 1 && mayTrustOne(this.#cluster.login, true) ? 1 : 2;
+    const errors = this.#hosts.flatMap((one) => (one.isWitness && one.error) || []);
+    const needed = lists.length === 1 && mayTrustOne(this.#cluster.login, true, errors) ? 1 : 2;
     if (lists.length < 2 && !this.#hasWarned) {
       this.#hasWarned = true;
       const effect = needed === 1 ? 'they are unconfirmed' : 'none are offered';
@@ -161,7 +162,7 @@ export class RemoteAgent {
           host.isWitness ? host.client.unchecked('GET /v1/keys') : undefined,
         ]);
         // A malformed list must fail here, and not when it is merged with the other hosts' lists.
-        orderKeys(keys);
+        for (const key of keys) orderKeys([key]);
         host.known = all && new Set(all.map(factsOf));
         host.keys = keys.filter(isUsable);
         if (host.error !== undefined) report(`${host.client.name} is available again`);

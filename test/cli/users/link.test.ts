@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { linkOf } from '../../../src/cli/commands/users/run-change.ts';
-import { witnessesOf } from '../../../src/client/known-hosts.ts';
+import { trustedLink, witnessesOf } from '../../../src/client/known-hosts.ts';
 import type { Login } from '../../../src/client/node/login.ts';
 import { admin, firstList } from '../../access/support.ts';
 
@@ -32,4 +32,11 @@ it("leaves no room in a new user's link for a host that has replaced a witness",
 it('fills up a link that has fewer than three hosts', () => {
   const known = ['attic', 'cellar', 'office', 'extra'];
   expect(namesInLink(['attic'], known)).toEqual(['attic', 'cellar', 'office']);
+});
+
+it("gives hosts the names in the administrator's link, whatever a majority calls them", () => {
+  const [attic, cellar, office] = hostsNamed(['attic', 'cellar', 'office']);
+  const swapped = [{ ...attic, name: 'office' }, cellar, { ...office, name: 'attic' }];
+  const login = { linkedHosts: [attic, cellar, office], link: { hosts: swapped } };
+  expect(trustedLink(login as unknown as Login).hosts).toEqual([attic, cellar, office]);
 });

@@ -22,7 +22,7 @@ import {
 import { differences } from '../../../client/admin/differences.ts';
 import { listName, survey } from '../../../client/admin/survey.ts';
 import type { Offboarding } from '../../../client/certificates/offboarding.ts';
-import { hostsToPassOn } from '../../../client/known-hosts.ts';
+import { trustedLink } from '../../../client/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readLine } from '../../terminal/input.ts';
@@ -47,15 +47,6 @@ export async function requireLogin(context: Context): Promise<Login> {
     hint: 'run `bzzz login LINK`; on a host, `bzzz access link` prints the link',
   });
 }
-
-/**
- * The link to pass on to another user. It has only this client's witnesses, because every host in a
- * link becomes a witness, and one voter can admit hosts of its own.
- */
-export const trustedLink = (login: Login): Link => ({
-  ...login.link,
-  hosts: hostsToPassOn(login),
-});
 
 /** Like {@link trustedLink}, with the identity providers of `list`. */
 export const linkOf = (login: Login, { list }: SignedList): Link => ({

@@ -2,6 +2,7 @@
  * The `user` commands: `add`, `edit`, `ls` and `remove`.
  * @module
  */
+
 import { stat } from 'node:fs/promises';
 import { signingKeyOf } from '../../../access/ed25519.ts';
 import { formatLink, type Link } from '../../../access/link.ts';
@@ -12,6 +13,7 @@ import type { Credential } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import type { Edit } from '../../../client/admin/change.ts';
+import { trustedLink } from '../../../client/known-hosts.ts';
 import { createLoginFile, loginFromTokens } from '../../../client/node/login-file.ts';
 import { tokenLines } from '../../../client/node/token-file.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -31,14 +33,7 @@ import {
   type UserOptions,
   usage,
 } from './options.ts';
-import {
-  type ChangeOptions,
-  DRY_RUN,
-  linkOf,
-  requireLogin,
-  runChange,
-  trustedLink,
-} from './run-change.ts';
+import { type ChangeOptions, DRY_RUN, linkOf, requireLogin, runChange } from './run-change.ts';
 import { listUsers } from './show.ts';
 
 type AddOptions = UserOptions & ChangeOptions;
