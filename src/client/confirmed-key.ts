@@ -90,15 +90,26 @@ export function checkEncryptable(key: Confirmed & Pick<Key, 'name' | 'status'>):
   });
 }
 
-/** Two hosts also agree on whether the key is retired or pending. */
-export const confirmedKey = (
+const stateOf = (key: Key): string =>
+  canonicalJson([configOf(key), isRetired(key), key.status === 'pending']);
+
+/**
+ * Two hosts also agree on whether the key is retired or pending. During an outage, one host suffices if
+ * it reports what two have confirmed before. Vault, for example, exits if it cannot encrypt at startup.
+ */
+export async function confirmedKey(
   client: HostClient,
   input: Lookup,
   mayFallBack = false,
-): Promise<Key> =>
-  quorumRead(
-    client,
-    (host) => host.unchecked('GET /v1/keys/{name}', input),
-    (key) => [configOf(key), isRetired(key), key.status === 'pending'],
-    mayFallBack,
-  );
+): Promise<Key> {
+  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', input);
+  const subject = `key ${input.path.name}`;
+  if ((await client.witnesses()) === undefined) return read(client);
+  let isConfirmed = true;
+  const key = await quorumRead(client, read, stateOf, mayFallBack, (only) => {
+    isConfirmed = false;
+    return stateOf(only) === client.login?.recall(subject);
+  });
+  if (isConfirmed) await client.login?.remember(subject, stateOf(key));
+  return key;
+}

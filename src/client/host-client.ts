@@ -6,13 +6,20 @@
 import type { LoginHosts } from './known-hosts.ts';
 import type { RouteInput, Routes } from './types.ts';
 
+/** The part of a login that the checks use. */
+export interface LoginState extends LoginHosts {
+  /** Returns a fact that two hosts have confirmed earlier. */
+  recall(subject: string): unknown;
+  remember(subject: string, fact: string): Promise<void>;
+}
+
 /** A client for one host, or one that fails over between several. */
 export interface HostClient {
   /** The current host, for messages. */
   readonly name: string;
   /** Only a login knows it. */
   readonly peerId: string | undefined;
-  readonly login: LoginHosts | undefined;
+  readonly login: LoginState | undefined;
   /** Returns the response of one host, which is neither validated nor confirmed. */
   unchecked<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Returns a client whose calls also end when the signal aborts. */

@@ -45,6 +45,7 @@ export const tooFewWitnesses = (): BzzzError =>
  * @param factOf selects the part of a response that is equal on all honest hosts. The rest of the
  * result may come from a host that lies.
  * @param mayFallBack does so whatever the size of the link, unless its hosts have changed.
+ * @param isKnown is called if no two hosts respond. It accepts a response that was confirmed earlier.
  * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
  */
 export async function quorumRead<Client extends Witnessed<Client>, T>(
@@ -52,6 +53,7 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   read: (host: Client) => Promise<T>,
   factOf: (response: T) => unknown,
   mayFallBack = false,
+  isKnown: (response: T) => boolean = () => false,
 ): Promise<T> {
   const hosts = await client.witnesses();
   if (hosts === undefined) return read(client);
@@ -83,8 +85,11 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
-  if (!mayTrustOne(client.login, mayFallBack, errors)) throw tooFewWitnesses();
+  const isTrusted = mayTrustOne(client.login, mayFallBack, errors);
+  if (only === undefined && !isTrusted) throw tooFewWitnesses();
   const { name, value } = only ?? { value: await read(client), name: client.name };
+  if (isKnown(value)) return value;
+  if (!isTrusted) throw tooFewWitnesses();
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;
 }

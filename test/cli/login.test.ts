@@ -16,7 +16,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { keyFingerprint } from '../../src/base/ssh-signature.ts';
 import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
-import { connectCluster } from '../../src/client/node/connect.ts';
+import { connectCluster } from '../../src/client/node/connect-cluster.ts';
 import { connect } from '../../src/daemon/connector.ts';
 import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../src/frontends/ssh-agent/sockets.ts';

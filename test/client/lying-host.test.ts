@@ -18,7 +18,8 @@ import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
 import { pemChain } from '../../src/ca/x509/pem.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import type { CheckedRoute } from '../../src/client/declarations.ts';
-import { type ConnectOptions, connect, connectCluster } from '../../src/client/node/connect.ts';
+import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
+import { connectCluster } from '../../src/client/node/connect-cluster.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
@@ -30,7 +31,7 @@ import { testCa } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
 import { FakeHost, fakeCluster, loginText, mesh } from './login-hosts.ts';
 
-const OTHER = 'ab'.repeat(32);
+const OTHER = '9e'.repeat(32);
 const STRANGER = `12D3KooW${'x'.repeat(44)}`;
 const PLAINTEXT = 'the database password';
 const [SECRET, LIARS_SECRET] = [hashToScalar(randomBytes(32)), hashToScalar(randomBytes(32))];
@@ -447,3 +448,15 @@ it.each([true, false])(
     expect(loginFromTokens([readFileSync(out, 'utf8')], {}, {})?.linkedHosts).toEqual(link.hosts);
   },
 );
+
+it('encrypts during an outage only to a key that two hosts have confirmed before', async () => {
+  const { a, b, c, hosts, key, transports } = await setUp();
+  const route = 'POST /v1/keys/{name}/encrypt';
+  const { body, truth, lies } = CASES[route];
+  serve(hosts, key, route, CASES[route], {});
+  await transports.cli(route, body);
+  b.mode = c.mode = 'down';
+  expect(await transports.cli(route, body)).toMatchObject(truth);
+  serve([a], key, route, CASES[route], Object.values(lies)[0]!);
+  await expect(transports.cli(route, body)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});

@@ -23,7 +23,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       repairer: node.store.repairer,
       protocol: PROTOCOL,
       members: () => members.map(({ id }) => id),
-      streams: { host: node.libp2p, gate: { guard: (handler) => handler } },
+      streams: { host: node.libp2p, gate: { guard: (handler) => handler, isCleared: () => true } },
       disk: node.level.root.sub('blocks'),
       files: node.level.blockFiles,
       direct: streamsOnly(() => members.map(({ id }) => id)),

@@ -5,7 +5,7 @@
 
 import { once } from 'node:events';
 import { toBzzzError } from '../../base/errors.ts';
-import { connectCluster } from '../../client/node/connect.ts';
+import { connectCluster } from '../../client/node/connect-cluster.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../frontends/ssh-agent/sockets.ts';

@@ -10,20 +10,11 @@ import type { Host } from '../host.ts';
 import type { HostClient } from '../host-client.ts';
 import type { LoginHosts } from '../known-hosts.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
-import type { ConnectorOptions, RouteInput, Routes } from '../types.ts';
+import type { RouteInput, Routes } from '../types.ts';
+import type { ConnectOptions } from './connect-options.ts';
 import type { Login } from './login.ts';
 
-export interface TrustOptions {
-  /**
-   * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
-   * confirms it. Exports, encryption and changes always need that. @default false
-   */
-  readonly requireQuorum?: boolean | undefined;
-  /** Called when a response could not be confirmed. @default process.emitWarning, once per text */
-  readonly onWarning?: ((text: string) => void) | undefined;
-}
-
-interface Options extends ConnectorOptions, TrustOptions {
+interface Options extends Omit<ConnectOptions, 'login'> {
   readonly login: Login | undefined;
   /** Whether the user has named the hosts, and so trusts them. */
   readonly isChosen?: boolean;

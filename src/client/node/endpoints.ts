@@ -17,7 +17,7 @@ import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
-import type { LoginHosts } from '../known-hosts.ts';
+import type { LoginState } from '../host-client.ts';
 import type { OutgoingRequest } from './evidence.ts';
 
 /** One address of a daemon. */
@@ -53,7 +53,7 @@ export interface LoginRequest extends OutgoingRequest {
 }
 
 /** The part of a login that a transport uses. */
-export interface Authenticator extends LoginHosts {
+export interface Authenticator extends LoginState {
   /**
    * Sends a request as the user. If the host has forgotten the token, it logs in and resends once.
    * @param pin the TLS key that the host at the endpoint presented.

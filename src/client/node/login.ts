@@ -204,6 +204,14 @@ export class Login implements Authenticator {
     }
   }
 
+  recall(subject: string): unknown {
+    return this.#store.get(`confirmed-${idOf(subject)}`);
+  }
+
+  async remember(subject: string, fact: string): Promise<void> {
+    if (this.recall(subject) !== fact) await this.#store.set(`confirmed-${idOf(subject)}`, fact);
+  }
+
   /** Makes later commands start with this host, which saves them the wait for one that is down. */
   async prefer(peerId: string | undefined): Promise<void> {
     if (peerId !== undefined) await this.#store.set('preferred', peerId);

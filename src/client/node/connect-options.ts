@@ -1,0 +1,37 @@
+/**
+ * The options of the client for Node.
+ * @module
+ */
+import type { ConnectorOptions } from '../types.ts';
+import type { TokenWarning } from './token-warnings.ts';
+
+export interface ConnectOptions extends ConnectorOptions {
+  /**
+   * Socket paths, `unix:PATH`, or `http://` and `https://` URLs. A login takes host names and URLs.
+   * @default all hosts of the tokens or the login, or else this host's daemon
+   */
+  readonly endpoints?: readonly string[] | undefined;
+  /**
+   * Tokens from `bzzz token create`, each of which grants access to the host that issued it, or the
+   * text of one login file.
+   */
+  readonly tokens?: readonly string[] | undefined;
+  /**
+   * Whether to use the login that `bzzz login` saved. The command line passes an open login instead.
+   * @default true if there is one, unless tokens or endpoints are given or this user owns a daemon
+   */
+  readonly login?: boolean | { readonly id: string } | undefined;
+  /** Makes `call` fail over between the hosts of the tokens as it does with a login. */
+  readonly anyHost?: boolean | undefined;
+  /**
+   * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
+   * confirms it. Exports, encryption and changes always need that. @default false
+   */
+  readonly requireQuorum?: boolean | undefined;
+  /** Called when a response could not be confirmed. @default process.emitWarning, once per text */
+  readonly onWarning?: ((text: string) => void) | undefined;
+  /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
+  readonly outbox?: string | undefined;
+  /** Called once a day for each token or user that expires soon, and each rotated token. */
+  readonly onTokenWarning?: ((warning: TokenWarning) => void) | undefined;
+}
