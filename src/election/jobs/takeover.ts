@@ -5,9 +5,9 @@
  * lists them and is signed by the leader that wrote it.
  *
  * No committed change is lost, because a majority stored it and any two majorities intersect. A
- * voter that has responded rejects snapshots of lower terms, so its response stays valid. The
- * signer of a snapshot need not be a voter any more: the voters checked the signer when they stored
- * the snapshot.
+ * voter that has responded rejects snapshots of lower terms, so its response stays valid. A
+ * snapshot counts if a voter supplies it, because voters check the signer before they store one, or
+ * if a voter has signed it.
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
@@ -59,7 +59,7 @@ const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DRAINING',
 ]);
 
-/** Whether the error means that this node's term is over, rather than that the peer is faulty. */
+/** Whether the error means that this node's term is over. Only a voter's response can show that. */
 const endsTerm = ({ code }: BzzzError): boolean =>
   code === 'STALE_TERM' || code === 'LEADERSHIP_LOST';
 
@@ -128,17 +128,20 @@ function requireMajority(voters: readonly PeerId[], responded: ReadonlySet<PeerI
 }
 
 async function fetchManifest(
-  { direct, clusterId, log }: TakeoverDeps,
+  { direct, clusterId, voters, log }: TakeoverDeps,
   peer: PeerId,
   term: Term,
   damaged: Map<PeerId, number>,
 ): Promise<{ readonly peer: PeerId; readonly signed: SignedManifest | null } | undefined> {
   try {
     const { manifest } = await jobRpc.state.call(direct, peer, { v: 1, term });
-    return { peer, signed: manifest === null ? null : openManifest(manifest, clusterId) };
+    const signed = manifest === null ? null : openManifest(manifest, clusterId);
+    // Any member can sign a table with a high term, so a voter must have signed or stored it.
+    const isVouchedFor = voters.some((voter) => voter === peer || voter === signed?.leader);
+    return { peer, signed: isVouchedFor ? signed : null };
   } catch (thrown) {
     const error = toBzzzError(thrown);
-    if (endsTerm(error)) throw error;
+    if (endsTerm(error) && voters.includes(peer)) throw error;
     if (error.code === 'BAD_MESSAGE') count(damaged, peer);
     logFailure(log, peer, error);
     return undefined;
@@ -169,7 +172,7 @@ async function fetchTable(
 
 /** Returns the number of valid chunks received. */
 async function fetchChunks(
-  { direct, log }: TakeoverDeps,
+  { direct, voters, log }: TakeoverDeps,
   term: Term,
   peer: PeerId,
   hashes: readonly Uint8Array[],
@@ -188,7 +191,7 @@ async function fetchChunks(
     }
   } catch (thrown) {
     const error = toBzzzError(thrown);
-    if (endsTerm(error)) throw error;
+    if (endsTerm(error) && voters.includes(peer)) throw error;
     logFailure(log, peer, error);
   }
   return valid;

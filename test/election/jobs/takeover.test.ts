@@ -111,9 +111,21 @@ describe('a new leader that recovers the job table', () => {
     expect(found.table.jobs.size).toBe(5);
   });
 
-  it("uses a former voter's replica if it is newer", async () => {
+  it("uses a former voter's replica if it is newer and a voter has signed it", async () => {
     const known = fakes([A, { snapshot: sign(5, 3) }], [D, { snapshot: sign(7, 4) }]);
-    expect((await run([A, B, C], known, [A, B, C, D])).found.from).toBe(D);
+    expect((await run([A, B, leader.peerId], known, [A, B, D])).found.from).toBe(D);
+  });
+
+  it.each<[string, () => Fake]>([
+    ['claims a newer leader', () => ({ fails: 'STALE_TERM' })],
+    ['claims that the term has ended', () => ({ fails: 'LEADERSHIP_LOST' })],
+    ['offers a table that no voter has signed', () => ({ snapshot: sign(5, 99) })],
+  ])('ignores a non-voter that %s', async (_, fake) => {
+    const fakes = new Map([
+      [A, { snapshot: sign(1, 1) }],
+      [D, fake()],
+    ]);
+    expect((await run([A, B, C], fakes, [A, B, C, D])).found.from).toBe(A);
   });
 
   it('stops if a voter knows a newer leader', async () => {
