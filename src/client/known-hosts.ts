@@ -17,6 +17,8 @@ export interface LoginHosts {
 
 /** One host's view of the cluster. A member is missing from `hosts` if its address is unknown. */
 export interface HostReport {
+  /** The peer ID of the host that sent it. */
+  readonly from: string;
   readonly hosts: readonly HostAddress[];
   readonly members: readonly { readonly peerId: string }[];
 }
@@ -48,10 +50,10 @@ function isHost(value: unknown): value is HostAddress {
 export const validHosts = (value: unknown): readonly HostAddress[] =>
   Array.isArray(value) ? value.slice(0, LIMITS.rosterMembers).filter(isHost) : [];
 
-export function readReport(value: unknown): HostReport | undefined {
+export function readReport(from: string, value: unknown): HostReport | undefined {
   const { hosts, members } = fieldsOf(value);
   if (!isList(members, LIMITS.rosterMembers, isMember)) return undefined;
-  return { hosts: validHosts(hosts), members: members as HostReport['members'] };
+  return { from, hosts: validHosts(hosts), members: members as HostReport['members'] };
 }
 
 export function isLink(value: unknown): value is Link {
@@ -59,6 +61,8 @@ export function isLink(value: unknown): value is Link {
   return (
     matches(clusterId, /^[0-9a-f]{64}$/) &&
     matches(clusterName, NAME) &&
+    // A link that silently lost a host would be filled up with others.
+    isList(hosts, LIMITS.rosterMembers, isHost) &&
     validHosts(hosts).length > 0 &&
     Array.isArray(providers)
   );
@@ -75,29 +79,42 @@ export function majority<T>(voters: number, ballots: readonly (readonly T[])[]):
 /**
  * Applies the changes on which a majority of all known hosts agree, whether the others responded or
  * not. Observers have no vote.
+ *
+ * One voter can gain that majority with hosts of its own. It can then remove a witness, but only a
+ * majority of the witnesses can change a witness's name, pin or addresses, or bring it back.
  * @param reports at most one from each known host.
  */
 export function agreedHosts(
+  linked: readonly HostAddress[],
   known: readonly HostAddress[],
   reports: readonly HostReport[],
 ): readonly HostAddress[] {
+  const serving = withoutObservers(known);
+  const witnesses = witnessesOf(linked, serving).map(({ peerId }) => peerId);
+  const trusted = new Set<string>([...witnesses, ...linked.map(({ peerId }) => peerId)]);
+  const ofWitnesses = reports.filter(({ from }) => witnesses.some((peerId) => peerId === from));
   const vote = <T>(ballot: (report: HostReport) => readonly T[]): T[] =>
-    majority(withoutObservers(known).length, reports.map(ballot));
+    majority(serving.length, reports.map(ballot));
   const hosts = new Map(known.map((host) => [host.peerId, host]));
   for (const peerId of vote((report) => report.hosts.map((host) => host.peerId))) {
-    const voteOn = (field: 'name' | 'pin' | 'endpoints'): string[] =>
-      vote((report) => [report.hosts.find((one) => one.peerId === peerId)?.[field] ?? []].flat());
+    const voteOn = <T>(field: (host: HostAddress) => readonly T[]): T[] => {
+      const ballot = (report: HostReport): readonly T[] => {
+        const host = report.hosts.find((one) => one.peerId === peerId);
+        return host ? field(host) : [];
+      };
+      if (!trusted.has(peerId)) return vote(ballot);
+      return majority(Math.max(linked.length, witnesses.length), ofWitnesses.map(ballot));
+    };
     const old = hosts.get(peerId);
-    const [name = old?.name] = voteOn('name');
-    const [pin = old?.pin] = voteOn('pin');
-    const agreed = voteOn('endpoints');
+    const [name = old?.name] = voteOn((host) => [host.name]);
+    const [pin = old?.pin] = voteOn((host) => [host.pin]);
+    const agreed = voteOn((host) => host.endpoints);
     const endpoints = agreed.length > 0 ? agreed : old?.endpoints;
     // A member keeps its role, and hosts on 0.4 do not report it.
-    const [observer = old?.observer] = vote(({ hosts: reported }) =>
-      reported.some((one) => one.peerId === peerId && one.observer === true) ? [true as const] : [],
-    );
-    if (name && pin && endpoints)
-      hosts.set(peerId, { peerId, name, pin, endpoints, ...(observer && { observer }) });
+    const [observer = old?.observer] = voteOn((host) => (host.observer === true ? [true] : []));
+    const host = { peerId, name, pin, endpoints, ...(observer && { observer }) };
+    // Several reports can add up to too many addresses.
+    if (isHost(host)) hosts.set(peerId, host);
   }
   const removed = vote(({ members }) =>
     [...hosts.keys()].filter((peerId) => !members.some((member) => member.peerId === peerId)),

@@ -33,9 +33,9 @@ export const mayTrustOne = (
   login.linkedHosts.length < MIN_WITNESSES ||
   (mayFallBack && isLinkIntact(login) && errors.every(isOutage));
 
-export const tooFewWitnesses = (): BzzzError =>
+export const tooFewWitnesses = (login: LoginHosts | undefined): BzzzError =>
   new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
-    why: 'two hosts must give the same response, because one could be compromised',
+    why: `two of ${login?.linkedHosts.map(({ name }) => name).join(', ')} must give the same response, because one could be compromised`,
     hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
   });
 
@@ -45,7 +45,8 @@ export const tooFewWitnesses = (): BzzzError =>
  * @param factOf selects the part of a response that is equal on all honest hosts. The rest of the
  * result may come from a host that lies.
  * @param mayFallBack does so whatever the size of the link, unless its hosts have changed.
- * @param isKnown is called if no two hosts respond. It accepts a response that was confirmed earlier.
+ * @param isKnown is called if no two hosts respond. During an outage, it accepts a response that was
+ * confirmed earlier, with a warning.
  * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
  */
 export async function quorumRead<Client extends Witnessed<Client>, T>(
@@ -86,10 +87,11 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
   const isTrusted = mayTrustOne(client.login, mayFallBack, errors);
-  if (only === undefined && !isTrusted) throw tooFewWitnesses();
+  if (only === undefined && !isTrusted) throw tooFewWitnesses(client.login);
   const { name, value } = only ?? { value: await read(client), name: client.name };
-  if (isKnown(value)) return value;
-  if (!isTrusted) throw tooFewWitnesses();
+  // A voter that had the other witnesses removed could replay a response that is no longer true.
+  const isRemembered = isKnown(value) && hosts.length > 1 && errors.every(isOutage);
+  if (!isTrusted && !isRemembered) throw tooFewWitnesses(client.login);
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;
 }

@@ -158,7 +158,7 @@ it('key ls warns about an unusable key, and keeps its table as it is', async () 
   const redundancy = { state: 'unusable', verified: 1, spare: -1, holders: [], backups } as const;
   h.node.set('keys', () => [{ ...KEY, redundancy }]);
   const stderr = expect.stringMatching(
-    /^warning: key release: .*cannot sign: needs 1 more holder\n$/,
+    /^warning: key release: .*cannot sign: needs 1 more holder; see `bzzz key show release`\n$/,
   );
   expect(await list()).toMatchObject({ code: 0, stdout, stderr });
 });

@@ -22,7 +22,7 @@ import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../src/frontends/ssh-agent/sockets.ts';
 import { systemClock as clock } from '../../src/system/system.ts';
 import { user } from '../access/support.ts';
-import { fakeCluster, loginText } from '../client/login-hosts.ts';
+import { fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
 import { lacks } from '../support/programs.ts';
 import { inProcess } from './harness.ts';
 
@@ -81,6 +81,13 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     );
     expect([readdirSync(state), live]).toEqual([[], []]);
     expect((await bzzz('whoami --login')).stderr).toContain('you are not logged in');
+  });
+
+  it('warns about a host in the link that has been removed', async () => {
+    const { bzzz, createKey, hosts } = await setUp();
+    createKey('.ssh/work', { owner: 'bob' });
+    mesh(...hosts.slice(0, 2));
+    expect((await bzzz('login LINK -q')).stderr).toContain('your link includes c, which');
   });
 
   it('does not guess among encrypted keys, and parallel commands renew with one prompt', async () => {

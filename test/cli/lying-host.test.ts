@@ -170,7 +170,10 @@ describe('hosts that a voter has admitted', () => {
       `sign k --message m --share ~/share --endpoint ${b.address[field]}`,
     );
     expect(d.requests('/v1/sign')).toEqual([]);
-    expect(stderr).toContain('unknown host');
+    expect(stderr).toMatch(/^error: /m);
+    // The real host keeps its pin, so its peer ID still selects it.
+    if (field === 'name') expect(stderr).toContain('unknown host');
+    else expect(b.requests('/v1/keys/k')).not.toEqual([]);
   });
 
   it('cannot repin the host that a running program has chosen', async () => {

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
-import { agreedHosts } from '../../src/client/known-hosts.ts';
+import { agreedHosts, type HostReport } from '../../src/client/known-hosts.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import type { LoginDeps } from '../../src/client/node/login.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
@@ -329,6 +329,12 @@ describe('the known hosts', () => {
     const { hosts } = (await setUp()).link;
     const [a, b, c] = [hosts[0]!, hosts[1]!, hosts[2]!];
     const { address: d } = await FakeHost.start('d');
+    const agreed = (known: typeof hosts, views: Omit<HostReport, 'from'>[]) =>
+      agreedHosts(
+        known,
+        known,
+        views.map((view, i) => ({ ...view, from: hosts[i]!.peerId })),
+      );
     const report = (...view: typeof hosts) => ({ hosts: view, members: view });
     for (const view of [
       [a, b, c, d],
@@ -336,15 +342,36 @@ describe('the known hosts', () => {
       [a, b, { ...c, pin: d.pin }],
       [a, b, { ...c, endpoints: d.endpoints }],
     ]) {
-      expect(agreedHosts(hosts, [report(...view, ...view)])).toEqual(hosts);
-      expect(agreedHosts(hosts, [report(...view), report(...hosts)])).toEqual(hosts);
-      expect(agreedHosts(hosts, [report(...view), report(...view)])).toEqual(view);
+      expect(agreed(hosts, [report(...view, ...view)])).toEqual(hosts);
+      expect(agreed(hosts, [report(...view), report(...hosts)])).toEqual(hosts);
+      expect(agreed(hosts, [report(...view), report(...view)])).toEqual(view);
     }
-    expect(agreedHosts([a, b], [report(a)])).toEqual([a, b]);
+    expect(agreed([a, b], [report(a)])).toEqual([a, b]);
     const moved = report(a, { ...b, endpoints: [...d.endpoints, ...d.endpoints] }, c);
-    expect(agreedHosts(hosts, [moved, report(...hosts)])).toEqual(hosts);
+    expect(agreed(hosts, [moved, report(...hosts)])).toEqual(hosts);
     const withoutAddress = { hosts: [a, b], members: hosts };
-    expect(agreedHosts(hosts, [withoutAddress, withoutAddress])).toEqual(hosts);
+    expect(agreed(hosts, [withoutAddress, withoutAddress])).toEqual(hosts);
+  });
+
+  it('keep a witness as it is, whatever a majority of other hosts reports', async () => {
+    const { hosts: linked } = (await setUp()).link;
+    const [a, b, c] = [linked[0]!, linked[1]!, linked[2]!];
+    const planted = ['d', 'e'].map((name) => ({ ...a, name, peerId: name as typeof a.peerId }));
+    const reports = (...view: typeof linked) =>
+      [a, ...planted].map(({ peerId: from }) => ({ from, hosts: view, members: view }));
+    const known = [...linked, ...planted];
+    const changed = {
+      ...b,
+      name: 'c',
+      pin: a.pin,
+      endpoints: a.endpoints,
+      observer: true as const,
+    };
+    expect(agreedHosts(linked, known, reports(a, changed, c, ...planted))).toEqual(known);
+    // Nor can they remove it and then add it again.
+    const reduced = agreedHosts(linked, known, reports(a, ...planted));
+    expect(reduced).toEqual([a, ...planted]);
+    expect(agreedHosts(linked, reduced, reports(a, changed, ...planted))).toEqual(reduced);
   });
 
   it('ignore one lying host while the others are down', async () => {
@@ -413,6 +440,8 @@ describe('the known hosts', () => {
 
   it('include an observer only if the user names it, and never as a witness', async () => {
     const { hosts, command, login } = await setUp();
+    // The observer joins right after a poll.
+    await login().refresh();
     const monitor = await FakeHost.start('monitor');
     monitor.address = { ...monitor.address, observer: true };
     mesh(...hosts, monitor);

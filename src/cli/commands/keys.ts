@@ -89,7 +89,10 @@ async function listKeys(context: Context): Promise<void> {
   // Not a column, because scripts read the table and it has no room beside the public key.
   for (const key of list) {
     if (key.status === 'stopped' || (key.redundancy?.state ?? 'healthy') === 'healthy') continue;
-    context.io.err.write(`warning: key ${visible(key.name)}: ${redundancyText(key)}\n`);
+    const name = visible(key.name);
+    context.io.err.write(
+      `warning: key ${name}: ${redundancyText(key)}; see \`bzzz key show ${name}\`\n`,
+    );
   }
 }
 

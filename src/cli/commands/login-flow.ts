@@ -13,7 +13,7 @@ import {
 } from '../../auth/credentials/saved-login.ts';
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
+import { hasHost, isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
 import { hasSavedLogin } from '../../client/node/home.ts';
 import { Login } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
@@ -267,6 +267,12 @@ export async function logIn(
   const warnings: string[] = [];
   if (previous && !isSameCluster)
     warnings.push(`this replaces your login to cluster ${previous.link.clusterName}`);
+  const lost = hosts.filter((host) => !hasHost(login.knownHosts, host)).map(({ name }) => name);
+  if (lost.length > 0) {
+    warnings.push(
+      `your link includes ${lost.join(', ')}, which the cluster has removed or replaced, so commands may need all its other hosts; ask for the output of \`bzzz access link\` on a host`,
+    );
+  }
   if (!(await context.usesSavedLogin())) {
     warnings.push(
       (await context.isRemote())

@@ -38,7 +38,8 @@ export function withPeerIds<R extends Holders>(request: R, trusted: readonly Hos
       return resolveMember(trusted, host);
     } catch (cause) {
       throw new BzzzError('BAD_USAGE', `"${host}" does not identify one host of your link`, {
-        hint: 'specify its full peer ID, log in with a new link, or name a host that you trust with --endpoint NAME',
+        why: `the hosts of your link are ${trusted.map(({ name }) => name).join(', ')}`,
+        hint: 'check the name; for a new host, specify its full peer ID or log in with a new link',
         cause,
       });
     }

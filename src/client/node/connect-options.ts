@@ -25,7 +25,7 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly anyHost?: boolean | undefined;
   /**
    * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
-   * confirms it. Exports, encryption and changes always need that. @default false
+   * confirms it, or has confirmed the same key before. Exports, encryption and changes always need that. @default false
    */
   readonly requireQuorum?: boolean | undefined;
   /** Called when a response could not be confirmed. @default process.emitWarning, once per text */

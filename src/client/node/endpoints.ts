@@ -163,7 +163,7 @@ export function selectHost(hosts: readonly HostAddress[], text: string): Endpoin
   throw new BzzzError('BAD_REQUEST', `${other ? 'ambiguous' : 'unknown'} host ${text}`, {
     why: other
       ? `the hosts with that name are ${found.map(({ peerId }) => peerId).join(', ')}`
-      : `the login knows ${hosts.map(({ name }) => name).join(', ')}`,
+      : `the current members that the login can name are ${hosts.map(({ name }) => name).join(', ')}`,
     hint: "specify a host's name or peer ID, or a URL such as https://HOST:PORT; for a new or changed host, log in with a new link",
   });
 }

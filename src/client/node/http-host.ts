@@ -146,7 +146,9 @@ export class HttpHost implements Host {
   async send(outgoingRequest: HostRequest): Promise<HostResponse> {
     const pool = this.#current ?? (await this.#identify());
     const transmit = (one: HostRequest) => this.#exchange(one, pool);
-    const { login } = this.#endpoint;
+    const { login, bearers } = this.#endpoint;
+    // The host was repinned while the connection was being opened.
+    if (login !== undefined && !bearers.has(pool.pin ?? '')) throw this.#identityChanged();
     const response = await (login?.send(this.#endpoint, pool.pin, outgoingRequest, transmit) ??
       transmit(outgoingRequest));
     this.#observe?.(this.name, response.headers);
@@ -202,16 +204,17 @@ export class HttpHost implements Host {
   async #open(pin: string | undefined): Promise<Socket> {
     const connection = await this.#dial();
     if (connection.pin === pin) return connection.socket;
-    // Another host has taken over the address. The next call will select that host's token.
-    this.#current = undefined;
     connection.socket.destroy();
-    throw new BzzzError(
-      'DAEMON_UNREACHABLE',
-      `the identity of the host at ${this.name} has changed`,
-      {
-        details: { sent: false, endpoint: this.name },
-      },
-    );
+    throw this.#identityChanged();
+  }
+
+  /** Another host has taken over the address. The next call will select that host's token. */
+  #identityChanged(): BzzzError {
+    this.#current = undefined;
+    const message = `the identity of the host at ${this.name} has changed`;
+    return new BzzzError('DAEMON_UNREACHABLE', message, {
+      details: { sent: false, endpoint: this.name },
+    });
   }
 
   #exchange(outgoingRequest: HostRequest, pool: Pool, isRetry = false): Promise<IncomingMessage> {

@@ -199,17 +199,23 @@ export class Login implements Authenticator {
     try {
       return this.endpoints(selected);
     } catch {
-      await this.updateHosts();
-      return this.endpoints(selected); // This repeats any other error.
+      // If no host responds, the error about the name is still the one to report.
+      await Promise.allSettled([this.refresh(POLL_TIMEOUT_MS)]);
+      return this.endpoints(selected);
     }
   }
 
   recall(subject: string): unknown {
-    return this.#store.get(`confirmed-${idOf(subject)}`);
+    return this.#store.get(this.#factEntry(subject));
   }
 
   async remember(subject: string, fact: string): Promise<void> {
-    if (this.recall(subject) !== fact) await this.#store.set(`confirmed-${idOf(subject)}`, fact);
+    if (this.recall(subject) !== fact) await this.#store.set(this.#factEntry(subject), fact);
+  }
+
+  /** A new link starts afresh, because its user may no longer trust the earlier witnesses. */
+  #factEntry(subject: string): string {
+    return `confirmed-${idOf(`${hostsDigest(this.linkedHosts)} ${subject}`)}`;
   }
 
   /** Makes later commands start with this host, which saves them the wait for one that is down. */
@@ -269,7 +275,10 @@ export class Login implements Authenticator {
     setMaxListeners(0, decided.signal);
     const stopListening = onAbort(() => decided.abort(), signal);
     const ask = async (host: HostAddress): Promise<void> => {
-      const report = readReport(await this.#whoami(host, { signal: decided.signal, timeoutMs }));
+      const report = readReport(
+        host.peerId,
+        await this.#whoami(host, { signal: decided.signal, timeoutMs }),
+      );
       if (report === undefined) throw invalidResponse(host);
       reports.push(report);
       // Once a majority report the same, the other hosts cannot change the result.
@@ -290,7 +299,7 @@ export class Login implements Authenticator {
     this.#askedAt = this.#now();
     const user = this.#user();
     if (reports.length === 0 || user === undefined) throw mostTelling(errors);
-    const agreed = agreedHosts(this.#known, reports);
+    const agreed = agreedHosts(this.linkedHosts, this.#known, reports);
     if (this.#setHosts(agreed)) await this.#store.set('hosts', agreed);
     await this.#store.set('asked', this.#askedAt);
     return user;
