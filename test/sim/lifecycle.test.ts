@@ -42,6 +42,11 @@ it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) 
   expect(await trace()).toEqual(first);
 });
 
+it('a reshare is offered again after a thief has used up the quota of changes', async () => {
+  const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', '73001911']);
+  expect(code, output).toBe(0);
+});
+
 it('a late set of seals does not undo `key retire --wipe`', async () => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', '58000684']);
   expect(code, output).toBe(0);

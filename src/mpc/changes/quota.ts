@@ -22,7 +22,7 @@ const MAX_TOTAL = 512;
  * A denied change counts against the quota until it is this old. Otherwise its initiator could free
  * the quota by denying its own changes.
  */
-const DENIED_MS = 600_000;
+export const DENIED_MS = 600_000;
 
 /**
  * Checks that `initiator` may propose another change, given the open and the denied changes.

@@ -35,12 +35,20 @@ export interface ChangeMessage {
 const changesSchema = wireObject({
   v: z.literal(1),
   changes: z.array(changeSchema).max(CHANGES_PER_MESSAGE),
+  /** In a response: the request exceeded a quota of changes (quota.ts), so the sender must retry. */
+  busy: z.literal(true).exactOptional(),
 });
 
 /** @param changes at most {@link CHANGES_PER_MESSAGE}. */
-export const encodeChanges = (changes: readonly ChangeMessage[]): Uint8Array =>
-  encode({ v: 1, changes });
+export const encodeChanges = (changes: readonly ChangeMessage[], busy = false): Uint8Array =>
+  encode({ v: 1, changes, ...(busy && { busy }) });
+
+/** @throws BAD_MESSAGE. */
+export const decodeChangeList = (
+  bytes: Uint8Array,
+): { readonly changes: readonly ChangeMessage[]; readonly busy?: true } =>
+  decode('key change list', changesSchema, bytes, LIMITS.directFrameBytes);
 
 /** @throws BAD_MESSAGE. */
 export const decodeChanges = (bytes: Uint8Array): readonly ChangeMessage[] =>
-  decode('key change list', changesSchema, bytes, LIMITS.directFrameBytes).changes;
+  decodeChangeList(bytes).changes;

@@ -33,9 +33,10 @@ export async function command<T>(
       outcome = (value as { state?: string } | undefined)?.state ?? 'ok';
     },
     (thrown: unknown) => {
-      const { code, message } = toBzzzError(thrown);
+      const { code, message, details } = toBzzzError(thrown);
       outcome = `${code}: ${message}`;
       if (code === 'INTERNAL') world.caught(thrown);
+      if (code === 'SESSION_EXPIRED') world.advisedWaitMs = details.waitMs ?? 0;
     },
   );
   for (const ms of POLLS) {
@@ -171,6 +172,14 @@ export async function reshareKey(
     (party, signal) => party.changeKey(request, signal),
     world.machines,
   );
+}
+
+/** Every honest operator approves the open changes that one of them has asked for. */
+export async function approveChanges(world: World): Promise<void> {
+  for (const host of world.online) {
+    for (const id of waitingOn(world, host))
+      await command(world, host, 'approve', (party) => party.sessions.approve(id));
+  }
 }
 
 /** Every honest operator denies the changes that are still open. */

@@ -8,7 +8,7 @@ import type { Host } from '../sessions/host.ts';
 import { STANCES } from './adversary.ts';
 import { misuse } from './attacks.ts';
 import { holds, shareOf, shareRows } from './census.ts';
-import { command, denyChanges, repairKey, reshareKey } from './commands.ts';
+import { approveChanges, command, denyChanges, repairKey, reshareKey } from './commands.ts';
 import { rehearseRestore } from './rehearsal.ts';
 import { names, type World } from './world.ts';
 
@@ -46,7 +46,11 @@ async function insist(
   for (let attempt = 0; !isDone(); attempt++) {
     if (attempt === ATTEMPTS)
       world.fail('RECOVERABLE', `a threshold of honest holders cannot ${goal}`);
+    world.advisedWaitMs = 0;
     await run();
+    // Holders that refused the change get it again later, and their operators then approve it.
+    if (world.advisedWaitMs > 0 && !(await world.run(world.advisedWaitMs + 60_000, isDone)))
+      await approveChanges(world);
     await world.run(60_000, isDone);
   }
 }

@@ -92,6 +92,8 @@ export class World extends Cluster {
   /** The share rows of failed attempts to create the key, which belong to other keys. */
   readonly unrelatedRows = new Set<string>();
   crash: PlannedCrash | undefined;
+  /** How long the last command has told its operator to wait. */
+  advisedWaitMs = 0;
   /** The hosts on one side of a network partition. */
   partition: readonly Host[] = [];
   /** The machines on which copies of hosts were restored. */
