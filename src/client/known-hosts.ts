@@ -81,7 +81,7 @@ export function majority<T>(voters: number, ballots: readonly (readonly T[])[]):
  * not. Observers have no vote.
  *
  * One voter can gain that majority with hosts of its own. It can then remove a witness, but only a
- * majority of the witnesses can change a witness's name, pin or addresses, or bring it back.
+ * majority of the witnesses can change a witness's name or pin, drop its addresses, or bring it back.
  * @param reports at most one from each known host.
  */
 export function agreedHosts(
@@ -97,19 +97,26 @@ export function agreedHosts(
     majority(serving.length, reports.map(ballot));
   const hosts = new Map(known.map((host) => [host.peerId, host]));
   for (const peerId of vote((report) => report.hosts.map((host) => host.peerId))) {
-    const voteOn = <T>(field: (host: HostAddress) => readonly T[]): T[] => {
-      const ballot = (report: HostReport): readonly T[] => {
+    const ballotOf =
+      <T>(field: (host: HostAddress) => readonly T[]) =>
+      (report: HostReport): readonly T[] => {
         const host = report.hosts.find((one) => one.peerId === peerId);
         return host ? field(host) : [];
       };
-      if (!trusted.has(peerId)) return vote(ballot);
-      return majority(Math.max(linked.length, witnesses.length), ofWitnesses.map(ballot));
-    };
+    const voteOn = <T>(field: (host: HostAddress) => readonly T[]): T[] =>
+      trusted.has(peerId)
+        ? majority(Math.max(linked.length, witnesses.length), ofWitnesses.map(ballotOf(field)))
+        : vote(ballotOf(field));
     const old = hosts.get(peerId);
     const [name = old?.name] = voteOn((host) => [host.name]);
     const [pin = old?.pin] = voteOn((host) => [host.pin]);
     const agreed = voteOn((host) => host.endpoints);
-    const endpoints = agreed.length > 0 ? agreed : old?.endpoints;
+    // A further address does no harm, because the pin authenticates the host.
+    const further = old ? vote(ballotOf((host) => host.endpoints)) : [];
+    const endpoints =
+      agreed.length > 0
+        ? agreed
+        : old && [...new Set([...old.endpoints, ...further])].slice(0, ENDPOINTS_PER_HOST);
     // A member keeps its role, and hosts on 0.4 do not report it.
     const [observer = old?.observer] = voteOn((host) => (host.observer === true ? [true] : []));
     const host = { peerId, name, pin, endpoints, ...(observer && { observer }) };

@@ -22,7 +22,7 @@ import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../src/frontends/ssh-agent/sockets.ts';
 import { systemClock as clock } from '../../src/system/system.ts';
 import { user } from '../access/support.ts';
-import { fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
+import { FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
 import { lacks } from '../support/programs.ts';
 import { inProcess } from './harness.ts';
 
@@ -88,6 +88,20 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     createKey('.ssh/work', { owner: 'bob' });
     mesh(...hosts.slice(0, 2));
     expect((await bzzz('login LINK -q')).stderr).toContain('your link includes c, which');
+  });
+
+  it('keeps the witnesses when it logs in again without a link', async () => {
+    const { bzzz, createKey, hosts, a, b, c } = await setUp();
+    const planted = await Promise.all([FakeHost.start('d'), FakeHost.start('e')]);
+    hosts.push(...planted);
+    createKey('.ssh/work', { owner: 'bob' });
+    mesh(...hosts);
+    await bzzz('login LINK -q');
+    b.mode = c.mode = 'frozen';
+    const view = a.view.map((one) => (one.name === 'b' ? { ...one, pin: a.address.pin } : one));
+    for (const host of [a, ...planted]) host.view = view;
+    const { stdout } = await bzzz('login --json --timeout 1s');
+    expect(JSON.parse(stdout).hosts).toContainEqual(b.address);
   });
 
   it('does not guess among encrypted keys, and parallel commands renew with one prompt', async () => {

@@ -367,7 +367,10 @@ describe('the known hosts', () => {
       endpoints: a.endpoints,
       observer: true as const,
     };
-    expect(agreedHosts(linked, known, reports(a, changed, c, ...planted))).toEqual(known);
+    // They can only add an address, where the pin still applies.
+    expect(agreedHosts(linked, known, reports(a, changed, c, ...planted))).toEqual(
+      known.with(1, { ...b, endpoints: [...b.endpoints, ...a.endpoints] }),
+    );
     // Nor can they remove it and then add it again.
     const reduced = agreedHosts(linked, known, reports(a, ...planted));
     expect(reduced).toEqual([a, ...planted]);

@@ -5,6 +5,7 @@
  */
 
 import { type Link, type Provider, parseLink } from '../../access/link.ts';
+import type { HostAddress } from '../../access/types.ts';
 import {
   createProver,
   deleteSavedLogin,
@@ -66,14 +67,24 @@ function previousLogin({ io: { env } }: Context): Login | undefined {
   }
 }
 
+/** A link, and the hosts that an earlier login with it has learned of, which are not witnesses. */
+type Target = Link & { readonly known?: readonly HostAddress[] };
+
+const savedTarget = ({ link, linkedHosts, knownHosts }: Login): Target => ({
+  ...link,
+  hosts: linkedHosts,
+  known: knownHosts,
+});
+
 async function authenticate(
   context: Context,
-  link: Link,
+  { known, ...link }: Target,
   credential: CredentialSource,
 ): Promise<Accepted> {
   const { io, signal } = context;
   const tell = (text: string): void => void io.err.write(`${visible(text)}\n`);
   const store = new LoginStore();
+  if (known) await store.set('hosts', known);
   const login = new Login({ id: '', link, credential }, store, {
     prover: createProver({ env: io.env, signal, tell }),
     onWarning: ({ message }) => tell(`warning: ${message}`),
@@ -130,7 +141,7 @@ async function providerOf(context: Context, link: Link, { issuer, client }: Logi
  */
 async function searchCredentials(
   context: Context,
-  link: Link,
+  link: Target,
   previous: CredentialSource | undefined,
 ): Promise<Accepted> {
   if (previous !== undefined && previous.type !== 'ssh')
@@ -241,7 +252,8 @@ export async function logIn(
     return copyLoginFile(context, given, options.out);
   const { env } = context.io;
   const previous = previousLogin(context);
-  const link = given ?? readSavedLogin({ env }).link;
+  const link = given ?? savedTarget(readSavedLogin({ env }));
+  const { known: _, ...saved }: Target = link;
   const isSameCluster = previous?.link.clusterId === link.clusterId;
   const chosen = await chosenCredential(context, link, options);
   const accepted = await (chosen
@@ -257,12 +269,12 @@ export async function logIn(
   // A new link overrides the hosts that an earlier login has learned.
   await store.set('hosts', login.knownHosts);
   // Those hosts do not become witnesses by logging in again.
-  const linked = given?.hosts ?? previous?.linkedHosts ?? [];
+  const linked = link.hosts;
   const hosts =
     linked.length < MIN_WITNESSES
       ? trustedLink({ linkedHosts: linked, link: login.link }).hosts
       : linked;
-  await saveLogin(env, { id, link: { ...link, hosts }, credential }, store);
+  await saveLogin(env, { id, link: { ...saved, hosts }, credential }, store);
 
   const warnings: string[] = [];
   if (previous && !isSameCluster)

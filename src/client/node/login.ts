@@ -23,7 +23,6 @@ import {
   agreedHosts,
   fieldsOf,
   type HostReport,
-  majority,
   matches,
   readReport,
   selectableHosts,
@@ -269,6 +268,7 @@ export class Login implements Authenticator {
     await this.loginKey();
     this.#setHosts(validHosts(this.#store.get('hosts')));
     const { hosts } = this.#link;
+    const witnesses = witnessesOf(this.linkedHosts, hosts).map(({ peerId }): string => peerId);
     const reports: HostReport[] = [];
     const errors: BzzzError[] = [];
     const decided = new AbortController();
@@ -281,15 +281,11 @@ export class Login implements Authenticator {
       );
       if (report === undefined) throw invalidResponse(host);
       reports.push(report);
-      // Once a majority report the same, the other hosts cannot change the result.
-      const views = reports.map((one) => [
-        [
-          hostsDigest(one.hosts),
-          hostsDigest(withoutObservers(one.hosts)),
-          ...one.members.map(({ peerId }) => peerId).sort(),
-        ].join(),
-      ]);
-      if (majority(hosts.length, views).length > 0) decided.abort();
+      // Once a majority of the hosts and of the witnesses agree, the others cannot change the result.
+      const agreeing = reports.filter((one) => viewOf(one) === viewOf(report));
+      const ofWitnesses = agreeing.filter(({ from }) => witnesses.includes(from));
+      if (agreeing.length > hosts.length / 2 && ofWitnesses.length > witnesses.length / 2)
+        decided.abort();
     };
     await Promise.all(
       hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
@@ -468,6 +464,13 @@ interface Limits {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number | undefined;
 }
+
+const viewOf = ({ hosts, members }: HostReport): string =>
+  [
+    hostsDigest(hosts),
+    hostsDigest(withoutObservers(hosts)),
+    ...members.map(({ peerId }) => peerId).sort(),
+  ].join();
 
 const timeOf = (text: unknown): number | null =>
   (typeof text === 'string' && Date.parse(text)) || null;

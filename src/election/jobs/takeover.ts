@@ -138,7 +138,8 @@ async function fetchManifest(
     const signed = manifest === null ? null : openManifest(manifest, clusterId);
     // Any member can sign a table with a high term, so a voter must have signed or stored it.
     const isVouchedFor = voters.some((voter) => voter === peer || voter === signed?.leader);
-    return { peer, signed: isVouchedFor ? signed : null };
+    // A table of a later term predates a rollback of the roster.
+    return { peer, signed: isVouchedFor && signed && signed.manifest.term <= term ? signed : null };
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (endsTerm(error) && voters.includes(peer)) throw error;

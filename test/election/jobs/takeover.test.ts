@@ -119,13 +119,18 @@ describe('a new leader that recovers the job table', () => {
   it.each<[string, () => Fake]>([
     ['claims a newer leader', () => ({ fails: 'STALE_TERM' })],
     ['claims that the term has ended', () => ({ fails: 'LEADERSHIP_LOST' })],
-    ['offers a table that no voter has signed', () => ({ snapshot: sign(5, 99) })],
+    ['offers a table that no voter has signed', () => ({ snapshot: sign(5, 8) })],
   ])('ignores a non-voter that %s', async (_, fake) => {
     const fakes = new Map([
       [A, { snapshot: sign(1, 1) }],
       [D, fake()],
     ]);
     expect((await run([A, B, C], fakes, [A, B, C, D])).found.from).toBe(A);
+  });
+
+  it('ignores a table of a later term, which predates a rollback', async () => {
+    const known = fakes([A, { snapshot: sign(5, 3) }], [D, { snapshot: sign(7, 99) }]);
+    expect((await run([A, B, leader.peerId], known, [A, B, D])).found.from).toBe(A);
   });
 
   it('stops if a voter knows a newer leader', async () => {
