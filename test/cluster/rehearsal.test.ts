@@ -48,7 +48,9 @@ it('K11, K12: the live hosts keep their key, and report the copies', async () =>
   await Promise.all(live.map((node) => node.start()));
   await cluster.meshed();
   // The copies return one at a time, because they do not dial a host whose copy is connected.
-  const bootstrap = { BZZZ_DHT_BOOTSTRAP_NODES: live.map(({ port }) => `127.0.0.1:${port}`).join() };
+  const bootstrap = {
+    BZZZ_DHT_BOOTSTRAP_NODES: live.map(({ port }) => `127.0.0.1:${port}`).join(),
+  };
   for (const [copy, name, other] of [
     [copies[0], 'n1', b],
     [copies[1], 'n2', a],
