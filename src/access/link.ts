@@ -14,6 +14,11 @@ import type { AccessList, HostAddress } from './types.ts';
 const PREFIX = 'bzzz-link1.';
 const LINK_BYTES = 65_536;
 const CHECKSUM_BYTES = 4;
+/**
+ * Follows the name of a hardened cluster. Clients of 0.4 accept no further field, and only display
+ * the name. No cluster's own name has a space.
+ */
+const HARDENED = ' (hardened)';
 
 /** An identity provider at which people sign in with a browser. */
 export interface Provider {
@@ -26,6 +31,8 @@ export interface Link {
   readonly clusterName: string;
   readonly hosts: readonly HostAddress[];
   readonly providers: readonly Provider[];
+  /** Whether the cluster was hardened when a host made the link. Clients pass it on unchanged. */
+  readonly hardened?: boolean;
 }
 
 const text = z.string().regex(/^\P{Cc}+$/u);
@@ -43,10 +50,10 @@ const schema = z.tuple([
 
 const checksum = (bytes: Uint8Array): Uint8Array => sha256(bytes).subarray(0, CHECKSUM_BYTES);
 
-export function formatLink({ clusterId, clusterName, hosts, providers }: Link): string {
+export function formatLink({ clusterId, clusterName, hosts, providers, hardened }: Link): string {
   const bytes = encode([
     Buffer.from(clusterId, 'hex'),
-    clusterName,
+    hardened ? clusterName + HARDENED : clusterName,
     hosts.map((host) => [host.peerId, host.name, Buffer.from(host.pin, 'base64'), host.endpoints]),
     providers.map(({ issuer, client }) => [issuer, client]),
   ]);
@@ -67,10 +74,11 @@ export function parseLink(pasted: string): Link {
       hint: 'ask an administrator for the output of `bzzz access link`, and copy all of it',
     });
   }
-  const [id, clusterName, hosts, providers] = decode('link', schema, bytes, LINK_BYTES);
+  const [id, name, hosts, providers] = decode('link', schema, bytes, LINK_BYTES);
+  const hardened = name.endsWith(HARDENED);
   return {
     clusterId: Buffer.from(id).toString('hex') as ClusterId,
-    clusterName,
+    clusterName: hardened ? name.slice(0, -HARDENED.length) : name,
     hosts: hosts.map(([peerId, name, pin, endpoints]) => ({
       peerId,
       name,
@@ -78,6 +86,7 @@ export function parseLink(pasted: string): Link {
       endpoints,
     })),
     providers: providers.map(([issuer, client]) => ({ issuer, client })),
+    ...(hardened && { hardened }),
   };
 }
 

@@ -10,7 +10,7 @@ import { LIMITS } from '../base/limits.ts';
 
 /** The hosts that a login knows. */
 export interface LoginHosts {
-  readonly link: { readonly hosts: readonly HostAddress[] };
+  readonly link: Pick<Link, 'hosts' | 'hardened'>;
   readonly linkedHosts: readonly HostAddress[];
   readonly selectableHosts: readonly HostAddress[];
 }

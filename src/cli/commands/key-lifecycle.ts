@@ -18,6 +18,7 @@ import {
   confirmRules,
   GUARD,
   type GuardOptions,
+  guardOf,
   NAMED_TOKENS,
   type RuleOptions,
   ruleList,
@@ -82,14 +83,6 @@ interface RulesOptions extends RuleOptions, GuardOptions {
 const limitOf = (option: string, text: string): number | null =>
   text === 'none' ? null : parseInteger(option, text);
 
-function guardOf({ guard, approvals }: GuardOptions): object {
-  if (approvals === undefined) return guard === undefined ? {} : { guard: guard ? {} : null };
-  if (guard !== false) return { guard: { approvals: parseInteger('--approvals', approvals) } };
-  throw new BzzzError('BAD_USAGE', '--approvals cannot be used with --no-guard', {
-    hint: 'use --no-guard to remove the guard and its approvals, or --approvals 0 to keep the guard',
-  });
-}
-
 function rulesOf({
   requester,
   policy,
@@ -106,12 +99,13 @@ function rulesOf({
     ...(maxRate === undefined ? {} : { perMinute: limitOf('--max-rate', maxRate) }),
     ...(namedTokens === undefined ? {} : { namedTokens }),
   };
+  const guard = guardOf(rest);
   const rules = {
     ...(requester === undefined ? {} : { requesters: isHolders ? null : requester }),
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
     ...(allow === undefined ? {} : { allow: isAnything ? null : allow }),
-    ...guardOf(rest),
+    ...(guard === undefined ? {} : { guard }),
   };
   if (Object.keys(rules).length > 0) return rules;
   throw new BzzzError('BAD_USAGE', 'no change specified', {

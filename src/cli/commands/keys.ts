@@ -6,21 +6,24 @@
 
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { SUITES } from '../../mpc/types.ts';
+import { isDecryptionSuite, SUITES } from '../../mpc/types.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { defaultGuard, warnIfUnguarded } from '../terminal/default-guard.ts';
 import { whileEnrolling } from '../terminal/enrollment.ts';
 import type { Command } from '../terminal/examples.ts';
 import { groupCommands } from '../terminal/help-groups.ts';
+import { parseInteger } from '../terminal/input.ts';
 import {
   addNewKeyOptions,
   confirmRules,
   type NewKeyOptions,
-  newKeyFields,
   notesOn,
+  optionalKeyFields,
   THRESHOLD,
 } from '../terminal/key-options.ts';
+import { printNextStep } from '../terminal/next-step.ts';
 import { table, visible } from '../terminal/text.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyExchange } from './key-exchange.ts';
@@ -30,20 +33,62 @@ import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, redundancyText, statusText } from './texts/keys-text.ts';
 
-interface CreateOptions extends NewKeyOptions {
+interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;
+}
+
+/** Returns a majority of the holders, and the default holders if the options name none. */
+async function defaultSize(
+  client: ControlClient,
+  { parties, participants, composition }: ReturnType<typeof optionalKeyFields>,
+) {
+  const { defaultHolders, majorityOf } = await import('../../client/key-defaults.ts');
+  const given =
+    parties ??
+    participants?.length ??
+    (composition && Object.values(composition).reduce((a, b) => a + b, 0));
+  if (given !== undefined) return { threshold: majorityOf(given) };
+  const holders = await defaultHolders(client);
+  return { ...holders, threshold: majorityOf(holders.parties) };
+}
+
+/** No user has a permission for a new key, not even the administrator who created it. */
+async function printFirstUse(context: Context, key: KeyView): Promise<void> {
+  const { name, suite, guard, allow } = key;
+  const decrypts = isDecryptionSuite(suite);
+  const login = await context.login();
+  await printNextStep(context, '', async ({ bzzz }) => {
+    const use = decrypts
+      ? `run ${bzzz(`encrypt ${name} --file FILE --out FILE`)}`
+      : allow
+        ? `run ${bzzz(`key export ${name}`)} to get the public key`
+        : `run ${bzzz(`sign ${name} --file FILE`)}`;
+    if (login === undefined && guard === undefined) return use;
+    const user = login ? (await login.signer()).user : 'USER';
+    const permit = `\`bzzz user edit ${user} --add ${decrypts ? 'decrypt' : 'sign'}:${name}\``;
+    return login
+      ? `run ${permit} as an administrator, then ${use}`
+      : `only users can use this key; log in as an administrator and run ${permit}`;
+  });
 }
 
 async function createKey(context: Context, name: string, options: CreateOptions): Promise<void> {
   const times = context.sessionTimeouts();
+  const threshold =
+    options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold);
+  const fields = optionalKeyFields(options);
+  await confirmRules(context, options);
+  const client = await context.client({ waitForStart: true });
+  const size = threshold === undefined ? await defaultSize(client, fields) : { threshold };
+  const guard = await defaultGuard(client, options);
   const json = {
     name,
     suite: options.suite,
-    ...newKeyFields(options),
+    ...fields,
+    ...size,
+    ...guard,
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
-  await confirmRules(context, options);
-  const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`generating key ${name} with the other holders...`);
   const request = client.invoke('POST /v1/keys', { json, timeoutMs: times.client });
@@ -63,6 +108,9 @@ async function createKey(context: Context, name: string, options: CreateOptions)
     (k) => keyText(context, k, names),
     ({ keyId }) => [keyId],
   );
+  await warnIfUnguarded(context, client, key, options);
+  // Scripts read the output of the forms that earlier releases accept.
+  if (threshold === undefined || guard.guard !== undefined) await printFirstUse(context, key);
 }
 
 async function listKeys(context: Context): Promise<void> {
@@ -136,7 +184,8 @@ export function addKeys(program: Command, act: Act): void {
     .command('create')
     .description('Generate a threshold key; no host ever holds the full private key')
     .examples(
-      'bzzz key create release --threshold 2 --parties 3',
+      'bzzz key create release',
+      'bzzz key create release --threshold 2 --parties 3 --guard',
       'bzzz key create coins --suite secp256k1-tr --threshold 2 --participants attic,cellar,shed',
       'bzzz key create release --threshold 3 --parties 5 --policy approve --purpose releases',
       'bzzz key create ca --threshold 2 --parties 3 --allow ssh-cert:principal=deploy,max=8h',
@@ -145,11 +194,13 @@ export function addKeys(program: Command, act: Act): void {
     )
     .argument('<name>', 'Name of the new key')
     .option('--suite <suite>', `Type of key: ${SUITES.join(', ')}`, 'ed25519')
-    .requiredOption(...THRESHOLD);
+    .option(...THRESHOLD);
   addNewKeyOptions(creating)
     .addHelpText(
       'after',
-      "\nWith policy auto, one compromised requester can sign anything within the key's purpose.\n" +
+      '\nBy default, up to five persistent hosts hold the key, and a majority of them must sign.\n' +
+        'One compromised requester can use an unguarded key with policy auto. In a cluster with\n' +
+        'users, prevent that with --guard, which is the default in a hardened cluster.\n' +
         'With policy approve, an operator must run `bzzz approve` on each holder that signs.\n' +
         'The suites secp256k1, p256 and ristretto255 create RFC 9591 Schnorr signatures, which\n' +
         'only `bzzz verify` and other implementations of that RFC can verify.\n' +

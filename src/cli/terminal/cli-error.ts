@@ -80,7 +80,7 @@ function withOldDaemon(error: BzzzError, command: Command): BzzzError {
 
 const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
 
-/** Returns a usage line, such as `bzzz key create <name> --threshold <t> [options]`. */
+/** Returns a usage line, such as `bzzz key share <name> --out <file> [options]`. */
 function usageLine(command: Command): string {
   // Everything after `--` is an argument, so the options must come first.
   if (command.usage().includes(' -- ')) return `${nameOf(command)} ${command.usage()}`;

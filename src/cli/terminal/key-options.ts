@@ -80,6 +80,21 @@ export interface GuardOptions {
   readonly approvals?: string;
 }
 
+/**
+ * Returns the guard that the options ask for, null for `--no-guard`, or undefined.
+ * @throws BAD_USAGE.
+ */
+export function guardOf({
+  guard,
+  approvals,
+}: GuardOptions): { approvals?: number } | null | undefined {
+  if (approvals === undefined) return guard === undefined ? undefined : guard ? {} : null;
+  if (guard !== false) return { approvals: parseInteger('--approvals', approvals) };
+  throw new BzzzError('BAD_USAGE', '--approvals cannot be used with --no-guard', {
+    hint: 'use --no-guard for neither a guard nor approvals, or --approvals 0 for only the guard',
+  });
+}
+
 /** The configuration options for a new or imported key. */
 interface KeyConfigOptions extends GuardOptions {
   readonly purpose?: string;
@@ -103,6 +118,7 @@ const addKeyConfigOptions = (command: Command): Command =>
     .option('--max-rate <n>', 'Maximum requests per minute for each requester')
     .option('--named-tokens', NAMED_TOKENS)
     .option(...GUARD)
+    .option('--no-guard', 'Leave the key unguarded, even in a hardened cluster')
     .option(...APPROVALS);
 
 /**
@@ -116,9 +132,9 @@ export function keyConfigFields({
   maxMessage,
   maxRate,
   namedTokens,
-  guard,
-  approvals = guard ? '0' : undefined,
+  ...rest
 }: KeyConfigOptions) {
+  const guard = guardOf(rest);
   const limits = {
     ...(maxMessage === undefined
       ? {}
@@ -131,9 +147,7 @@ export function keyConfigFields({
     ...(requester === undefined ? {} : { requesters: requester }),
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
-    ...(approvals === undefined
-      ? {}
-      : { guard: { approvals: parseInteger('--approvals', approvals) } }),
+    ...(guard ? { guard: { approvals: guard.approvals ?? 0 } } : {}),
   };
 }
 
@@ -152,7 +166,7 @@ export const THRESHOLD = [
   'Number of holders required to sign or decrypt',
 ] as const;
 
-/** Adds all of {@link NewKeyOptions} except {@link THRESHOLD}, which only some commands require. */
+/** Adds all of {@link NewKeyOptions} except {@link THRESHOLD}, which commands list earlier. */
 export function addNewKeyOptions(command: Command): Command {
   command
     .option('--parties <n>', 'Number of holders')

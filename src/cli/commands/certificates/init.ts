@@ -6,6 +6,7 @@ import { shellQuote } from '../../../base/shell-quote.ts';
 import { type NewCa, planCa } from '../../../ca/key/setup.ts';
 import { trustedHosts } from '../../../client/checks/new-key.ts';
 import type { Context } from '../../terminal/context.ts';
+import { defaultGuard, warnIfUnguarded } from '../../terminal/default-guard.ts';
 import { whileEnrolling } from '../../terminal/enrollment.ts';
 import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
@@ -29,11 +30,15 @@ export async function init(context: Context, name: string, options: InitOptions)
   const isSsh = plan.ca.kind === 'ssh';
   const out = options.out ?? `${name}.${isSsh ? 'pub' : 'crt'}`;
   const client = await context.client({ waitForStart: true });
+  const guard = await defaultGuard(client, options);
   const existing = (await client.invoke('GET /v1/ca')).find((one) => one.name === name);
   let write = await openCaOutput(context, out, plan.ca.kind, existing);
 
   context.inform(`creating CA ${name} with the other holders...`);
-  const request = client.invoke('POST /v1/ca', { json, timeoutMs: times.client });
+  const request = client.invoke('POST /v1/ca', {
+    json: { ...json, ...guard },
+    timeoutMs: times.client,
+  });
   const created = await whileEnrolling(context, client, name, request);
   const { keyId, publicKey } = created;
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: keyId } });
@@ -46,6 +51,7 @@ export async function init(context: Context, name: string, options: InitOptions)
     linked && !context.json ? nameLookup(linked, context.full) : await namesOrIds(context, client);
   const holders = key.parties.map(({ peerId }) => nameOf(peerId));
   await write(text, { ...summary, holders, threshold: key.threshold, warnings: created.warnings });
+  await warnIfUnguarded(context, client, key, options);
   if (out === '-') return;
   const file = shellQuote(out);
   await printNextStep(context, '', ({ bzzz }) => {

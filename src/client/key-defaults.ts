@@ -1,0 +1,55 @@
+/**
+ * The facts about a cluster from which commands derive the defaults of a new key or CA. The client
+ * applies the defaults itself, so that it can confirm the result (checks/new-key.ts). With a login,
+ * the facts come from its link or from two witnesses.
+ * @module
+ */
+import { counted } from '../base/counted.ts';
+import { BzzzError } from '../base/errors.ts';
+import { trustedHosts } from './checks/new-key.ts';
+import type { HostClient } from './host-client.ts';
+import { fieldsOf } from './known-hosts.ts';
+import { quorumRead } from './quorum-read.ts';
+
+const MIN_HOLDERS = 3;
+const MAX_HOLDERS = 5;
+
+/** @throws the errors of {@link quorumRead}. A guess could leave a key unguarded. */
+export async function isHardened(client: HostClient): Promise<boolean> {
+  if (client.login?.link.hardened === true) return true;
+  const read = async (host: HostClient) =>
+    fieldsOf(await host.unchecked('GET /v1/roster')).hardened === true;
+  return quorumRead(client, read, (hardened) => hardened);
+}
+
+export const majorityOf = (holders: number): number => Math.floor(holders / 2) + 1;
+
+/**
+ * Chooses up to five persistent hosts. A login leaves out those that are not in its link, because
+ * one voter may have admitted them.
+ * @throws BAD_USAGE if there are fewer than three; the errors of {@link quorumRead}.
+ */
+export async function defaultHolders(
+  client: HostClient,
+): Promise<{ readonly parties: number; readonly participants?: readonly string[] }> {
+  const read = async (host: HostClient) =>
+    (await host.unchecked('GET /v1/roster')).members
+      .flatMap(({ peerId, role }) => (role === 'persistent' ? peerId : []))
+      .sort();
+  const persistent = await quorumRead(client, read, (ids) => ids);
+  const trusted = await trustedHosts(client);
+  const usable = persistent.filter((id) => trusted?.some(({ peerId }) => peerId === id) ?? true);
+  const others = persistent.length - usable.length;
+  const omitted = `${counted(others, 'persistent host')} ${others === 1 ? 'is' : 'are'} not in your link`;
+  if (usable.length < MIN_HOLDERS) {
+    throw new BzzzError('BAD_USAGE', '--threshold and --parties are required', {
+      why: `the default needs ${MIN_HOLDERS} persistent hosts, and ${others > 0 ? omitted : `the cluster has ${usable.length}`}`,
+      hint: `${others > 0 ? 'log in with a new link' : 'add hosts with `bzzz invite`'}, or specify --threshold 2 --parties 2 for a key that needs both of two hosts`,
+    });
+  }
+  const parties = Math.min(usable.length, MAX_HOLDERS);
+  // The serving host knows which hosts are online, so it chooses if any of them will do.
+  if (trusted === undefined || (others === 0 && usable.length > parties)) return { parties };
+  if (others > 0 && parties < MAX_HOLDERS) client.warn(`${omitted}, and will not hold the key`);
+  return { parties, participants: usable.slice(0, parties) };
+}
