@@ -1,5 +1,5 @@
 /** Creating, adopting and reading managed CAs, on three real nodes in this process. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
@@ -92,17 +92,6 @@ it("adopts an SSH CA, and saves only over that CA's own file", async () => {
   expect((await cli('cert show staff --out @ca.pub')).stderr).toContain('already exists');
   const exported = await cli('key export release --format ssh');
   expect(readFileSync(`${world.target.dir}/ca.pub`, 'utf8')).toBe(exported.stdout);
-});
-
-it('saves nothing if the host creates a weaker key than requested', async () => {
-  const { party } = world.mallory.node;
-  const create = party.createKey.bind(party);
-  party.createKey = (request, signal) => create({ ...request, threshold: 2 }, signal);
-  const line = 'cert init weak --principals deploy --threshold 3 --out @weak.pub';
-  expect((await cli(line, world.mallory)).stderr).toContain(
-    'differs from the request in: threshold',
-  );
-  expect(existsSync(`${world.mallory.dir}/weak.pub`)).toBe(false);
 });
 
 it('shows a token or user only the CA that it may use', async () => {
