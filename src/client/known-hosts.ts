@@ -69,7 +69,7 @@ export function isLink(value: unknown): value is Link {
 }
 
 /** Returns the values that more than half of `voters` name. Each ballot counts once per value. */
-export function majority<T>(voters: number, ballots: readonly (readonly T[])[]): T[] {
+function majority<T>(voters: number, ballots: readonly (readonly T[])[]): T[] {
   const counts = new Map<T, number>();
   for (const value of ballots.flatMap((ballot) => [...new Set(ballot)]))
     counts.set(value, (counts.get(value) ?? 0) + 1);
