@@ -237,6 +237,18 @@ export const oneOf = <T extends string>(
   };
 };
 
+/** A value of `type`, or one of the words `auto` and `off`. */
+export function autoOrOff<T>(type: ValueType<T>): ValueType<T | 'auto' | 'off'> {
+  const words = oneOf(['auto', 'off']);
+  const { format = String } = type;
+  return {
+    ...type,
+    expects: `auto, off or ${type.expects}`,
+    parse: (raw) => (raw === false ? 'off' : (words.parse(raw) ?? type.parse(raw))),
+    format: (value) => (value === 'auto' || value === 'off' ? String(value) : format(value as T)),
+  };
+}
+
 /** A component's backend. `local` is accepted as a synonym of `mock`, and `dht` of `real`. */
 export const backend: ValueType<Backend> = {
   ...oneOf(BACKENDS, BACKEND_SYNONYMS),

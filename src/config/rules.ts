@@ -23,7 +23,7 @@ const isSet = (e: EffectiveConfig, key: SettingKey): boolean => rank(e, key) > 0
 function describeSetting(e: EffectiveConfig, key: SettingKey): string {
   const setting = SETTINGS[key];
   const raw = e.config[key];
-  const isDuration = typeof raw === 'number' && setting.type.expects.startsWith('a duration');
+  const isDuration = typeof raw === 'number' && setting.type.expects.includes('a duration');
   return `${setting.yaml} = ${isDuration ? formatDuration(raw) : raw} (${e.origins.get(key)?.label})`;
 }
 
@@ -72,7 +72,7 @@ const heartbeatFitsTimeout: Rule = (e) =>
 
 const refreshPrecedesMaxAge: Rule = (e) => {
   const { keyRefresh, keyMaxAge } = e.config;
-  if (keyRefresh === undefined || keyMaxAge === undefined || keyRefresh < keyMaxAge) return;
+  if (typeof keyRefresh !== 'number' || keyMaxAge === undefined || keyRefresh < keyMaxAge) return;
   return conflict(
     e,
     'keyRefresh',

@@ -220,9 +220,9 @@ export const HOST = {
   snapshotDir: defineSetting(
     'snapshot.dir',
     'BZZZ_SNAPSHOT_DIR',
-    optional(is.path),
-    undefined,
-    'Directory in which this host saves a snapshot of the cluster daily and after key changes',
+    is.autoOrOff(is.path),
+    'auto',
+    'Directory in which this host saves a snapshot of the cluster daily and after key changes, off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery list and otherwise off',
     { live: true },
   ),
   snapshotKeep: defineSetting(

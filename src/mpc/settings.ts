@@ -36,10 +36,10 @@ export const PARTY_SETTINGS = {
   keyRefresh: defineSetting(
     'sessions.key_refresh',
     'BZZZ_KEY_REFRESH',
-    optional(is.duration(S, 10 * 365 * 24 * H)),
-    undefined,
-    'Age at which the leader automatically rotates key shares',
-    { defaultText: 'off', live: true, shared: true },
+    is.autoOrOff(is.duration(S, 10 * 365 * 24 * H)),
+    'auto',
+    'Age at which the leader rotates key shares, off, or auto for 30d in a hardened cluster with a recovery list and otherwise off',
+    { live: true, shared: true },
   ),
   keyMaxAge: defineSetting(
     'sessions.key_max_age',

@@ -2,6 +2,7 @@
  * Opens the components that save backups of this host and snapshots of the cluster.
  * @module
  */
+import { statfs } from 'node:fs/promises';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
@@ -65,11 +66,17 @@ export async function openBackups(
     clock,
     log,
   });
+  const defaultDir = files.paths.snapshots;
   const snapshotSchedule = new SnapshotSchedule({
-    ...snapshotTriggers({ roster, keyring, party, authorities, settings }),
+    ...snapshotTriggers({ roster, keyring, party, authorities, settings, defaultDir }),
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,
-    save: (path, signal) => snapshots.save(path, signal),
+    async save(path, signal) {
+      if (settings.current.snapshotDir !== 'auto') return snapshots.save(path, signal);
+      // A default must not fill the database's disk, so a snapshot gets half of the free space.
+      const { bavail, bsize } = await statfs(files.paths.dir);
+      return snapshots.save(path, signal, (bavail * bsize) / 2);
+    },
     clock,
     random,
     log,

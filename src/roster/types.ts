@@ -56,6 +56,8 @@ export interface RosterView {
   readonly voters: readonly PeerId[];
   /** Epochs at which an operator replaced the voters (`roster recover`), oldest first. */
   readonly recoveries: readonly Epoch[];
+  /** The epoch since which changes need endorsements (endorsement.ts). Absent in an ordinary cluster. */
+  readonly hardenedAt?: Epoch | undefined;
   statusOf(peer: PeerId): MemberStatus;
 }
 

@@ -27,7 +27,7 @@ export async function postureOf(node: Node, config: Config): Promise<Posture> {
   const { audit, party, roster, network, deps, backups } = node;
   const keys = party.keyAges();
   const validities = keys.map(({ ageMs }) =>
-    validityOf(ageMs, config.keyRefresh ?? config.keyMaxAge),
+    validityOf(ageMs, party.refreshIntervalMs ?? config.keyMaxAge),
   );
   const others = network.peers();
   const since = new Date(deps.clock.wallMs() - DAY_MS).toISOString();

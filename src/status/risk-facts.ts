@@ -148,8 +148,7 @@ export function riskFacts(node: Node): RiskFacts {
     nameOf: (peer) => network.names.reference(peer),
     wallMs: node.deps.clock.wallMs(),
     isStarting: isStarting(node),
-    isRefreshScheduled:
-      node.liveSettings.current.keyRefresh !== undefined && hasRefreshable(party.keyAges()),
+    isRefreshScheduled: party.refreshIntervalMs !== undefined && hasRefreshable(party.keyAges()),
     hosts: [self, ...others],
     keys: keysOf(node, peers),
     backupAtMs: backups.last?.createdAtMs,

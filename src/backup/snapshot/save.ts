@@ -43,6 +43,27 @@ export async function copySnapshot(
   return { ...manifest, file, bytes, isComplete: manifest.problems.length === 0 };
 }
 
+/** @throws DISK_FAILED instead of passing on more than `maxBytes`. */
+export async function* limitSize(
+  parts: AsyncIterable<Uint8Array>,
+  maxBytes: number,
+): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const part of parts) {
+    bytes += part.length;
+    if (bytes > maxBytes) {
+      throw new BzzzError(
+        'DISK_FAILED',
+        'the snapshot would leave too little room for the database',
+        {
+          hint: 'set snapshot.dir to a directory on another disk, or delete old snapshots',
+        },
+      );
+    }
+    yield part;
+  }
+}
+
 /**
  * Replaces `path` atomically. An incomplete snapshot is stored under a new name beside it instead.
  * @throws CONFLICT if `path` exists and is not a snapshot of the cluster; DISK_FAILED; any error of

@@ -17,9 +17,11 @@ import type { ScheduleDeps } from './schedule.ts';
 interface TriggerDeps {
   readonly roster: RosterService;
   readonly keyring: Keyring;
-  readonly party: Pick<Party, 'protection' | 'sealSets'>;
+  readonly party: Pick<Party, 'protection' | 'sealSets' | 'isMaintainedByDefault'>;
   readonly authorities: Pick<Authorities, 'list' | 'onChange'>;
   readonly settings: LiveSettings;
+  /** The directory for `snapshot.dir: auto`. */
+  readonly defaultDir: string;
 }
 
 const hashOf = (value: unknown): string => toHex(sha256(encode(value)));
@@ -38,10 +40,19 @@ export function snapshotTriggers({
   party,
   authorities,
   settings,
+  defaultDir,
 }: TriggerDeps): Pick<ScheduleDeps, 'fingerprint' | 'subscribe' | 'settings'> {
   const { protection, sealSets } = party;
+  const dirOf = (setting: string): string | undefined => {
+    if (setting !== 'auto') return setting === 'off' ? undefined : setting;
+    const isPersistent = roster.view.members.get(roster.self)?.role === 'persistent';
+    return isPersistent && party.isMaintainedByDefault ? defaultDir : undefined;
+  };
   return {
-    settings: () => settings.current,
+    settings() {
+      const { snapshotDir, snapshotKeep } = settings.current;
+      return { snapshotDir: dirOf(snapshotDir), snapshotKeep };
+    },
     subscribe: (listener) => [
       ...[roster, keyring, protection, sealSets, settings].map((source) =>
         source.onChange(listener),

@@ -14,7 +14,6 @@ import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
 import { NOTHING_LOST } from '../../base/hints.ts';
 import type { Cancel, Env, KeyValue } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
-import type { Config } from '../../config/config.ts';
 import type { Advice } from '../../net/diagnostics/types.ts';
 import { pruneSnapshots } from './retention.ts';
 
@@ -29,7 +28,11 @@ export interface ScheduleDeps extends Env {
   /** The store's `node` namespace. */
   readonly kv: KeyValue;
   readonly clusterName: string;
-  readonly settings: () => Pick<Config, 'snapshotDir' | 'snapshotKeep'>;
+  /** The directory is undefined while automatic snapshots are off. */
+  readonly settings: () => {
+    readonly snapshotDir: string | undefined;
+    readonly snapshotKeep: number;
+  };
   /** Returns undefined while this host is not a member. */
   readonly fingerprint: () => Fingerprint | undefined;
   /** Subscribes to the events that may change the settings or the fingerprint. */
@@ -76,10 +79,15 @@ export class SnapshotSchedule {
     this.#task = new Task(deps.clock, (context) => this.#run(context));
   }
 
+  /** Where this host saves snapshots. Undefined if it saves none. */
+  get dir(): string | undefined {
+    return this.#deps.settings().snapshotDir;
+  }
+
   start(): void {
     this.#subscriptions = this.#deps.subscribe(() => {
       this.#hasEvents = true;
-      if (this.#deps.settings().snapshotDir !== undefined || this.failure) this.#task.wake();
+      if (this.dir !== undefined || this.failure) this.#task.wake();
     });
     this.#task.start();
   }

@@ -26,7 +26,7 @@ import {
 } from './contents.ts';
 import { type ExportedRecords, exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry } from './format.ts';
-import { type SavedSnapshot, storeSnapshot } from './save.ts';
+import { limitSize, type SavedSnapshot, storeSnapshot } from './save.ts';
 
 export interface SnapshotDeps {
   /** The root of the embedded store. */
@@ -79,10 +79,14 @@ export class SnapshotMaker {
     }
   }
 
-  /** Writes a new snapshot to a file, as {@link storeSnapshot} does, and records it if complete. */
-  async save(path: string, signal?: AbortSignal): Promise<SavedSnapshot> {
+  /**
+   * Writes a new snapshot to a file, as {@link storeSnapshot} does, and records it if complete.
+   * @param maxBytes the room that the database can spare, if the file is on its disk.
+   */
+  async save(path: string, signal?: AbortSignal, maxBytes = Infinity): Promise<SavedSnapshot> {
     const { clusterId } = this.#deps.roster.view;
-    const saved = await storeSnapshot(path, this.stream(signal), { clusterId, signal });
+    const parts = limitSize(this.stream(signal), maxBytes);
+    const saved = await storeSnapshot(path, parts, { clusterId, signal });
     if (saved.isComplete) await this.confirm(saved.digest);
     return saved;
   }

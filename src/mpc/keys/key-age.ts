@@ -6,6 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
+import type { PartySettings } from '../settings.ts';
 import type { KeyEntry } from './keyring.ts';
 import type { ShareStatus } from './share-store.ts';
 
@@ -91,6 +92,22 @@ const YEAR_MS = 365 * DAY_MS;
  * Shares are `expiring` during the last week or last quarter of the interval, whichever is shorter.
  */
 const NOTICE_MS = 7 * DAY_MS;
+
+const AUTO_REFRESH_MS = 30 * DAY_MS;
+
+/**
+ * Returns the interval of the automatic refresh, or undefined if it is off. With `auto`, the time for
+ * a retry remains before a key reaches its maximum age.
+ * @param isOnByDefault whether `auto` turns it on.
+ */
+export function refreshInterval(
+  { keyRefresh, keyMaxAge = Infinity }: Pick<PartySettings, 'keyRefresh' | 'keyMaxAge'>,
+  isOnByDefault: boolean,
+): number | undefined {
+  if (typeof keyRefresh === 'number') return keyRefresh;
+  if (keyRefresh === 'off' || !isOnByDefault) return undefined;
+  return Math.min(AUTO_REFRESH_MS, Math.floor((keyMaxAge * 2) / 3));
+}
 
 /** @param intervalMs the refresh interval, or undefined if automatic refresh is off. */
 export function validityOf(ageMs: number, intervalMs = YEAR_MS): Validity {

@@ -2,8 +2,11 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
+import { limitSize } from '../../../src/backup/snapshot/save.ts';
 import { SnapshotSchedule } from '../../../src/backup/snapshot/schedule.ts';
+import { snapshotTriggers } from '../../../src/backup/snapshot/schedule-triggers.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
@@ -173,4 +176,28 @@ it('explains how to let the systemd service use a directory', async () => {
   host.settings.snapshotDir = join(host.dir, 'unmounted/snapshots');
   expect(await (await host.restart()).run(MINUTE)).toBe(0);
   expect(host.schedule.failure?.remedy).toContain(`ReadWritePaths=-${host.settings.snapshotDir}`);
+});
+
+it.each([
+  ['auto', true, 'persistent', '/default'],
+  ['auto', true, 'observer', undefined],
+  ['auto', false, 'persistent', undefined],
+  ['off', true, 'persistent', undefined],
+  ['/mnt', false, 'persistent', '/mnt'],
+])('with snapshot.dir %s and default %s, a host that is %s saves in %s', (...row) => {
+  const [snapshotDir, isMaintainedByDefault, role, expected] = row;
+  const { settings } = snapshotTriggers({
+    roster: { self: 'self', view: { members: new Map([['self', { role }]]) } },
+    party: { isMaintainedByDefault },
+    settings: { current: { snapshotDir } },
+    defaultDir: '/default',
+  } as never);
+  expect(settings().snapshotDir).toBe(expected);
+});
+
+it('abandons a snapshot that exceeds its room', async () => {
+  const read = (maxBytes: number) =>
+    Readable.from(limitSize(Readable.from([Buffer.alloc(5), Buffer.alloc(5)]), maxBytes)).toArray();
+  expect(await read(10)).toHaveLength(2);
+  await expect(read(9)).rejects.toThrow('too little room');
 });

@@ -5,6 +5,7 @@ import {
   dueKeys,
   type KeyAge,
   olderThan,
+  refreshInterval,
   refreshReminders,
   validityOf,
 } from '../../../src/mpc/keys/key-age.ts';
@@ -34,6 +35,20 @@ describe('key maintenance', () => {
   it('neither refreshes a key with delegates nor reminds the operator to', () => {
     expect(dueKeys([key({ isRefreshable: false })], 1_000)).toEqual([]);
     expect(refreshReminders([key({ isRefreshable: false })], 1_000)).toEqual([]);
+  });
+
+  it.each([
+    ['auto', undefined, false, undefined],
+    ['auto', undefined, true, 30],
+    ['auto', 90, true, 30],
+    ['auto', 30, true, 20],
+    ['off', undefined, true, undefined],
+    [7, undefined, false, 7],
+  ] as const)('with %s, a maximum age of %s days and default %s, refreshes after %s', (...row) => {
+    const [setting, maxAge, isOnByDefault, expected] = row;
+    const ms = <T>(days: T | number) => (typeof days === 'number' ? days * 86_400_000 : days);
+    const settings = { keyRefresh: ms(setting), keyMaxAge: ms(maxAge) };
+    expect(refreshInterval(settings, isOnByDefault)).toBe(ms(expected));
   });
 
   it('reports old keys only if refresh is configured', () => {
