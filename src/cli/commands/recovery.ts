@@ -2,49 +2,92 @@
  * The `recovery` commands, which manage recovery keys and this host's recovery list.
  * @module
  */
+import { join } from 'node:path';
+import { Option } from 'commander';
+import { joinNames } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
+import { removePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import { requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { repeated } from '../terminal/input.ts';
-import { createRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
+import { createRecoveryKeyFile, prepareKeyDir } from '../terminal/recovery-key-file.ts';
 import { visible } from '../terminal/text.ts';
 
 interface KeygenOptions {
-  readonly out: string;
+  readonly out?: string;
+  readonly outDir?: string;
   readonly to?: readonly string[];
 }
 
-async function keygen(context: Context, host: string, options: KeygenOptions): Promise<void> {
-  const { out, to = [] } = options;
-  if (!/^[\w.-]{1,64}$/.test(host)) {
-    throw new BzzzError('BAD_USAGE', `invalid host name "${host}"`, {
+/** Returns each host with the path of its key file. */
+function keyFiles(hosts: readonly string[], { out, outDir }: KeygenOptions) {
+  const invalid = hosts.find((host) => !/^[\w.-]{1,64}$/.test(host));
+  if (invalid !== undefined) {
+    throw new BzzzError('BAD_USAGE', `invalid host name "${invalid}"`, {
       hint: 'specify a name or peer ID from `bzzz roster --full`',
     });
   }
-  if (out === '-') {
+  const repeatedHost = hosts.find((host, i) => hosts.indexOf(host) !== i);
+  if (repeatedHost !== undefined) {
+    throw new BzzzError('BAD_USAGE', `host ${repeatedHost} is named twice`, {
+      hint: 'name each host once',
+    });
+  }
+  if ((out ?? outDir) === '-') {
     throw new BzzzError('BAD_USAGE', 'a recovery key cannot be written to standard output', {
       why: 'standard output receives the public line for the recovery list',
       hint: 'specify a file with --out',
     });
   }
+  if (outDir) return hosts.map((host) => ({ host, file: join(outDir, `${host}.key`) }));
+  if (out !== undefined && hosts.length === 1) return hosts.map((host) => ({ host, file: out }));
+  throw new BzzzError('BAD_USAGE', 'each recovery key needs its own file', {
+    hint: 'specify a directory with --out-dir, or the file of a single key with --out',
+  });
+}
+
+async function keygen(
+  context: Context,
+  hosts: readonly string[],
+  options: KeygenOptions,
+): Promise<void> {
+  const { outDir, to = [] } = options;
+  const files = keyFiles(hosts, options);
   if (to.length > 0) await refuseClusterKeys(context, to);
   const { systemRandom } = await import('../../system/system.ts');
   const { formatRecoveryLine } = await import('../../mpc/protection/recovery-list.ts');
-  using key = RecoveryKey.generate(systemRandom);
-  await createRecoveryKeyFile(out, key.toFile(host), to, context.io.env);
-  const { recipient, passKey } = key;
-  const line = formatRecoveryLine(host, key);
+  if (outDir !== undefined) await prepareKeyDir(outDir, files);
+  const keys: (RecoveryLine & { readonly file: string })[] = [];
+  try {
+    for (const { host, file } of files) {
+      using key = RecoveryKey.generate(systemRandom);
+      await createRecoveryKeyFile(file, key.toFile(host), to, context.io.env);
+      keys.push({ host, recipient: key.recipient, passKey: key.passKey, file });
+    }
+  } catch (thrown) {
+    // No line was printed for these keys, and they would make a repeated command fail.
+    for (const { file } of keys) await removePrivateFile(file);
+    throw thrown;
+  }
+  const lines = keys.map((key) => formatRecoveryLine(key.host, key));
   context.result(
-    { host, recipient, passKey, file: out },
-    () => `${line}\n`,
-    () => [line],
+    outDir === undefined ? keys[0] : { keys },
+    () => `${lines.join('\n')}\n`,
+    () => lines,
   );
-  context.inform(`keep ${visible(out)} offline, and apart from the other hosts' recovery keys`);
+  const written = visible(joinNames(files.map(({ file }) => file)));
+  const others = keys.length > 1 ? 'each other' : "the other hosts' recovery keys";
+  context.inform(`keep ${written} offline, and apart from ${others}`);
+  if (outDir === undefined) return;
+  context.inform(
+    'next: copy the list to each host, and run `sudo bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` on the first; in an existing cluster, run `sudo bzzz recovery set LIST` on each',
+  );
 }
 
 /** Recovery keys are best created away from the cluster, so an unreachable daemon is no error. */
@@ -116,12 +159,26 @@ export function addRecovery(program: Command, act: Act): void {
     .examples('bzzz recovery keygen attic --out attic.key', 'bzzz recovery set hosts.txt');
   recovery
     .command('keygen')
-    .description("Create a host's recovery key, and print its line for the recovery list")
-    .examples('bzzz recovery keygen attic --out attic.key')
-    .argument('<host>', 'Name or peer ID of the host')
-    .requiredOption('--out <file>', 'Key file to create (mode 0600)')
+    .description("Create hosts' recovery keys, and print their lines for the recovery list")
+    .examples(
+      'bzzz recovery keygen attic cellar office --out-dir keys',
+      'bzzz recovery keygen attic --out attic.key',
+    )
+    .argument('<host...>', 'Name or peer ID of each host')
+    .option('--out-dir <dir>', 'Directory in which to create HOST.key for each host (mode 0600)')
+    .addOption(
+      new Option('--out <file>', 'Key file to create for a single host').conflicts('outDir'),
+    )
     .option('--to <recipient>', 'Encrypt the file with the age command (repeatable)', repeated)
-    .action(act<KeygenOptions>((context, options, [host = '']) => keygen(context, host, options)));
+    .action(
+      act<KeygenOptions>((context, options, hosts) =>
+        keygen(
+          context,
+          hosts.flatMap((host) => host ?? []),
+          options,
+        ),
+      ),
+    );
   recovery
     .command('set')
     .description("Replace this host's recovery list (run it on every host)")

@@ -6,8 +6,9 @@
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { sourceName } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { makeDirs } from '../../client/node/make-dirs.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
-import { writePrivateFile } from '../../storage/datadir.ts';
+import { exists, writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Io } from './context.ts';
 import { readSecretText } from './secret-input.ts';
@@ -36,6 +37,26 @@ export async function readRecoveryKeyFile(
   throw new BzzzError('BAD_USAGE', `${source} is encrypted with age`, {
     hint: `pipe the output of \`age -d -i IDENTITY ${shellQuote(path)}\` into this command, and specify \`-i -\``,
   });
+}
+
+/**
+ * Creates the directory for new key files, unless one of them exists.
+ * @throws CONFLICT, DISK_FAILED.
+ */
+export async function prepareKeyDir(
+  dir: string,
+  files: readonly { readonly file: string }[],
+): Promise<void> {
+  await makeDirs(dir, 0o700).catch((cause: unknown) => {
+    throw new BzzzError('DISK_FAILED', `cannot create the directory ${dir}`, { cause });
+  });
+  for (const { file } of files) {
+    if (!(await exists(file))) continue;
+    throw new BzzzError('CONFLICT', `${file} already exists`, {
+      why: 'a recovery key is never overwritten, so no key was created',
+      hint: "specify another directory; each existing key file has its host's line in a comment",
+    });
+  }
 }
 
 /**
