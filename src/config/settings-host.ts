@@ -26,6 +26,17 @@ const IGNORABLE_WARNINGS = [
 ] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 
+/** The notes of `bzzz doctor`, all of which can be ignored. `refresh-backups` is in both lists. */
+export const NOTE_IDS = [
+  ...(['not-hardened', 'no-access-list', 'single-admin', 'key-unguarded'] as const),
+  ...(['no-recovery-keys', 'key-needs-refresh', 'snapshots-manual', 'snapshots-on-site'] as const),
+  ...(['no-passphrase', 'passphrase-on-disk', 'plain-identity'] as const),
+  ...(['overloaded', 'refresh-backups', 'risky-rule', 'token-expiring', 'token-expired'] as const),
+  ...(['user-expiring', 'user-expired', 'access-stale-key', 'access-no-listener'] as const),
+  'fixed-timing',
+] as const;
+export type NoteId = (typeof NOTE_IDS)[number];
+
 /** Turns the system's host name into a valid node name. */
 const plainHostName = (text: string): string =>
   text
@@ -165,9 +176,9 @@ export const HOST = {
   ignoreWarnings: defineSetting(
     'node.ignore_warnings',
     'BZZZ_IGNORE_WARNINGS',
-    is.listOf(is.oneOf(IGNORABLE_WARNINGS), 16),
+    is.listOf(is.oneOf([...new Set([...IGNORABLE_WARNINGS, ...NOTE_IDS])]), 64),
     [],
-    `Warnings to suppress in status and doctor: ${IGNORABLE_WARNINGS.join(', ')}`,
+    `Warnings to suppress in status and doctor: ${IGNORABLE_WARNINGS.join(', ')}, or the ID of any note`,
     { live: true },
   ),
   maxConnections: defineSetting(

@@ -7,15 +7,16 @@
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
-import type { DialResult, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
+import type { DialResult, HostGap, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import { policyProgramWarnings } from '../system/policy-program-check.ts';
 import { accessNotes } from './access-risks.ts';
+import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
 import { restBlockers } from './rest-blockers.ts';
-import { riskFacts } from './risk-facts.ts';
+import { type RiskFacts, riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
 import { tokenNotes } from './token-warnings.ts';
 import { otherWarnings } from './warnings.ts';
@@ -35,8 +36,9 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
   const [disk, slowDisk] = [failures.get('disk'), failures.get('slow')];
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
-  const [members] = await Promise.all([
+  const [members, gaps] = await Promise.all([
     Promise.all(peers.map((peer) => memberFacts(node, peer))),
+    node.gaps(),
     node.party.checkHolders(CHECK_MS),
   ]);
   const facts = roster.status === 'member' ? riskFacts(node) : undefined;
@@ -63,6 +65,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     members,
     risks: facts ? risksOf(facts) : [],
     accessNotes: facts ? accessNotes(facts) : [],
+    checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
     warnings: [
       ...otherWarnings(node, node.liveSettings.current),
       ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),
@@ -70,19 +73,48 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
   };
 }
 
+function checklistFacts(
+  { roster, party }: Node,
+  { hosts, access }: RiskFacts,
+  members: readonly MemberFacts[],
+  ownGaps: readonly HostGap[],
+): ChecklistFacts {
+  const gapsOf = new Map(members.map(({ peerId, gaps }) => [peerId, gaps]));
+  gapsOf.set(roster.self, ownGaps);
+  return {
+    isHardened: roster.view.hardenedAt !== undefined,
+    accessList: access?.list,
+    hasAccessProblem: Boolean(access?.problems.size),
+    // A key without `health` is still being generated.
+    keys: party.keySummaries().flatMap(({ key, health }) =>
+      health === undefined
+        ? []
+        : {
+            name: health.reference,
+            isGuarded: key.guard !== undefined,
+            needsRefresh: health.protection?.state === 'needs-refresh',
+            holders: key.parties.map(({ peerId }) => peerId),
+          },
+    ),
+    hosts: hosts
+      .filter(({ peerId }) => roster.view.members.get(peerId as PeerId)?.role === 'persistent')
+      .map(({ peerId, name }) => ({ peerId, name, gaps: gapsOf.get(peerId) })),
+  };
+}
+
 async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
   const { network, roster, dialBack } = node;
   const { peerId, name, connected, rttMs, announcement } = peer;
-  const [there, back] = await Promise.all([
+  const [there, response] = await Promise.all([
     dialMember(node, peerId),
-    connected ? dialBack.request(peerId) : null,
+    connected ? dialBack.request(peerId) : { back: null },
   ]);
   return {
     peerId,
     name: shortNameOf(network.names.list(), peerId),
     rttMs,
     there,
-    back,
+    ...response,
     ...(name === undefined ? {} : { givenName: name }),
     isVoter: roster.view.voters.includes(peerId),
     isConnected: connected,

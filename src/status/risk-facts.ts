@@ -61,6 +61,8 @@ export interface RiskFacts extends Naming, BackupMethod {
   readonly snapshotAtMs?: number | undefined;
   /** Why this host's last automatic snapshot failed. */
   readonly snapshotFailure?: Advice | undefined;
+  /** Whether this host is about to save an automatic snapshot. */
+  readonly isSnapshotDue?: boolean;
   readonly access?: AccessFacts;
   readonly caProblems?: readonly CaProblem[];
   /** The setting `node.ignore_warnings`. */
@@ -156,6 +158,7 @@ export function riskFacts(node: Node): RiskFacts {
     hasRecoveryList: party.protection.list.length > 0,
     snapshotAtMs: party.sealSets.newestSnapshotMs,
     snapshotFailure: node.snapshotSchedule.failure,
+    isSnapshotDue: node.snapshotSchedule.isDue,
     access: accessOf(node, peers),
     caProblems: caProblemsOf(node),
     ignored: node.liveSettings.current.ignoreWarnings,

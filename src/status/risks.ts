@@ -18,13 +18,22 @@ import type { RiskFacts } from './risk-facts.ts';
 import { backupRemedy, ignoreAdvice, listNames } from './risk-text.ts';
 import { snapshotRisks } from './snapshot-risks.ts';
 
+const ENDED_BY_SNAPSHOT: readonly Risk['id'][] = [
+  'no-snapshot',
+  'no-backup',
+  'backup',
+  'key-backups',
+];
+
 /** @returns the risks that the operator has not turned off. */
 export function risksOf(facts: RiskFacts): readonly Risk[] {
   const ofHosts = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(facts)];
   // Only a pending roster rollback has no voters.
   const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
   const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
-  const shown = [...all, ...snapshotRisks(facts)].filter(({ id }) => !isIgnored(id, facts));
+  const shown = [...all, ...snapshotRisks(facts)].filter(
+    ({ id }) => !isIgnored(id, facts) && !(facts.isSnapshotDue && ENDED_BY_SNAPSHOT.includes(id)),
+  );
   // Both groups ask for a snapshot. Once one exists, `no-snapshot` explains why it is not enough.
   const ofBackups = shown.filter(({ id }) => id === 'no-backup' || id === 'backup');
   const ofSnapshots = shown.filter(({ id }) => id === 'no-snapshot');

@@ -1,7 +1,7 @@
 /** The output of commands that differs for a user who is logged in. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { fakeCluster, loginText } from '../client/login-hosts.ts';
 import { inProcess } from './harness.ts';
@@ -58,4 +58,50 @@ it('put of a directory names the permission that comparing needs', async () => {
   expect((await bzzz(`put ${address} --file ${directory}`)).stderr).toContain(
     'you lack the permission read:PATH',
   );
+});
+
+describe('doctor', () => {
+  const note = (text: string) => ({ id: 'key-unguarded', text, remedy: 'guard it' });
+  const report = (...notes: object[]) => ({ findings: [], notes, ways: [], later: true });
+  const UNGUARDED = note('keys a, b');
+
+  it('prints a note of all hosts once, and exits with 0', async () => {
+    const { bzzz } = await setUp({ '/v1/doctor': report(UNGUARDED) });
+    const { code, stdout } = await bzzz('doctor --json');
+    expect([code, JSON.parse(stdout)]).toEqual([
+      0,
+      { findings: [], notes: [UNGUARDED], ways: [], hosts: ['a', 'b', 'c'] },
+    ]);
+  });
+
+  it.each([
+    ['omits it', () => report(), 0],
+    ['sends a milder text', () => report(note('key a')), 0],
+    ['floods the output', () => report(...Array.from({ length: 999 }, (_, i) => note(`${i}`))), 0],
+    ['sends nonsense', () => ({ findings: 7 }), 1],
+    ['fakes Ctrl-C', () => Promise.reject(new BzzzError('INTERRUPTED', 'stop')), 1],
+    ['refuses', () => Promise.reject(new BzzzError('BUSY', 'busy')), 1],
+  ])('keeps a note if the first host %s', async (_, serve, code) => {
+    const { bzzz, a } = await setUp({ '/v1/doctor': report(UNGUARDED) });
+    a.serve = serve;
+    const ran = await bzzz('doctor');
+    expect(ran.stdout).toMatch(/^note +(?:b, c: )?keys a, b \[key-unguarded\]$/m);
+    expect(ran.stdout.split('\n').length).toBeLessThan(210);
+    expect([ran.code, /^warning +a: no diagnosis/m.test(ran.stdout)]).toEqual([code, code === 1]);
+  });
+
+  it('says which hosts a finding is about, and lists errors first', async () => {
+    const backup = { id: 'no-backup', level: 'warning', text: 'this host has none', remedy: '' };
+    const disk = { id: 'disk', level: 'error', text: 'writes fail', remedy: '' };
+    const { bzzz, c } = await setUp({ '/v1/doctor': { findings: [backup], ways: [] } });
+    c.serve = () => ({ findings: [backup, disk], ways: [] });
+    expect((await bzzz('doctor')).stdout).toMatch(
+      /^error +c: writes fail\n.*\nwarning +a, b, c: this host has none\n/,
+    );
+  });
+
+  it('reports a user without permission once', async () => {
+    const { stdout } = await (await setUp({})).bzzz('doctor --json');
+    expect(JSON.parse(stdout).findings).toMatchObject([{ id: 'no-access' }]);
+  });
 });

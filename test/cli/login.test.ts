@@ -83,6 +83,16 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     expect((await bzzz('whoami --login')).stderr).toContain('you are not logged in');
   });
 
+  it('lets `doctor` ask the hosts, unless it is given a data directory', async () => {
+    const { bzzz, createKey, hosts } = await setUp();
+    createKey('.ssh/work', { owner: 'bob' });
+    for (const host of hosts) host.serve = () => ({ findings: [], ways: [] });
+    expect((await bzzz('doctor')).stdout).toMatch(/bzzz init.*bzzz login LINK/);
+    await bzzz('login LINK -q');
+    expect(await bzzz('doctor')).toMatchObject({ code: 0, stdout: 'no problems found\n' });
+    expect((await bzzz('doctor --data-dir ~/data')).stdout).toContain('bzzz init');
+  });
+
   it('warns about a host in the link that has been removed', async () => {
     const { bzzz, createKey, hosts } = await setUp();
     createKey('.ssh/work', { owner: 'bob' });

@@ -37,7 +37,9 @@ it('`doctor` prints its notes and exits with 0', async () => {
   h.node.set('diagnose', async () => ({ findings: [], notes, ways: [] }));
   expect(await run('doctor')).toMatchObject({
     code: 0,
-    stdout: 'no problems found\nnote  a text\n      fix: a remedy\n',
+    stdout: expect.stringMatching(
+      /^no problems found, but 1 note applies\nnote {2}a text \[overloaded\]\n {6}fix: a remedy\n.*node.ignore_warnings/,
+    ),
   });
 });
 

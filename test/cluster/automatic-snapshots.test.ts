@@ -2,6 +2,7 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { DiagnosisResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 
@@ -35,3 +36,23 @@ it('reports a bad directory, and saves after a new key and a new token', async (
   await expect.poll(() => readdirSync(dir).map(isNew), WAIT).toEqual([true]);
   await saver.json(['snapshot', 'verify', join(dir, readdirSync(dir)[0]!)]);
 }, 240_000);
+
+it('`doctor` has the checklist of all hosts, and does not miss a snapshot that is due', async () => {
+  const saver = cluster.founder;
+  await saver.post('/v1/keys', { name: 'new', suite: 'ed25519', threshold: 2, parties: 3 });
+  const { findings, notes = [] } = await saver.get<DiagnosisResponse>('/v1/doctor');
+  expect(findings).toEqual([]);
+  const names = cluster.nodes.map(({ name }) => name);
+  expect(Object.fromEntries(notes.map(({ id, text }) => [id, text]))).toMatchObject({
+    'not-hardened': expect.any(String),
+    'key-unguarded': expect.stringContaining('(main, new)'),
+    'snapshots-manual': `automatic snapshots are off on ${names.slice(1).sort().join(', ')}`,
+    'no-passphrase': expect.stringContaining(names.toSorted().join(', ')),
+  });
+  expect(notes.map(({ id }) => id)).not.toContain('key-needs-refresh');
+
+  await saver.json(['config', 'set', 'node.ignore_warnings', 'not-hardened']);
+  const { code, stdout } = await saver.cli(['doctor']);
+  expect([code, stdout.includes('[not-hardened]')], stdout).toEqual([0, false]);
+  expect(stdout).toContain('[key-unguarded]');
+}, 120_000);

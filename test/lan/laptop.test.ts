@@ -170,7 +170,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
     expect(await sh('node load.mjs')).toBe('');
   });
 
-  it.each(['init --cluster home', 'daemon', 'demo', 'doctor'])(
+  it.each(['init --cluster home', 'daemon', 'demo'])(
     'explains that `bzzz %s` needs the full package',
     async (command) => {
       const { code, output } = await attempt(`bzzz ${command}`);
@@ -179,6 +179,11 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
       expect(existsSync(file('.local/share/bzzz'))).toBe(false);
     },
   );
+
+  it('diagnoses the cluster with the login, which needs the permission operate', async () => {
+    const { output } = await attempt('bzzz doctor');
+    expect(output).toMatch(/^error +no diagnosis: .*\n +fix: .*--add operate/m);
+  });
 
   it('runs commands with the login, and asks for one if there is none', async () => {
     expect(await sh(steps('laptop:other'))).toMatch(/ada.*valid/s);

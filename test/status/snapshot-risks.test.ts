@@ -59,3 +59,10 @@ it('reports an outdated snapshot instead of a missing backup', () => {
   expect(risksOf(facts)).toMatchObject([{ id: 'no-snapshot' }]);
   expect(risksOf({ ...facts, ignored: ['no-snapshot'] })).toMatchObject([{ id: 'no-backup' }]);
 });
+
+it('does not miss a snapshot that is about to be saved, but still reports an old one', () => {
+  const due = { isSnapshotDue: true, notInBackup: ['ca'] };
+  expect(risksOf(factsOf({ ...due, snapshotAtMs: undefined }))).toEqual([]);
+  expect(risksOf(factsOf(due, {}, false))).toEqual([]);
+  expect(risksOf(factsOf({ ...due, wallMs: 3 * DAY }))).toMatchObject([{ id: 'snapshot-old' }]);
+});

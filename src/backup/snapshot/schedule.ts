@@ -47,6 +47,8 @@ const DAY_MS = 86_400_000;
 /** Timers stand still while a host is suspended, so the wall clock is checked this often. */
 const CHECK_MS = 3_600_000;
 const DEBOUNCE = { quietMs: 5_000, rounds: 12 } as const;
+/** A save that takes longer than this may hang, so it no longer excuses a missing snapshot. */
+const MAX_DUE_MS = 600_000;
 const FIRST_RETRY_MS = 30_000;
 /** The pause after a save, as a multiple of its duration. It bounds the load of constant changes. */
 const COOLDOWN_FACTOR = 4;
@@ -71,6 +73,8 @@ export class SnapshotSchedule {
   readonly #task: Task;
   #subscriptions: readonly Cancel[] = [];
   #hasEvents = false;
+  /** The time of the first event that no finished check has covered. */
+  #dueSince: number | undefined;
   /** Consecutive failures. `of` identifies the attempt, so that a change skips the backoff. */
   #retry: { readonly count: number; readonly atMs: number; readonly of: string } | undefined;
 
@@ -84,9 +88,17 @@ export class SnapshotSchedule {
     return this.#deps.settings().snapshotDir;
   }
 
+  /** Whether a snapshot will soon cover the latest changes, without the operator's help. */
+  get isDue(): boolean {
+    if (this.dir === undefined || this.failure || this.#dueSince === undefined) return false;
+    return this.#deps.clock.now() - this.#dueSince < MAX_DUE_MS;
+  }
+
   start(): void {
+    this.#dueSince = this.dir === undefined ? undefined : this.#deps.clock.now();
     this.#subscriptions = this.#deps.subscribe(() => {
       this.#hasEvents = true;
+      if (this.dir !== undefined) this.#dueSince ??= this.#deps.clock.now();
       if (this.dir !== undefined || this.failure) this.#task.wake();
     });
     this.#task.start();
@@ -109,6 +121,7 @@ export class SnapshotSchedule {
       }
       const startedAt = clock.now();
       waitMs = await this.#check(signal);
+      this.#dueSince = this.#hasEvents && this.dir !== undefined ? startedAt : undefined;
       await sleep(COOLDOWN_FACTOR * (clock.now() - startedAt));
     }
   }

@@ -4,11 +4,14 @@
  * @module
  */
 
+import { counted } from '../../base/counted.ts';
 import type { Reach } from '../../net/diagnostics/types.ts';
-import type { DiagnosisResponse } from '../../schemas/schemas.ts';
+import { isClientPackage } from '../../system/version.ts';
+import type { Diagnosis } from '../doctor/examine-hosts.ts';
 import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { fields, table } from '../terminal/text.ts';
+import { fields, table, visible } from '../terminal/text.ts';
 
 const CONNECTION_RESULTS: Readonly<Record<Reach, string>> = {
   open: 'open',
@@ -21,24 +24,56 @@ const CONNECTION_RESULTS: Readonly<Record<Reach, string>> = {
   'no-name': 'unknown host name',
 };
 
+const SILENCE = 'to silence a note, add its ID to the setting node.ignore_warnings on every host\n';
+
 const resultText = (reach: Reach | null): string =>
   reach === null ? 'not tested' : CONNECTION_RESULTS[reach];
 
-function diagnosisText({ findings, notes = [], ways }: DiagnosisResponse, width: number): string {
-  const entries = [...findings, ...notes.map((note) => ({ ...note, level: 'note' }))];
+function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: number): string {
+  const entries = [
+    ...findings,
+    ...notes.map((note) => ({ ...note, level: 'note', text: `${note.text} [${note.id}]` })),
+  ];
   const rows = entries.flatMap(({ level, text, remedy }, i) => [
     [level, text] as const,
     ['', `fix: ${remedy === entries[i - 1]?.remedy ? 'same as above' : remedy}`] as const,
   ]);
-  const found = (findings.length === 0 ? 'no problems found\n' : '') + fields(rows);
+  const apply =
+    notes.length === 0 ? '' : `, but ${counted(notes.length, 'note applies', 'notes apply')}`;
+  const found = [
+    findings.length === 0 ? `no problems found${apply}\n` : '',
+    fields(rows),
+    notes.length === 0 ? '' : SILENCE,
+  ].join('');
   if (ways.length === 0) return found;
+  const title = hosts === undefined ? '' : `connections of ${visible(hosts[0] ?? '')}:\n`;
   const all = ways.map(({ name, there, back, detour, rttMs }) => [
     name,
     detour ? 'relayed' : resultText(there),
     resultText(back),
     rttMs === null ? '' : `${rttMs.toFixed(1)}ms`,
   ]);
-  return `${found}\n${table(['HOST', 'OUTBOUND', 'INBOUND', 'RTT'], all, width)}`;
+  return `${found}\n${title}${table(['HOST', 'OUTBOUND', 'INBOUND', 'RTT'], all, width)}`;
+}
+
+/** The local findings of a machine that is no host, or on which this user is no operator. */
+const NOT_A_HOST = ['no-cluster', 'no-access'];
+
+/** Examines this machine if it is a host, and otherwise the hosts of the login. */
+async function diagnose(context: Context): Promise<Diagnosis> {
+  const examineHosts = async () =>
+    (await import('../doctor/examine-hosts.ts')).examineHosts(context);
+  const isRemote = isClientPackage()
+    ? await context.isRemote()
+    : // The local examination reports invalid settings and tokens.
+      await context
+        .onThisHost()
+        .login()
+        .then(Boolean, () => false);
+  if (isRemote) return examineHosts();
+  const local = await (await import('../doctor/examine.ts')).examine(context);
+  const isHost = !local.findings.some(({ id }) => NOT_A_HOST.includes(id));
+  return isHost || !(await context.usesSavedLogin()) ? local : examineHosts();
 }
 
 export function addDoctor(program: Command, act: Act): void {
@@ -48,8 +83,7 @@ export function addDoctor(program: Command, act: Act): void {
     .examples('bzzz doctor')
     .action(
       act(async (context) => {
-        const { examine } = await import('../doctor/examine.ts');
-        const diagnosis = await examine(context);
+        const diagnosis = await diagnose(context);
         context.result(diagnosis, (d) => diagnosisText(d, context.tableWidth));
         return diagnosis.findings.length === 0 ? 0 : 1;
       }),

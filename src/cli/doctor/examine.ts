@@ -26,9 +26,8 @@ import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import { lastFailure } from '../../storage/last-failure.ts';
 import type { Context } from '../terminal/context.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
+import { DAEMON_MS } from './examine-hosts.ts';
 
-/** The daemon needs up to 6 s when other hosts do not respond. */
-const DAEMON_MS = 9_000;
 /** The overall timeout, in case a disk or a name server hangs. */
 const TOTAL_MS = 14_000;
 

@@ -2,11 +2,12 @@
  * Reachability check in the style of libp2p's AutoNAT. This host asks a member to dial it back,
  * which shows whether a firewall blocks inbound connections. The member dials only addresses that
  * the requester has announced, and only those with the IP address that the requester is connected
- * from. It therefore cannot be made to dial a third party.
+ * from. It therefore cannot be made to dial a third party. Only `bzzz doctor` sends the
+ * request, so the response also carries the member's gaps in the production checklist.
  *
  * ```
  * request   {v}
- * response  {dialled: {address, reach} | null}    null: no announced address has that IP
+ * response  {dialled: {address, reach} | null, gaps?}    null: no announced address has that IP
  * ```
  * @module
  */
@@ -19,11 +20,13 @@ import type { Clock, Logger } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { Network } from '../network.ts';
 import { bestOf, dial } from './dial.ts';
-import { type DialResult, REACHES } from './types.ts';
+import { type DialResult, HOST_GAPS, type HostGap, type MemberFacts, REACHES } from './types.ts';
 
 export const requestSchema = wireObject({ v: z.literal(1) });
 export const responseSchema = wireObject({
   dialled: wireObject({ address: field.text(256), reach: z.enum(REACHES) }).nullable(),
+  /** A later release may know more gaps. Release 0.4 sends none. */
+  gaps: z.array(field.text(32)).max(16).exactOptional(),
 });
 
 const MESSAGE_BYTES = 512;
@@ -47,6 +50,8 @@ export interface DialBackDeps {
   };
   readonly clock: Clock;
   readonly log: Logger;
+  /** Checks this host. */
+  readonly gaps: () => Promise<readonly HostGap[]>;
   /** Replaces the real dial in tests. */
   readonly dial?: typeof dial;
 }
@@ -63,20 +68,25 @@ export class DialBack {
     this.#deps = deps;
     DIAL_BACK.handle(deps.network.direct, async (from) => ({
       dialled: await this.#dialCached(from),
+      gaps: [...(await deps.gaps())],
     }));
   }
 
   /**
    * Asks a member to dial this host.
-   * @returns null if the member has no address to dial, or does not respond.
+   * @returns null in `back` if the member has no address to dial, or does not respond.
    */
-  async request(peer: PeerId): Promise<DialResult | null> {
+  async request(peer: PeerId): Promise<Pick<MemberFacts, 'back' | 'gaps'>> {
     const { network, log } = this.#deps;
     try {
-      return (await DIAL_BACK.call(network.direct, peer, { v: 1 }, RESPONSE_MS)).dialled;
+      const { dialled, gaps } = await DIAL_BACK.call(network.direct, peer, { v: 1 }, RESPONSE_MS);
+      return {
+        back: dialled,
+        ...(gaps && { gaps: HOST_GAPS.filter((gap) => gaps.includes(gap)) }),
+      };
     } catch (thrown) {
       log.debug({ peer, error: String(thrown) }, 'dial-back request failed');
-      return null;
+      return { back: null };
     }
   }
 

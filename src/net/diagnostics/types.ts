@@ -8,7 +8,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { CaProblem } from '../../ca/health.ts';
-import type { IgnorableWarning } from '../../config/settings-host.ts';
+import type { IgnorableWarning, NoteId } from '../../config/settings-host.ts';
 
 /**
  * The possible results of probing an address, best first.
@@ -109,6 +109,16 @@ export interface DaemonFacts {
   readonly lastFailure?: ErrorShape & { readonly at: string };
 }
 
+/** The items of the production checklist that a host checks for itself. Each is a note's id. */
+export const HOST_GAPS = [
+  'no-recovery-keys',
+  'snapshots-manual',
+  'no-passphrase',
+  'passphrase-on-disk',
+  'plain-identity',
+] as const satisfies readonly NoteId[];
+export type HostGap = (typeof HOST_GAPS)[number];
+
 export interface MemberFacts {
   /** The name that identifies the member in commands. */
   readonly name: string;
@@ -129,6 +139,8 @@ export interface MemberFacts {
   readonly there: DialResult | null;
   /** The result of the member's attempt to dial this host; null if unavailable. */
   readonly back: DialResult | null;
+  /** Absent if the member did not respond, or runs release 0.4. */
+  readonly gaps?: readonly HostGap[];
 }
 
 /** A host that keeps the leader of an idle cluster from slowing its heartbeats. */
@@ -168,6 +180,7 @@ export interface NodeFacts {
   /** The notes about API tokens that expire soon or have expired. */
   readonly tokenNotes?: readonly Note[];
   readonly accessNotes?: readonly Note[];
+  readonly checklistNotes?: readonly Note[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
@@ -213,10 +226,12 @@ export interface Risk extends Advice {
 /** Information that does not affect the exit code. */
 export interface Note extends Advice {
   /** A stable id that scripts may rely on. docs/reference/doctor-findings.md lists them. */
-  readonly id: string;
+  readonly id: NoteId;
 }
 
-export interface Finding extends Note {
+export interface Finding extends Advice {
+  /** As stable as the id of a note. */
+  readonly id: string;
   readonly level: Level;
 }
 

@@ -11,10 +11,15 @@ import type { NodeFacts, Note, RestBlocker } from '../../net/diagnostics/types.t
 const NO_REST = 'so heartbeats do not slow down while the cluster is idle, which costs CPU time';
 const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
 
-export const notesOf = (node: NodeFacts): readonly Note[] => [
+/** @param ignored the setting `node.ignore_warnings`. */
+export const notesOf = (node: NodeFacts, ignored: readonly string[] = []): readonly Note[] =>
+  allNotes(node).filter(({ id }) => !ignored.includes(id));
+
+const allNotes = (node: NodeFacts): readonly Note[] => [
+  ...(node.checklistNotes ?? []),
   ...overloadNotes(node),
   ...restNotes(node),
-  ...node.risks.filter(({ id }) => id === 'refresh-backups'),
+  ...node.risks.flatMap(({ id, ...advice }) => (id === 'refresh-backups' ? { id, ...advice } : [])),
   ...ruleNotes(node),
   ...(node.tokenNotes ?? []),
   ...(node.accessNotes ?? []),

@@ -107,6 +107,26 @@ it('sets no timer until a directory is configured', async () => {
   expect(await host.run(MINUTE)).toBe(1);
 });
 
+it('is due from a change until its snapshot is saved or fails, for at most ten minutes', async () => {
+  const host = await new Host().restart();
+  const isDue = [host.schedule.isDue];
+  for (const outcome of ['complete', 'crash'] as const) {
+    await host.run(MINUTE);
+    host.outcome = outcome;
+    isDue.push(host.schedule.isDue);
+    host.change();
+    isDue.push(host.schedule.isDue);
+  }
+  await host.run(10_000);
+  host.change();
+  expect([...isDue, host.schedule.isDue]).toEqual([true, false, true, false, true, false]);
+
+  const stuck = await new Host().restart();
+  await stuck.schedule.stop();
+  stuck.clock.advance(10 * MINUTE);
+  expect(stuck.schedule.isDue).toBe(false);
+});
+
 it('saves daily, and remembers the time and pending changes across restarts', async () => {
   const host = await started();
   expect(await host.run(20 * HOUR)).toBe(1);

@@ -237,6 +237,10 @@ export const topics: Record<string, Samples> = {
       dialled: { address: '192.0.2.1:4750', reach: 'open' },
     }),
     'response, not dialled': plain(dialBack.responseSchema, { dialled: null }),
+    'response with gaps': plain(dialBack.responseSchema, {
+      dialled: null,
+      gaps: ['no-passphrase'],
+    }),
   },
   'records/store': {
     request: coded(storeRpc.request, {

@@ -27,9 +27,11 @@ async function pair(from: string, announced: readonly string[]) {
     dialled.push(address);
     return { address, reach: 'open' };
   };
-  const back = new DialBack({ network, clock, log: quietLogger, dial });
+  const gaps = async () => ['no-passphrase', 'of-a-later-release'] as never;
+  const back = new DialBack({ network, clock, log: quietLogger, dial, gaps });
   return {
-    ask: () => back.request(peerId),
+    ask: async () => (await back.request(peerId)).back,
+    gaps: async () => (await back.request(peerId)).gaps,
     dialled,
     clock,
     serve: (b: Uint8Array) => serve(peerId, b),
@@ -62,6 +64,10 @@ it('dials at most once in five seconds per requester', async () => {
   clock.advance(5_000);
   await ask();
   expect(dialled).toHaveLength(2);
+});
+
+it("returns the member's gaps that this release knows", async () => {
+  expect(await (await pair(OWN, [OWN])).gaps()).toEqual(['no-passphrase']);
 });
 
 it('rejects a malformed request', async () => {

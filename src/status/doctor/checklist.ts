@@ -1,0 +1,182 @@
+/**
+ * The production checklist, as notes of `bzzz doctor`. Each rule covers the whole cluster in at most
+ * one note. The texts name hosts instead of saying "this host", so that honest hosts give equal
+ * notes, which a logged-in user sees once. Pure.
+ * @module
+ */
+import { maySignLists } from '../../access/list-rules.ts';
+import type { AccessList } from '../../access/types.ts';
+import { truncatedList } from '../../base/counted.ts';
+import type { HostGap, Note } from '../../net/diagnostics/types.ts';
+
+export interface ChecklistKey {
+  /** The key's name, or its id if commands would not find the key by name. */
+  readonly name: string;
+  readonly isGuarded: boolean;
+  /** Whether its shares are older than the recovery list. */
+  readonly needsRefresh: boolean;
+  /** Peer ids. */
+  readonly holders: readonly string[];
+}
+
+export interface ChecklistHost {
+  readonly peerId: string;
+  readonly name: string;
+  /** Undefined if the host is offline or runs release 0.4. */
+  readonly gaps: readonly HostGap[] | undefined;
+}
+
+export interface ChecklistFacts {
+  readonly isHardened: boolean;
+  readonly accessList: AccessList | undefined;
+  /** Whether a finding reports that an access list is missing, suspended or forked. */
+  readonly hasAccessProblem: boolean;
+  /** The keys in use, including those of CAs. */
+  readonly keys: readonly ChecklistKey[];
+  /** The persistent hosts, which may include this one. */
+  readonly hosts: readonly ChecklistHost[];
+}
+
+type Named = readonly { readonly name: string }[];
+type ChecklistRule = (facts: ChecklistFacts) => Note | undefined;
+
+/** More than other messages list, because no other command lists the affected keys or hosts. */
+const MAX_NAMES = 10;
+
+const namesOf = (all: Named): string =>
+  truncatedList(all.map(({ name }) => name).sort(), MAX_NAMES);
+
+const keysAre = (keys: Named): string =>
+  keys.length === 1 ? `key ${namesOf(keys)} is` : `${keys.length} keys (${namesOf(keys)}) are`;
+
+/** The name to put in a suggested command. */
+const argumentFor = (keys: Named): string => (keys.length === 1 ? namesOf(keys) : 'NAME');
+
+const hostsWith = ({ hosts }: ChecklistFacts, gap: HostGap): readonly ChecklistHost[] =>
+  hosts.filter(({ gaps }) => gaps?.includes(gap));
+
+function hardening({ isHardened, accessList, hosts }: ChecklistFacts): Note | undefined {
+  if (isHardened) return undefined;
+  const first = accessList === undefined ? 'create an access list, then ' : '';
+  return {
+    id: 'not-hardened',
+    text: 'the cluster is not hardened, so one compromised voter can admit and remove hosts',
+    remedy: `${first}run \`sudo bzzz harden\`${hosts.length > 1 ? ' on two hosts' : ''}`,
+  };
+}
+
+function administrators({ accessList, hasAccessProblem }: ChecklistFacts): Note | undefined {
+  if (accessList === undefined) {
+    if (hasAccessProblem) return undefined;
+    return {
+      id: 'no-access-list',
+      text: 'the cluster has no access list, so it has no users and cannot guard keys',
+      remedy: 'run `sudo bzzz access init NAME --ssh-key FILE` on every host',
+    };
+  }
+  if (accessList.users.filter(maySignLists).length > 1) return undefined;
+  return {
+    id: 'single-admin',
+    text: 'only one administrator can change the access list',
+    remedy: 'add a second one with `bzzz user add NAME --ssh-key FILE --admin`',
+  };
+}
+
+function guards({ keys }: ChecklistFacts): Note | undefined {
+  const unguarded = keys.filter(({ isGuarded }) => !isGuarded);
+  if (unguarded.length === 0) return undefined;
+  return {
+    id: 'key-unguarded',
+    text: `${keysAre(unguarded)} not guarded, so a host needs no user's consent to use ${unguarded.length === 1 ? 'it' : 'them'}`,
+    remedy: `give its users permission, then run \`sudo bzzz key rules ${argumentFor(unguarded)} --guard\` on a threshold of the key's holders`,
+  };
+}
+
+function recoveryKeys(facts: ChecklistFacts): Note | undefined {
+  const hosts = hostsWith(facts, 'no-recovery-keys');
+  if (hosts.length === 0) return undefined;
+  const ids = new Set(hosts.map(({ peerId }) => peerId));
+  const keys = facts.keys.filter(({ holders }) => holders.some((peerId) => ids.has(peerId)));
+  const unprotected = keys.length === 0 ? '' : `, and ${keysAre(keys)} not protected`;
+  return {
+    id: 'no-recovery-keys',
+    text: `there is no recovery list on ${namesOf(hosts)}, so no snapshot can restore ${hosts.length === 1 ? 'that host' : 'those hosts'}${unprotected}`,
+    remedy:
+      'create the list with `bzzz recovery keygen`, and run `sudo bzzz recovery set hosts.txt` on every host',
+  };
+}
+
+function refreshes({ keys }: ChecklistFacts): Note | undefined {
+  const old = keys.filter(({ needsRefresh }) => needsRefresh);
+  if (old.length === 0) return undefined;
+  return {
+    id: 'key-needs-refresh',
+    text: `${keysAre(old)} not protected yet, because the shares are older than the recovery list`,
+    remedy: `run \`bzzz key refresh ${argumentFor(old)}\``,
+  };
+}
+
+/** One host that saves snapshots is not enough: it may be the one that is lost, or that lies. */
+function automaticSnapshots(facts: ChecklistFacts): Note | undefined {
+  const manual = hostsWith(facts, 'snapshots-manual');
+  const saving = facts.hosts.filter(
+    ({ gaps }) => gaps && !gaps.includes('snapshots-manual') && !gaps.includes('no-recovery-keys'),
+  );
+  if (manual.length === 0 || saving.length > 1) return undefined;
+  return {
+    id: 'snapshots-manual',
+    text: `automatic snapshots are off on ${namesOf(manual)}`,
+    remedy: 'run `sudo bzzz config set snapshot.dir DIRECTORY` on at least two hosts',
+  };
+}
+
+/** No host can see an off-site copy, so only the operator can end this note. */
+function offSiteCopies({ hosts }: ChecklistFacts): Note | undefined {
+  if (!hosts.some(({ gaps }) => gaps && !gaps.includes('no-recovery-keys'))) return undefined;
+  return {
+    id: 'snapshots-on-site',
+    text: 'snapshots need an off-site copy, and bzzz cannot tell whether they have one',
+    remedy:
+      'regularly copy the files in snapshot.dir, or that of `sudo bzzz snapshot save FILE`, to another site, and then silence this note',
+  };
+}
+
+const hostRule =
+  (id: HostGap, text: (hosts: string) => string, remedy: string): ChecklistRule =>
+  (facts) => {
+    const hosts = hostsWith(facts, id);
+    return hosts.length === 0 ? undefined : { id, text: text(namesOf(hosts)), remedy };
+  };
+
+const SET_PASSPHRASE = 'run `sudo bzzz key passphrase --generate` there';
+
+/** Most important first. */
+const RULES: readonly ChecklistRule[] = [
+  hardening,
+  administrators,
+  guards,
+  recoveryKeys,
+  refreshes,
+  automaticSnapshots,
+  offSiteCopies,
+  hostRule(
+    'no-passphrase',
+    (hosts) => `there is no passphrase on ${hosts}, so a copy of the disk reveals the shares`,
+    `${SET_PASSPHRASE}; without the system service, see \`bzzz key passphrase --help\``,
+  ),
+  hostRule(
+    'passphrase-on-disk',
+    (hosts) =>
+      `the passphrase is stored on a disk of ${hosts}, so a thief may be able to decrypt the shares`,
+    `with a TPM, ${SET_PASSPHRASE}; otherwise, supply the passphrase through a pipe or a file in memory`,
+  ),
+  hostRule(
+    'plain-identity',
+    (hosts) =>
+      `the passphrase does not protect the identity and TLS keys of ${hosts}, so a copy of the disk can impersonate the host`,
+    `${SET_PASSPHRASE}; without the system service, stop the daemon and run \`bzzz key passphrase --identity\``,
+  ),
+];
+
+export const checklistNotes = (facts: ChecklistFacts): readonly Note[] =>
+  RULES.flatMap((rule) => rule(facts) ?? []);

@@ -1,0 +1,169 @@
+/** The production checklist of `bzzz doctor`, and the checks that each host contributes. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { User } from '../../../src/access/types.ts';
+import { NOTE_IDS } from '../../../src/config/settings-host.ts';
+import type { HostGap } from '../../../src/net/diagnostics/types.ts';
+import { hostGaps } from '../../../src/node/host-gaps.ts';
+import {
+  type ChecklistFacts,
+  type ChecklistKey,
+  checklistNotes,
+} from '../../../src/status/doctor/checklist.ts';
+import { notesOf } from '../../../src/status/doctor/notes.ts';
+import { admin, firstList, user } from '../../access/support.ts';
+import { running } from './facts.ts';
+
+const NAMES = ['attic', 'cellar', 'shed'];
+type Gaps = Readonly<Record<string, readonly HostGap[] | undefined>>;
+
+const listOf = (...users: User[]) => firstList(users).list;
+const hosts = (gaps: Gaps, names = NAMES) => ({
+  hosts: names.map((name) => ({ peerId: name, name, gaps: name in gaps ? gaps[name] : [] })),
+});
+const key = (name: string, changes: Partial<ChecklistKey> = {}): ChecklistKey => ({
+  name,
+  isGuarded: true,
+  needsRefresh: false,
+  holders: NAMES,
+  ...changes,
+});
+
+const SAFE: ChecklistFacts = {
+  isHardened: true,
+  hasAccessProblem: false,
+  accessList: listOf(admin('ada'), admin('max')),
+  keys: [key('release')],
+  ...hosts({}),
+};
+
+/** Leaves out the note that every cluster with recovery keys has. */
+const lines = (changes: Partial<ChecklistFacts>): readonly string[] =>
+  checklistNotes({ ...SAFE, ...changes })
+    .filter(({ id }) => id !== 'snapshots-on-site')
+    .map(({ id, text, remedy }) => `${id} | ${text} | ${remedy}`);
+
+it('asks a safe cluster only for an off-site copy, until that is silenced', () => {
+  const { node } = running({ checklistNotes: checklistNotes(SAFE) });
+  expect(notesOf(node!).map(({ id }) => id)).toEqual(['snapshots-on-site']);
+  expect(notesOf(node!, ['snapshots-on-site'])).toEqual([]);
+});
+
+it.each<[string, Partial<ChecklistFacts>, RegExp]>([
+  ['not-hardened', { isHardened: false }, /\| run `sudo bzzz harden` on two hosts$/],
+  ['no-access-list', { accessList: undefined }, /bzzz access init/],
+  ['single-admin', { accessList: listOf(admin('ada'), user('bob')) }, /--admin`$/],
+  [
+    'single-admin',
+    { accessList: listOf(admin('ada'), { ...admin('max'), expires: 9e12 }) },
+    /only one/,
+  ],
+  [
+    'key-unguarded',
+    { keys: [key('release'), key('tls', { isGuarded: false })] },
+    /\| key tls is not guarded.*key rules tls --guard/,
+  ],
+  [
+    'key-needs-refresh',
+    { keys: [key('b', { needsRefresh: true }), key('a', { needsRefresh: true }), key('c')] },
+    /\| 2 keys \(a, b\) are not protected.*key refresh NAME/,
+  ],
+  [
+    'no-recovery-keys',
+    {
+      ...hosts({ shed: ['no-recovery-keys'] }),
+      keys: [key('a'), key('b', { holders: ['attic'] })],
+    },
+    /list on shed, .* key a is not protected/,
+  ],
+  [
+    'snapshots-manual',
+    hosts({ cellar: ['snapshots-manual'], shed: ['snapshots-manual'] }),
+    /off on cellar, shed \|/,
+  ],
+  ['snapshots-manual', hosts({ cellar: undefined, shed: ['snapshots-manual'] }), /off on shed \|/],
+  ['no-passphrase', hosts({ shed: ['no-passphrase'], attic: ['no-passphrase'] }), /attic, shed,/],
+  ['passphrase-on-disk', hosts({ cellar: ['passphrase-on-disk'] }), /disk of cellar,/],
+  ['plain-identity', hosts({ cellar: ['plain-identity'] }), /of cellar,/],
+])('reports %s', (id, changes, text) => {
+  expect(lines(changes).map((line) => line.split(' | ')[0])).toEqual([id]);
+  expect(lines(changes)[0]).toMatch(text);
+});
+
+it('is content with two hosts that save snapshots, or with the only host', () => {
+  expect(lines(hosts({ shed: ['snapshots-manual'] }))).toEqual([]);
+  expect(lines(hosts({}, ['attic']))).toEqual([]);
+});
+
+it('leaves a list that is missing only on this host to its finding', () => {
+  expect(lines({ accessList: undefined, hasAccessProblem: true })).toEqual([]);
+});
+
+it('has one note of each kind for a new cluster with 1,000 keys, equal on every host', () => {
+  const gaps = ['no-passphrase', 'no-recovery-keys'] as const;
+  const facts = {
+    isHardened: false,
+    accessList: undefined,
+    hasAccessProblem: false,
+    keys: Array.from({ length: 1_000 }, (_, i) => key(`k${i}`, { isGuarded: false })),
+    ...hosts({ attic: gaps, cellar: gaps, shed: gaps }),
+  };
+  const notes = checklistNotes(facts);
+  expect(notes.map(({ id }) => id)).toEqual([
+    ...['not-hardened', 'no-access-list', 'key-unguarded', 'no-recovery-keys', 'no-passphrase'],
+  ]);
+  expect(notes[2]?.text).toContain(' and 990 more)');
+  const reversed = { keys: facts.keys.toReversed(), hosts: facts.hosts.toReversed() };
+  expect(checklistNotes({ ...facts, ...reversed })).toEqual(notes);
+});
+
+it('documents every note', () => {
+  const path = join(import.meta.dirname, '../../../docs/reference/doctor-findings.md');
+  const [, section = ''] = readFileSync(path, 'utf8').split('\n## Notes\n');
+  const cells = [...section.matchAll(/^\| (`.*?`) \|/gm)].map(([, ids = '']) => ids);
+  expect(cells.join(', ').replaceAll('`', '').split(', ')).toEqual(NOTE_IDS);
+});
+
+describe("a host's own gaps", () => {
+  const AUTOMATIC = { hasRecoveryList: true, isAutomatic: true };
+  function directory(parent: string): string {
+    const dir = mkdtempSync(join(parent, 'bzzz-gaps-'));
+    onTestFinished(() => rmSync(dir, { recursive: true }));
+    return dir;
+  }
+  const gapsWith = (dataDir: string, keyPassphraseFile: string) =>
+    hostGaps({ dataDir, keyPassphraseFile }, AUTOMATIC);
+
+  it('include a missing passphrase, and one reason for missing snapshots', async () => {
+    const files = { dataDir: '/nowhere', keyPassphraseFile: undefined };
+    const gaps = (hasRecoveryList: boolean) =>
+      hostGaps(files, { hasRecoveryList, isAutomatic: false });
+    expect(await gaps(false)).toEqual(['no-passphrase', 'no-recovery-keys']);
+    expect(await gaps(true)).toEqual(['no-passphrase', 'snapshots-manual']);
+  });
+
+  it('include a passphrase file beside the data, but not a pipe or a deleted file', async () => {
+    const dir = directory(tmpdir());
+    writeFileSync(join(dir, 'file'), 'secret');
+    execFileSync('mkfifo', [join(dir, 'pipe')]);
+    expect(await gapsWith(dir, join(dir, 'file'))).toEqual(['passphrase-on-disk']);
+    expect(await gapsWith(dir, join(dir, 'pipe'))).toEqual([]);
+    expect(await gapsWith(dir, join(dir, 'deleted'))).toEqual([]);
+  });
+
+  it('include a systemd credential only if no TPM protects it', async () => {
+    const gaps = (name: string) => gapsWith('/nowhere', `/run/credentials/test.service/${name}`);
+    expect(await gaps('disk-passphrase-0a')).toEqual(['passphrase-on-disk']);
+    expect(await gaps('tpm-passphrase-0a')).toEqual([]);
+  });
+
+  it.skipIf(!existsSync('/dev/shm'))('tell memory from another file system on disk', async () => {
+    const inMemory = directory('/dev/shm');
+    writeFileSync(join(inMemory, 'file'), 'secret');
+    expect(await gapsWith(import.meta.dirname, join(inMemory, 'file'))).toEqual([]);
+    expect(await gapsWith(inMemory, process.execPath)).toEqual(['passphrase-on-disk']);
+  });
+});
