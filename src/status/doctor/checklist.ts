@@ -19,7 +19,7 @@ export interface ChecklistKey {
   readonly holders: readonly string[];
 }
 
-export interface ChecklistHost {
+interface ChecklistHost {
   readonly peerId: string;
   readonly name: string;
   /** Undefined if the host is offline or runs release 0.4. */
