@@ -60,6 +60,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faults-same-holders',
   'cluster/faulty-member',
   'cluster/greedy-writer',
+  'cluster/hardened',
   'cluster/health',
   'cluster/host-keys',
   'cluster/key-conflicts',

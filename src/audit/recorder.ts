@@ -187,6 +187,7 @@ const ROSTER_ACTIONS = {
   remove: 'roster.removed',
   promote: 'roster.promoted',
   demote: 'roster.demoted',
+  harden: 'roster.hardened',
   recover: 'roster.recovered',
 } as const;
 

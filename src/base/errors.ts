@@ -231,6 +231,10 @@ export const ERRORS = {
     'the voters were replaced in a recovery, which must be confirmed on each host',
     'to accept the new voters, run `bzzz roster recover --voters HOST,...` on this host',
   ]),
+  APPROVAL_REQUIRED: kind(7, 403, [
+    'in a hardened cluster, two hosts must approve each change of the members',
+    'run `bzzz roster` to see which hosts can approve it, and with which command',
+  ]),
   INVITATION_EXPIRED: kind(7, 403, [
     'invitations expire after one hour unless --ttl is specified',
     'run `bzzz invite` on a voter to create a new invitation',

@@ -52,6 +52,7 @@ const GROUPS: HelpGroups = {
     'user',
     'access',
     'roster',
+    'harden',
     'peers',
     'leader',
     'leave',

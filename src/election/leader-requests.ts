@@ -64,16 +64,21 @@ export class LeaderRequests {
     return roster.view.voters.filter((voter) => voter !== self && !connected.has(voter));
   }
 
-  async propose(change: Change, invitationId: Uint8Array | undefined): Promise<Epoch> {
+  async propose(
+    change: Change,
+    invitationId: Uint8Array | undefined,
+    endorsements?: readonly Uint8Array[],
+  ): Promise<Epoch> {
     const { self, clock, roster, changeTimeoutMs } = this.#deps;
     const leaves = change.kind === 'remove' && change.peer === self;
-    if (!leaves) this.#assertVoter('change the roster');
+    if (!leaves && endorsements === undefined) this.#assertVoter('change the roster');
     const deadline = clock.now() + changeTimeoutMs;
     const epoch = await retryUntilDone(
       {
         timeoutMs: changeTimeoutMs,
         isShareable: isShareable(roster.chain, change),
-        attempt: (leader, leftMs) => this.#attempt(leader, change, invitationId, leftMs),
+        attempt: (leader, leftMs) =>
+          this.#attempt(leader, change, invitationId, leftMs, endorsements),
         findResult: async (leader) => {
           // The leader may have refused because the change is already applied. Fetch the leader's
           // newest entries to check.
@@ -94,13 +99,14 @@ export class LeaderRequests {
     change: Change,
     invitationId: Uint8Array | undefined,
     waitMs: number,
+    endorsements?: readonly Uint8Array[],
   ): Promise<Epoch> {
     const { clock, requests } = this.#deps;
     const deadline = clock.now() + waitMs;
     await this.#assertQuorumRemains(change, Math.min(waitMs, LIMITS.connectingMs));
-    const id = invitationId === undefined ? {} : { invitationId };
+    const more = { ...(invitationId && { invitationId }), ...(endorsements && { endorsements }) };
     const time = clock.wallMs();
-    return requests.submit({ type: 'propose', change, ...id, time }, deadline - clock.now());
+    return requests.submit({ type: 'propose', change, ...more, time }, deadline - clock.now());
   }
 
   /**
@@ -218,9 +224,10 @@ export class LeaderRequests {
     change: Change,
     invitationId: Uint8Array | undefined,
     leftMs: number,
+    endorsements: readonly Uint8Array[] | undefined,
   ): Promise<Epoch> {
     const { self, roster, direct } = this.#deps;
-    if (leader === self) return this.proposeLocally(change, invitationId, leftMs);
+    if (leader === self) return this.proposeLocally(change, invitationId, leftMs, endorsements);
     if (!roster.view.members.has(leader)) {
       throw new BzzzError(
         'NOT_LEADER',
@@ -230,6 +237,7 @@ export class LeaderRequests {
     const body = leaderWire.propose.encode({
       change,
       invitationId: invitationId ?? null,
+      ...(endorsements && { endorsements }),
       have: roster.view.epoch,
       waitMs: Math.min(Math.ceil(leftMs), MAX_WAIT_MS),
     });

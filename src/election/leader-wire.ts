@@ -10,7 +10,7 @@ import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { field, wireObject } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
 import { messageCodec } from '../base/rpc.ts';
-import { type Change, changeSchema } from '../roster/entry.ts';
+import { type Change, changeSchema, endorsementsSchema } from '../roster/entry.ts';
 
 export const LEADER_TOPICS = {
   propose: 'election/propose',
@@ -31,6 +31,7 @@ const MAX_TRIGGER_LENGTH = 32;
 const proposeSchema = wireObject({
   change: changeSchema,
   invitationId: field.bytes(16).nullable(),
+  endorsements: endorsementsSchema.exactOptional(),
   /** Epoch of the requester's roster. */
   have: field.epoch,
   waitMs: z.int().min(0).max(MAX_WAIT_MS),
@@ -58,6 +59,7 @@ export interface CertificateResponse {
 export interface ProposeRequest {
   readonly change: Change;
   readonly invitationId: Uint8Array | null;
+  readonly endorsements?: readonly Uint8Array[];
   readonly have: Epoch;
   /** How long the requester will wait for the response. */
   readonly waitMs: number;

@@ -4,10 +4,12 @@
  * interfaces, so the simulator can substitute fakes.
  * @module
  */
+
 import type { ClusterId, PeerId, Term } from '../base/brands.ts';
 import type { Direct, Signer } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import { type Chain, isCheckpointReached } from '../roster/chain.ts';
+import { checkEndorsements } from '../roster/endorsement.ts';
 import { assembleEntry, hashBody, openSignature, signBody } from '../roster/entry.ts';
 import { checkChange } from '../roster/membership.ts';
 import { storedChain } from '../roster/rollback.ts';
@@ -42,7 +44,11 @@ function factsOf(chain: Chain): RosterFacts {
     voters: isTrusted ? view.voters : [],
     branch: storedChain(chain).rollback?.serial ?? 0,
     members: view.members,
-    check: (change, invitationId) => checkChange(membership, genesis.policy, change, invitationId),
+    check(change, invitationId, endorsements) {
+      checkChange(membership, genesis.policy, change, invitationId);
+      const proposal = { prev: view.head, change, invitationId };
+      checkEndorsements(genesis.clusterId, membership, proposal, endorsements);
+    },
   };
 }
 

@@ -1,8 +1,8 @@
 /**
  * The server side of requests to the leader: changes to the roster (the cluster's membership log),
  * leadership transfers, step-downs, and requests for a leader certificate (the signed votes that
- * elected a leader). Any member may fetch a certificate or remove itself from the roster. All other
- * requests must come from a voter.
+ * elected a leader). Any member may fetch a certificate or remove itself from the roster. So may
+ * it propose an endorsed change. All other requests must come from a voter.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -25,6 +25,7 @@ export interface ServeDeps {
     change: Change,
     invitationId: Uint8Array | undefined,
     waitMs: number,
+    endorsements: readonly Uint8Array[] | undefined,
   ) => Promise<Epoch>;
   readonly transfer: (to: PeerId | undefined, force: boolean) => Promise<void>;
   readonly stepDown: () => Promise<void>;
@@ -72,10 +73,11 @@ function triggerField({ history, roster }: ServeDeps, term: Term): { readonly tr
 
 async function propose(deps: ServeDeps, from: PeerId, body: Uint8Array): Promise<Uint8Array> {
   assertLeading(deps);
-  const { change, invitationId, have, waitMs } = leaderWire.propose.decode(body);
+  const { change, invitationId, endorsements, have, waitMs } = leaderWire.propose.decode(body);
   const leaves = change.kind === 'remove' && change.peer === from;
-  if (!leaves) assertVoter(deps, from);
-  const epoch = await deps.propose(change, invitationId ?? undefined, waitMs);
+  // The election machine verifies the endorsements.
+  if (!leaves && endorsements === undefined) assertVoter(deps, from);
+  const epoch = await deps.propose(change, invitationId ?? undefined, waitMs, endorsements);
   const entries = have < epoch ? entriesFrom(deps.roster.chain, have + 1) : [];
   return leaderWire.proposed.encode({ epoch, entries });
 }

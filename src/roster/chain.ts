@@ -28,6 +28,7 @@ import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { SETTLE_FORK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
+import { checkEndorsements } from './endorsement.ts';
 import { type Change, type Entry, type EntryBody, verifyCertified } from './entry.ts';
 import { applyExclusions, type Exclusions } from './exclusions.ts';
 import type { Genesis } from './genesis.ts';
@@ -147,6 +148,7 @@ export function removalOf(chain: Chain, peer: PeerId): Entry | undefined {
 /** Returns the epoch of the entry that applied this change, or undefined if it is not in effect. */
 export function epochOfChange({ membership, links }: Chain, change: Change): Epoch | undefined {
   if (change.kind === 'recover') return undefined;
+  if (change.kind === 'harden') return membership.hardenedAt;
   const member = membership.members.get(change.peer);
   const isApplied = {
     admit: () => member !== undefined && change.kind === 'admit' && member.role === change.role,
@@ -156,7 +158,7 @@ export function epochOfChange({ membership, links }: Chain, change: Change): Epo
   };
   if (!isApplied[change.kind]()) return undefined;
   const link = links.findLast(({ entry: { body } }) => {
-    if (body.change.kind === 'recover') return false;
+    if (!('peer' in body.change)) return false;
     return body.change.kind === change.kind && body.change.peer === change.peer;
   });
   return link?.entry.body.epoch;
@@ -306,7 +308,7 @@ export function extendWithRollback(
 }
 
 function assertAllowed(before: Chain, membership: MutableMembership, entry: Entry): void {
-  const { policy } = before.genesis;
+  const { policy, clusterId } = before.genesis;
   const { epoch, change, invitationId } = entry.body;
   try {
     if (change.kind === 'recover') {
@@ -315,6 +317,7 @@ function assertAllowed(before: Chain, membership: MutableMembership, entry: Entr
     } else {
       checkChange(membership, policy, change, invitationId);
     }
+    checkEndorsements(clusterId, membership, entry.body, entry.body.endorsements);
   } catch (thrown) {
     const { message } = toBzzzError(thrown);
     throw new BzzzError('BAD_MESSAGE', `invalid roster entry ${epoch}: ${message}`, {
@@ -425,7 +428,7 @@ function chainOf(
   rollback?: Rollback,
 ): Chain {
   const last = links.at(-1)?.entry;
-  const { voters, recoveries } = membership;
+  const { voters, recoveries, hardenedAt } = membership;
   const { members, formerMembers } = applyExclusions(membership, rollback);
   const view: RosterView = {
     clusterId: genesis.clusterId,
@@ -439,6 +442,7 @@ function chainOf(
     formerMembers,
     voters,
     recoveries,
+    hardenedAt,
     statusOf: (peer) =>
       members.has(peer) ? 'member' : formerMembers.has(peer) ? 'removed' : 'stranger',
   };

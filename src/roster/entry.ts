@@ -27,7 +27,7 @@ import type { Role } from './types.ts';
 /**
  * An entry changes exactly one member or voter (Schultz et al. 2021, §3). The exception is a
  * recovery, which replaces all voters at once after a majority of them is lost. Operators agree on
- * a recovery out of band.
+ * a recovery out of band. `harden` changes no member, but makes all later entries need endorsements.
  */
 export type Change =
   | {
@@ -40,6 +40,7 @@ export type Change =
   | { readonly kind: 'remove'; readonly peer: PeerId; readonly reason: 'removed' | 'left' }
   | { readonly kind: 'promote'; readonly peer: PeerId }
   | { readonly kind: 'demote'; readonly peer: PeerId }
+  | { readonly kind: 'harden' }
   | RecoverChange;
 
 /** Created by `bzzz roster recover`. Makes the listed members the only voters. */
@@ -63,6 +64,8 @@ export interface EntryBody {
    * in at most one entry.
    */
   readonly invitationId?: Uint8Array;
+  /** Only in a hardened cluster (endorsement.ts). */
+  readonly endorsements?: readonly Uint8Array[];
   /** The proposer's wall-clock time in ms, for display only. */
   readonly time: number;
 }
@@ -95,6 +98,7 @@ export const changeSchema = z.discriminatedUnion('kind', [
   }),
   z.strictObject({ kind: z.literal('promote'), peer: rosterField.peerId }),
   z.strictObject({ kind: z.literal('demote'), peer: rosterField.peerId }),
+  z.strictObject({ kind: z.literal('harden') }),
   z.strictObject({
     kind: z.literal('recover'),
     voters: z
@@ -105,6 +109,16 @@ export const changeSchema = z.discriminatedUnion('kind', [
   }),
 ]);
 
+const ENVELOPE_BYTES = 512;
+
+export const ENDORSEMENTS_NEEDED = 2;
+export const endorsementSchema = field.bytesUpTo(ENVELOPE_BYTES);
+export const endorsementsSchema = z
+  .array(endorsementSchema)
+  .min(1)
+  .max(ENDORSEMENTS_NEEDED)
+  .readonly();
+
 /** The schema of an {@link EntryBody}, which messages and stored records also use. */
 export const bodySchema = z
   .strictObject({
@@ -114,13 +128,13 @@ export const bodySchema = z
     prev: rosterField.hash,
     change: changeSchema,
     invitationId: rosterField.invitationId.exactOptional(),
+    endorsements: endorsementsSchema.exactOptional(),
     time: rosterField.wallMs,
   })
   .refine((body) => body.invitationId === undefined || body.change.kind === 'admit', {
     message: 'only an "admit" change can have an invitation ID',
   });
 
-const ENVELOPE_BYTES = 512;
 const STATEMENT_BYTES = 64;
 
 const entrySchema = z.strictObject({

@@ -30,7 +30,7 @@ export interface Exclusions {
 }
 
 /** The members that wait for their removal. A later admission is not affected. */
-const blockedMembers = ({ members }: Membership, by?: Exclusions): readonly Member[] =>
+export const blockedMembers = ({ members }: Membership, by?: Exclusions): readonly Member[] =>
   [...members.values()].filter(
     ({ peerId, since, isPlaceholder }) =>
       isPlaceholder || (by !== undefined && since <= by.epoch && by.without.includes(peerId)),

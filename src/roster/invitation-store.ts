@@ -143,7 +143,14 @@ export class InvitationStore {
       );
       const checkpoint = { epoch: view.epoch, head: view.head };
       const text = encodeInvitation(
-        { ...first, genesis, checkpoint, addresses, accessList },
+        {
+          ...first,
+          genesis,
+          checkpoint,
+          addresses,
+          accessList,
+          hardened: view.hardenedAt !== undefined,
+        },
         further,
       );
       const stored: StoredInvitation = { v: 1, role, noVoter, expiresAt, revoked: false };

@@ -7,7 +7,7 @@
  * a double click.
  *
  * The payload is the DAG-CBOR map `{v, genesis, token, secret, checkpoint, addresses, further?,
- * accessList?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
+ * accessList?, hardened?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
  * identifies the log's newest entry. The token, signed by the inviting host, and its secret form a
  * ticket, which admits one host. `further` holds one signature for each additional ticket (see
  * tickets.ts).
@@ -44,6 +44,8 @@ export interface Invitation extends Ticket {
   readonly addresses: readonly string[];
   /** The hash of the issuer's access list, which the joining host takes as its first. */
   readonly accessList?: string | undefined;
+  /** Whether the new host needs the approval of two hosts. */
+  readonly hardened?: boolean | undefined;
 }
 
 const PREFIX = 'bzzz1';
@@ -63,6 +65,7 @@ const invitationSchema = wireObject({
     .max(LIMITS.invitationHosts - 1)
     .exactOptional(),
   accessList: field.hash().exactOptional(),
+  hardened: z.literal(true).exactOptional(),
 });
 
 const checksum = (bytes: Uint8Array): Uint8Array =>
@@ -75,7 +78,7 @@ const checksum = (bytes: Uint8Array): Uint8Array =>
 export function encodeInvitation(
   parts: Pick<
     Invitation,
-    'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses' | 'accessList'
+    'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses' | 'accessList' | 'hardened'
   >,
   further: readonly Ticket[] = [],
 ): string {
@@ -90,6 +93,8 @@ export function encodeInvitation(
     ...(further.length === 0 ? {} : { further: further.map(ticketSignature) }),
     // `must` makes release 0.3 refuse the invitation, because it would not enforce the list.
     ...(parts.accessList && { accessList: parts.accessList, must: ['accessList'] }),
+    // Likewise release 0.4, which could not read the roster.
+    ...(parts.hardened && { hardened: true, must: ['hardened'] }),
   });
   return PREFIX + toBase32(Buffer.concat([bytes, checksum(bytes)]));
 }
@@ -159,11 +164,11 @@ function readInvitation(bytes: Uint8Array): Invitation {
   if (!equalBytes(publicKeyOf(parts.secret), token.publicKey)) {
     throw new BzzzError('INVALID_INVITATION', "the invitation's secret does not match its token");
   }
-  const { checkpoint, secret, accessList } = parts;
+  const { checkpoint, secret, accessList, hardened } = parts;
   const ticket = { token, signedToken: parts.token, secret };
   const further = openFurther(genesis.clusterId, ticket, parts.further ?? []);
   const addresses = parts.addresses.map((address) => multiaddr(address).toString());
-  return { ...ticket, genesis, issuer, checkpoint, addresses, further, accessList };
+  return { ...ticket, genesis, issuer, checkpoint, addresses, further, accessList, hardened };
 }
 
 const invalid = (why: string): BzzzError =>

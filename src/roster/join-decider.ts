@@ -13,7 +13,7 @@ import type { InvitationStore } from './invitation-store.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
 import { type Decision, decideJoin, decideLeave, nextTicketId } from './join-rules.ts';
 import type { JoinRequest, MembershipRequest, MembershipResponse } from './join-wire.ts';
-import type { RosterService } from './service.ts';
+import type { Evidence, RosterService } from './service.ts';
 
 export interface DeciderDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
@@ -41,23 +41,26 @@ export class MembershipDecider {
 
   /**
    * Decides a request. Call it only if this node may decide roster changes (`roster.canCertify`).
+   * @param bytes its encoding, which endorsers verify themselves.
    * @throws the reason for a refusal, or the error of the proposal.
    */
-  async decide(request: MembershipRequest): Promise<MembershipResponse> {
+  async decide(request: MembershipRequest, bytes: Uint8Array): Promise<MembershipResponse> {
     const { roster, invitations } = this.#deps;
     let epoch: Epoch;
     if (request.kind === 'leave') {
-      epoch = await this.#propose(() => decideLeave(roster.chain, request));
+      epoch = await this.#propose(() => decideLeave(roster.chain, request), {
+        endorsement: request.endorsement,
+      });
     } else if (request.issuer === roster.self) {
       epoch = await invitations.using(request.token.id, (tokenStatus) =>
-        this.#admit(request, tokenStatus),
+        this.#admit(request, bytes, tokenStatus),
       );
     } else {
       // Try the most favourable status first. If the request is refused even then, or was already
       // granted, the issuer need not be asked.
       const decision = this.#decideJoin(request, 'issued');
       if (decision.kind === 'already') epoch = decision.epoch;
-      else epoch = await this.#admit(request, await this.#askIssuer(request));
+      else epoch = await this.#admit(request, bytes, await this.#askIssuer(request));
     }
     return { ok: true, epoch, entries: entriesFrom(roster.chain, request.have + 1) };
   }
@@ -82,8 +85,12 @@ export class MembershipDecider {
     }
   }
 
-  #admit(request: JoinRequest, tokenStatus: TokenStatus | 'silent'): Promise<Epoch> {
-    return this.#propose(() => this.#decideJoin(request, tokenStatus));
+  #admit(
+    request: JoinRequest,
+    bytes: Uint8Array,
+    tokenStatus: TokenStatus | 'silent',
+  ): Promise<Epoch> {
+    return this.#propose(() => this.#decideJoin(request, tokenStatus), { request: bytes });
   }
 
   #decideJoin(request: JoinRequest, tokenStatus: TokenStatus | 'silent'): Decision {
@@ -95,12 +102,12 @@ export class MembershipDecider {
    * Proposes the decided change. If the proposal is refused, decides again, because a duplicate of
    * the request may have been granted in the meantime.
    */
-  async #propose(decide: () => Decision): Promise<Epoch> {
+  async #propose(decide: () => Decision, evidence: Evidence): Promise<Epoch> {
     const { roster, log } = this.#deps;
     const decision = decide();
     if (decision.kind === 'already') return decision.epoch;
     try {
-      const { body } = await roster.propose(decision.change, decision.invitationId);
+      const { body } = await roster.propose(decision.change, decision.invitationId, evidence);
       log.info({ epoch: body.epoch, ...body.change }, 'applied requested membership change');
       return body.epoch;
     } catch (thrown) {

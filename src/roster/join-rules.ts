@@ -12,6 +12,7 @@
  * | has expired by this voter's clock                  | INVITATION_EXPIRED                |
  * | is unknown to its issuer (restored from a backup)  | INVALID_INVITATION                |
  * | has an issuer that does not respond                | PEER_UNREACHABLE (retryable)      |
+ * | was issued before the cluster was hardened         | INVALID_INVITATION                |
  * | passes all checks                                  | admit, if membership.ts allows it |
  *
  * The first row makes joining idempotent. A host whose response was lost can retry at any time,
@@ -108,6 +109,15 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
       {
         why: `${issuer} must confirm that the invitation has not been revoked`,
         hint: 'start the daemon on the issuing host, or request a new invitation from another voter',
+      },
+    );
+  }
+  if (chain.membership.hardenedAt !== undefined && !request.hardened) {
+    throw new BzzzError(
+      'INVALID_INVITATION',
+      'the invitation was created before the cluster was hardened',
+      {
+        hint: 'request a new invitation',
       },
     );
   }

@@ -7,8 +7,8 @@
  * | message  | fields                                            | signed by                     |
  * | -------- | ------------------------------------------------- | ----------------------------- |
  * | request  | {v, clusterId, sealed}, wrapping a join or leave  |                               |
- * | join     | {kind, token, proof, have}                        | the requesting host           |
- * | leave    | {kind, since, have}                               | the requesting host           |
+ * | join     | {kind, token, proof, have, hardened?}             | the requesting host           |
+ * | leave    | {kind, since, have, endorsement?}                 | the requesting host           |
  * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
  * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
  *
@@ -17,6 +17,7 @@
  * join, and that peer must have signed the request.
  * @module
  */
+
 import { z } from 'zod';
 import type { ClusterId, Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes } from '../base/bytes.ts';
@@ -25,6 +26,7 @@ import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError, type ErrorShape } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
+import { endorsementSchema } from './entry.ts';
 import { rosterField } from './fields.ts';
 import { assertMemberName } from './genesis.ts';
 import {
@@ -46,6 +48,8 @@ export interface JoinRequest extends OpenedToken {
    * the later entries.
    */
   readonly have: Epoch;
+  /** Whether the invitation says that the cluster is hardened. Release 0.4 refuses such invitations. */
+  readonly hardened?: boolean;
 }
 
 /** A member's request to be removed. */
@@ -58,6 +62,8 @@ export interface LeaveRequest {
    */
   readonly since: Epoch;
   readonly have: Epoch;
+  /** The peer's endorsement of its own removal, in a hardened cluster. */
+  readonly endorsement?: Uint8Array;
 }
 
 export type MembershipRequest = JoinRequest | LeaveRequest;
@@ -81,8 +87,14 @@ const requestSchema = z.discriminatedUnion('kind', [
     token: field.bytesUpTo(SIGNED_BYTES),
     proof: field.bytesUpTo(SIGNED_BYTES),
     have: field.epoch,
+    hardened: z.boolean().exactOptional(),
   }),
-  wireObject({ kind: z.literal('leave'), since: field.epoch, have: field.epoch }),
+  wireObject({
+    kind: z.literal('leave'),
+    since: field.epoch,
+    have: field.epoch,
+    endorsement: endorsementSchema.exactOptional(),
+  }),
 ]);
 
 const proofSchema = z.strictObject({
@@ -116,17 +128,27 @@ const proofDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join/1`
 export function encodeJoin(
   { token, signedToken, secret }: Ticket,
   signer: Signer,
-  options: { readonly name?: string; readonly have: Epoch },
+  options: {
+    readonly name?: string;
+    readonly have: Epoch;
+    readonly hardened?: boolean | undefined;
+  },
 ): Uint8Array {
   const { clusterId } = token;
-  const { have, name } = options;
+  const { have, name, hardened } = options;
   assertMemberName(name);
   const proof = { v: 1, id: token.id, peer: signer.peerId };
   const signedProof = signerOfSecret(secret).seal(
     proofDomain(clusterId),
     encode(name === undefined ? proof : { ...proof, name }),
   );
-  const join = { kind: 'join', token: signedToken, proof: signedProof, have };
+  const join = {
+    kind: 'join',
+    token: signedToken,
+    proof: signedProof,
+    have,
+    ...(hardened && { hardened }),
+  };
   return encodeRequest(clusterId, signer, join);
 }
 
@@ -134,7 +156,7 @@ export function encodeJoin(
 export const encodeLeave = (
   clusterId: ClusterId,
   signer: Signer,
-  leave: { readonly since: Epoch; readonly have: Epoch },
+  leave: Pick<LeaveRequest, 'since' | 'have' | 'endorsement'>,
 ): Uint8Array => encodeRequest(clusterId, signer, { kind: 'leave', ...leave });
 
 function encodeRequest(clusterId: ClusterId, signer: Signer, request: object): Uint8Array {
@@ -167,7 +189,7 @@ export function decodeMembershipRequest(
 function openJoin(
   clusterId: ClusterId,
   peer: PeerId,
-  join: { token: Uint8Array; proof: Uint8Array; have: Epoch },
+  join: { token: Uint8Array; proof: Uint8Array; have: Epoch; hardened?: boolean },
 ): JoinRequest {
   const opened = orInvalid('token', () => openToken(clusterId, join.token));
   const { by, proof } = orInvalid('proof', () => {
@@ -180,7 +202,8 @@ function openJoin(
   if (!equalBytes(proof.id, opened.token.id))
     throw invalid('the proof is for a different invitation');
   if (proof.peer !== peer) throw invalid(`the proof is for ${proof.peer} but was sent by ${peer}`);
-  const request = { ...opened, kind: 'join', peer, have: join.have } as const;
+  const { have, hardened = false } = join;
+  const request = { ...opened, kind: 'join', peer, have, hardened } as const;
   return proof.name === undefined ? request : { ...request, name: proof.name };
 }
 

@@ -9,10 +9,12 @@
  * granted.
  * @module
  */
+
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Signer } from '../base/ports.ts';
+import { signEndorsement } from './endorsement.ts';
 import { decodeQuery, encodeReply } from './invitation-wire.ts';
 import { type DeciderDeps, MembershipDecider } from './join-decider.ts';
 import {
@@ -122,7 +124,7 @@ export class MembershipRequests {
       if (roster.view.statusOf(from) !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', `${from} is not a member of the cluster`);
       }
-      if (roster.canCertify) return this.#decider.decide(request);
+      if (roster.canCertify) return this.#decider.decide(request, bytes);
       const electing = roster.hasCertifier && roster.view.voters.includes(roster.self);
       throw new BzzzError(
         electing ? 'NOT_LEADER' : 'NOT_A_VOTER',
@@ -156,13 +158,17 @@ export class MembershipRequests {
     const member = view.members.get(self);
     if (member === undefined)
       throw new BzzzError('NOT_A_MEMBER', 'this host is not a member of the cluster');
-    if (roster.canCertify && view.voters.length === 1) {
-      const change = { kind: 'remove', peer: self, reason: 'left' } as const;
+    const change = { kind: 'remove', peer: self, reason: 'left' } as const;
+    if (roster.canCertify && view.voters.length === 1)
       return (await roster.propose(change)).body.epoch;
-    }
     if (roster.canCertify) await handOver?.();
     const { since } = member;
-    const request = encodeLeave(view.clusterId, signer, { since, have: view.epoch });
+    const { clusterId, hardenedAt, head: prev } = roster.view;
+    const request = encodeLeave(clusterId, signer, {
+      since,
+      have: view.epoch,
+      ...(hardenedAt && { endorsement: signEndorsement(clusterId, signer, { prev, change }) }),
+    });
     return this.#untilLeft(async () => {
       const response = await this.#decideOrForward(request, undefined);
       if (!response.ok) throw BzzzError.fromShape(response.error);
@@ -199,7 +205,7 @@ export class MembershipRequests {
     const { roster, clock, log } = this.#deps;
     const until = clock.now() + LEADER_WAIT_MS;
     for (;;) {
-      if (request !== undefined && roster.canCertify) return this.#decider.decide(request);
+      if (request !== undefined && roster.canCertify) return this.#decider.decide(request, bytes);
       if (roster.status !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', 'this host is not a member of the cluster', {
           hint: 'send the request to a cluster member',
@@ -323,6 +329,8 @@ export class MembershipRequests {
    * in the background, so that an unresponsive issuer does not delay the response.
    */
   #logRefusal(request: MembershipRequest | undefined, code: ErrorCode, warn: () => void): void {
+    // The host repeats its request until then, and `bzzz status` reports it.
+    if (code === 'APPROVAL_REQUIRED') return;
     if (code !== 'INVITATION_USED' || request?.kind !== 'join') {
       warn();
       return;

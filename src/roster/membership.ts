@@ -10,6 +10,7 @@
  * | remove | the peer is a member and not the last voter |
  * | promote | the peer is a persistent non-voter that has not opted out, and a voter slot is free |
  * | demote | the peer is a voter and not the last one |
+ * | harden | the cluster is not hardened yet |
  * | recover | it names at most `maxVoters` persistent members; a leader can never propose it |
  *
  * Only members with the role `persistent` can vote, and a member can opt out of voting when it is
@@ -36,6 +37,8 @@ export interface Membership {
   readonly invitations: ReadonlyMap<string, PeerId>;
   /** Epochs at which an operator replaced the voters, oldest first. */
   readonly recoveries: readonly Epoch[];
+  /** The epoch of the entry `harden`, if there is one. */
+  readonly hardenedAt?: Epoch | undefined;
 }
 
 /**
@@ -48,6 +51,7 @@ export interface MutableMembership {
   readonly formerMembers: Map<PeerId, Member>;
   readonly invitations: Map<string, PeerId>;
   recoveries: readonly Epoch[];
+  hardenedAt?: Epoch | undefined;
 }
 
 /** Returns the initial membership, in which the founder is the only member and voter. */
@@ -77,6 +81,7 @@ export const mutableCopy = (from: Membership): MutableMembership => ({
   formerMembers: new Map(from.formerMembers),
   invitations: new Map(from.invitations),
   recoveries: from.recoveries,
+  hardenedAt: from.hardenedAt,
 });
 
 /**
@@ -99,6 +104,12 @@ export function checkChange(
         hint: 'run `bzzz roster recover --voters HOST,...` on each remaining host',
       },
     );
+  }
+  if (change.kind === 'harden') {
+    if (state.hardenedAt === undefined) return;
+    throw new BzzzError('CONFLICT', 'the cluster is already hardened', {
+      hint: 'no action is needed',
+    });
   }
   const member = state.members.get(change.peer);
   if (change.kind === 'admit') {
@@ -157,6 +168,10 @@ export function applyChange(
     applyRecover(membership, epoch, change);
     return;
   }
+  if (change.kind === 'harden') {
+    membership.hardenedAt = epoch;
+    return;
+  }
   const { peer } = change;
   if (change.kind === 'admit') {
     const { role, noVoter, name } = change;
@@ -182,19 +197,27 @@ export function applyChange(
   } else {
     const voter = change.kind === 'promote';
     const member = membership.members.get(peer);
-    if (member !== undefined)
-      membership.members.set(peer, { ...member, voter, wasDemoted: !voter });
+    if (member !== undefined) {
+      const { wasLeftOut: _, ...rest } = member;
+      membership.members.set(peer, { ...rest, voter, wasDemoted: !voter });
+    }
     const others = membership.voters.filter((other) => other !== peer);
     membership.voters = voter ? [...others, peer].sort(compareText) : others;
   }
 }
 
-/** Voters that the recovery does not name become ordinary members. */
+/**
+ * Voters that the recovery does not name become ordinary members. In a hardened cluster, only the
+ * named hosts remain endorsers, or lost hosts could block every later change.
+ */
 function applyRecover(membership: MutableMembership, epoch: Epoch, change: RecoverChange): void {
   for (const [peer, member] of membership.members) {
     const voter = change.voters.includes(peer);
-    if (member.voter !== voter)
-      membership.members.set(peer, { ...member, voter, wasDemoted: false });
+    const next = member.voter === voter ? member : { ...member, voter, wasDemoted: false };
+    membership.members.set(
+      peer,
+      membership.hardenedAt === undefined ? next : { ...next, wasLeftOut: !voter },
+    );
   }
   membership.voters = [...change.voters];
   membership.recoveries = [...membership.recoveries, epoch];

@@ -10,12 +10,14 @@
  * without its own operator's consent.
  * @module
  */
+
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Cancel, Direct, Env, Signer } from '../base/ports.ts';
 import { type Chain, hashAt } from './chain.ts';
+import { endorsersOf } from './endorsement.ts';
 import { assembleEntry, type EntryBody, majority, openSignature, signBody } from './entry.ts';
 import { ExclusionRecorder } from './exclusion-recorder.ts';
 import { recoverCommand } from './recover-command.ts';
@@ -113,7 +115,9 @@ export class RecoveryService {
     // recovery would only split the cluster. But the other hosts' rollback may have kept the voters.
     const refused = roster.refusedRecovery;
     const isOffered = String(refused?.details.voters) === wanted.join();
-    if (wanted.join() === view.voters.join() && !isOffered) {
+    // A hardened cluster may have lost an endorser, which need not be a voter.
+    const isLeavingOut = view.hardenedAt !== undefined && endorsersOf(view).length > wanted.length;
+    if (wanted.join() === view.voters.join() && !isOffered && !isLeavingOut) {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
     const fields = { epoch: view.epoch, oldVoters: view.voters, newVoters: wanted, reason };

@@ -253,7 +253,7 @@ export function suggestedEpoch(
   for (const { entry } of links) {
     const { epoch, change, invitationId } = entry.body;
     applyChange(membership, epoch, change, invitationId);
-    update(change.kind === 'recover' ? self : change.peer, epoch);
+    update('peer' in change ? change.peer : self, epoch);
   }
   return present.has(self) ? undefined : best;
 }

@@ -25,6 +25,7 @@ import {
   isCheckpointReached,
   isShareable,
 } from './chain.ts';
+import { needsEndorsements, type Proposal } from './endorsement.ts';
 import {
   assembleEntry,
   type Change,
@@ -33,7 +34,7 @@ import {
   type EntryBody,
   signBody,
 } from './entry.ts';
-import { checkRecover } from './membership.ts';
+import { checkChange, checkRecover } from './membership.ts';
 import {
   type Consent,
   consentHash,
@@ -76,9 +77,29 @@ export interface Certifier {
    * @throws NO_LEADER, LEADERSHIP_LOST or TIMEOUT, after which the change may still be applied; or
    * an error of the membership rules.
    */
-  propose(change: Change, invitationId?: Uint8Array): Promise<Epoch>;
+  propose(
+    change: Change,
+    invitationId?: Uint8Array,
+    endorsements?: readonly Uint8Array[],
+  ): Promise<Epoch>;
 }
 
+/** What the peer that a change concerns has supplied. It matters only in a hardened cluster. */
+export interface Evidence {
+  /** The encoded request of a host that wants to join. */
+  readonly request?: Uint8Array | undefined;
+  /** The endorsement of a host that wants to leave. */
+  readonly endorsement?: Uint8Array | undefined;
+}
+
+/**
+ * Collects the endorsements for a change.
+ * @throws APPROVAL_REQUIRED if there are too few.
+ */
+export type Collector = (proposal: Proposal, evidence: Evidence) => Promise<readonly Uint8Array[]>;
+
+/** Endorsements are void once another entry comes first. Each host of an invitation can cause that. */
+const ENDORSEMENT_ROUNDS = 8;
 const REMOVAL_WAIT_MS = 5_000;
 const REMOVAL_POLL_MS = 100;
 /** How long a refused recovery is reported. Its hosts offer it again at least once a minute. */
@@ -93,6 +114,7 @@ export class RosterService {
   #signed: Entry | undefined;
   #consent: Consent | undefined;
   #certifier: Certifier | undefined;
+  #collect: Collector = async () => [];
   #refusal: (() => BzzzError) | undefined;
   readonly #writes = new SerialQueue();
   #pastConsents: readonly string[];
@@ -164,6 +186,10 @@ export class RosterService {
   useCertifier(certifier: Certifier | undefined, refusal?: () => BzzzError): void {
     this.#certifier = certifier;
     this.#refusal = refusal;
+  }
+
+  useCollector(collect: Collector): void {
+    this.#collect = collect;
   }
 
   /** The pending recovery to which the operator has consented, if any (see recovery.ts). */
@@ -328,29 +354,71 @@ export class RosterService {
   /**
    * Applies a change, through the leader or with this node's own signature. The rules are checked
    * at write time, because another change may come first. If that is the same change, both succeed.
-   * @throws NOT_A_VOTER; the errors of `checkChange` and {@link Certifier.propose}; NOT_SUPPORTED
+   * @throws NOT_A_VOTER; APPROVAL_REQUIRED; the errors of `checkChange` and {@link Certifier.propose}; NOT_SUPPORTED
    * if there is no certifier and other voters would have to sign; DISK_FAILED, with nothing
    * changed.
    */
-  async propose(change: Change, invitationId?: Uint8Array): Promise<Entry> {
+  async propose(
+    change: Change,
+    invitationId?: Uint8Array,
+    evidence: Evidence = {},
+  ): Promise<Entry> {
     this.#assertNoRollback();
+    if (needsEndorsements(this.view, change))
+      return this.#proposeEndorsed(change, invitationId, evidence);
     const { voters } = this.view;
     if (!voters.includes(this.self)) {
       throw new BzzzError('NOT_A_VOTER', 'only a voter can change the roster', {
         why: `the voters are ${voters.join(', ')}`,
       });
     }
+    return this.#commit(change, invitationId, undefined);
+  }
+
+  /** Any member may propose an endorsed change, because the endorsers have decided on it. */
+  async #proposeEndorsed(
+    change: Change,
+    invitationId: Uint8Array | undefined,
+    evidence: Evidence,
+  ): Promise<Entry> {
+    const mayShare = isShareable(this.#chain, change);
+    for (let round = 1; ; round++) {
+      const { membership, genesis, view } = this.#chain;
+      checkChange(membership, genesis.policy, change, invitationId);
+      try {
+        const endorsements = await this.#collect(
+          { prev: view.head, change, invitationId },
+          evidence,
+        );
+        return await this.#commit(change, invitationId, endorsements);
+      } catch (thrown) {
+        if (equalBytes(view.head, this.view.head) || round === ENDORSEMENT_ROUNDS) throw thrown;
+        const epoch = mayShare ? epochOfChange(this.#chain, change) : undefined;
+        const shared = this.#chain.links[(epoch ?? 0) - 1]?.entry;
+        if (shared !== undefined) return shared;
+      }
+    }
+  }
+
+  async #commit(
+    change: Change,
+    invitationId: Uint8Array | undefined,
+    endorsements: readonly Uint8Array[] | undefined,
+  ): Promise<Entry> {
     const certifier = this.#certifier;
     if (certifier === undefined) {
       const mayShare = isShareable(this.#chain, change);
       return this.#enqueue(async () => {
         this.#assertNoRollback();
         const epoch = mayShare ? epochOfChange(this.#chain, change) : undefined;
-        return this.#chain.links[(epoch ?? 0) - 1]?.entry ?? this.#certify(change, invitationId);
+        return (
+          this.#chain.links[(epoch ?? 0) - 1]?.entry ??
+          this.#certify(change, invitationId, endorsements)
+        );
       });
     }
     // This runs outside the write queue, because appending the certified entry needs the queue.
-    const epoch = await certifier.propose(change, invitationId);
+    const epoch = await certifier.propose(change, invitationId, endorsements);
     const entry = this.#chain.links[epoch - 1]?.entry;
     assert(entry !== undefined, `certified epoch ${epoch} is missing from the roster`);
     return entry;
@@ -520,11 +588,21 @@ export class RosterService {
     );
   }
 
-  async #certify(change: Change, invitationId: Uint8Array | undefined): Promise<Entry> {
+  async #certify(
+    change: Change,
+    invitationId: Uint8Array | undefined,
+    endorsements: readonly Uint8Array[] | undefined,
+  ): Promise<Entry> {
     const { signer, clock } = this.#deps;
     const { clusterId } = this.view;
     const refusal = this.#refusal;
-    const request: ChangeRequest = { change, invitationId, time: clock.wallMs(), refusal };
+    const request: ChangeRequest = {
+      change,
+      invitationId,
+      endorsements,
+      time: clock.wallMs(),
+      refusal,
+    };
     const body = soleVoterBody(this.#chain, this.self, this.#signed?.body, request);
     const signature = signBody(clusterId, signer, body, body.term);
     const entry = assembleEntry(clusterId, body, body.term, [signature]);

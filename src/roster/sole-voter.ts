@@ -20,6 +20,7 @@ export const mayCertifyAlone = (voters: readonly PeerId[], self: PeerId): boolea
 export interface ChangeRequest {
   readonly change: Change;
   readonly invitationId: Uint8Array | undefined;
+  readonly endorsements?: readonly Uint8Array[] | undefined;
   /** Wall-clock time in ms. */
   readonly time: number;
   /**
@@ -41,7 +42,7 @@ export function soleVoterBody(
   request: ChangeRequest,
 ): EntryBody {
   const { genesis, membership, view } = chain;
-  const { change, invitationId, time } = request;
+  const { change, invitationId, endorsements, time } = request;
   checkChange(membership, genesis.policy, change, invitationId);
   assertStaysCertifiable(chain, self, request);
   const body: EntryBody = {
@@ -51,6 +52,7 @@ export function soleVoterBody(
     prev: view.head,
     change,
     ...(invitationId === undefined ? {} : { invitationId }),
+    ...(endorsements && { endorsements }),
     time,
   };
   assertMaySign(last, body);

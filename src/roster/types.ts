@@ -27,6 +27,8 @@ export interface Member {
   readonly wasDemoted?: boolean;
   /** True if the host was admitted only to be recorded as a former member (exclusions.ts). */
   readonly isPlaceholder?: boolean;
+  /** True if a recovery of a hardened cluster did not name the member, and no promotion followed. */
+  readonly wasLeftOut?: boolean;
   readonly name?: string;
   /** The epoch that admitted the member, or 0 for the founder. */
   readonly since: Epoch;

@@ -30,6 +30,7 @@ export const whoami = z.strictObject({
   host: peerId,
   clusterId: hex,
   clusterName: z.string(),
+  hardened: z.boolean().optional(),
   hosts,
   members: z.array(member),
   providers: z.array(z.strictObject({ issuer: z.string(), client: z.string() })),

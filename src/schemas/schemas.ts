@@ -52,6 +52,10 @@ const backupStatus = z.strictObject({
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
 
+export const hardened = z.boolean().optional().meta({
+  description: 'Whether two hosts must approve each change of the members. Release 0.4 omits this.',
+});
+
 export const status = z.strictObject({
   version: z.string(),
   versions: z.record(z.string(), count).meta({
@@ -61,6 +65,7 @@ export const status = z.strictObject({
   peerId,
   cluster: z.string(),
   clusterId: hex,
+  hardened,
   /** null until the node is admitted. */
   role: role.nullable(),
   ready: z.boolean(),
@@ -240,6 +245,16 @@ const namedHost = z.strictObject({
   name: z.string().optional(),
   formerName: z.string().optional(),
 });
+const approvable = z.enum(['admit', 'remove', 'promote', 'demote']);
+const pendingChange = z.strictObject({
+  change: z.enum([...approvable.options, 'harden']),
+  host: namedHost.optional(),
+  approvedBy: z.array(peerId),
+  waitingFor: z.array(peerId).meta({ description: 'The approval of one of these hosts suffices' }),
+  text: z.string(),
+  remedy: z.string(),
+});
+export type PendingChangeView = ViewOf<typeof pendingChange>;
 export const roster = z.strictObject({
   cluster: z.string(),
   clusterId: hex,
@@ -257,6 +272,9 @@ export const roster = z.strictObject({
       since: count,
     }),
   ),
+  hardened: hardened,
+  /** The changes that wait for a second host's approval. Release 0.4 omits this. */
+  pending: z.array(pendingChange).optional(),
   /** Hosts that were removed or have left. Older releases omit this. */
   removed: z.array(namedHost).optional(),
 });
@@ -267,6 +285,26 @@ export const memberRequest = z.strictObject({ peer: reference });
 /** The roster's epoch after the change. */
 export const changed = z.strictObject({ epoch: count });
 export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
+export const rosterApprovalRequest = z.strictObject({ change: approvable, peer: reference });
+export const rosterApproval = z.strictObject({
+  state: z.enum(['done', 'waiting']),
+  epoch: count.optional().meta({ description: 'The epoch of the change, once it is done' }),
+  pending: pendingChange
+    .optional()
+    .meta({ description: 'Absent while the new host has not asked to join' }),
+});
+export type RosterApprovalResponse = ViewOf<typeof rosterApproval>;
+export const rosterDenialRequest = z.strictObject({
+  peer: reference.optional().meta({ description: 'Omit it to withdraw the approval of hardening' }),
+});
+export const rosterDenial = z.strictObject({ withdrawn: z.array(pendingChange.shape.change) });
+export const hardenRequest = z.strictObject({
+  confirm: text(LIMITS.nameBytes).meta({ description: 'Cluster name, as confirmation' }),
+  dryRun: z
+    .boolean()
+    .optional()
+    .meta({ description: 'Only check that the cluster can be hardened' }),
+});
 export const recoverRequest = z.strictObject({
   voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
   confirm: text(LIMITS.nameBytes).meta({ description: 'Cluster name, as confirmation' }),
@@ -295,7 +333,7 @@ export const rosterEntry = z.strictObject({
   term: count,
   /** As claimed by the proposer. */
   time,
-  change: z.enum(['admit', 'remove', 'leave', 'promote', 'demote', 'recover']),
+  change: z.enum(['admit', 'remove', 'leave', 'promote', 'demote', 'harden', 'recover']),
   /** The affected host, or the voters of a recovery. */
   hosts: z.array(namedHost),
 });

@@ -3,13 +3,20 @@
  * roster (the signed membership log). An epoch is the index of a roster entry.
  * @module
  */
+
 import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { decodeLeaderCertificate } from '../election/record/certificate.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
-import type { LeaderResponse, PeerResponse, RosterResponse } from '../schemas/schemas.ts';
+import { pendingText } from '../roster/pending-change.ts';
+import type {
+  LeaderResponse,
+  PeerResponse,
+  PendingChangeView,
+  RosterResponse,
+} from '../schemas/schemas.ts';
 
 /**
  * Describes the current leader.
@@ -82,8 +89,28 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
   });
 }
 
+/** Describes the changes of the roster that wait for a second host's approval. */
+export function pendingChangesOf({ endorsements, network }: Node): readonly PendingChangeView[] {
+  return endorsements.pending().flatMap((pending) => {
+    const { change, endorsedBy, waitingFor } = pending;
+    if (change.kind === 'recover') return [];
+    const name = change.kind === 'admit' && change.name ? { name: change.name } : {};
+    return {
+      change: change.kind,
+      ...('peer' in change && { host: { ...network.names.of(change.peer), ...name } }),
+      approvedBy: endorsedBy,
+      waitingFor,
+      ...pendingText(pending, (peer) => network.names.reference(peer)),
+    };
+  });
+}
+
 /** Describes all members as the roster records them. */
-export function rosterOf({ roster: { view }, network }: Node): RosterResponse {
+export function rosterOf(node: Node): RosterResponse {
+  const {
+    roster: { view },
+    network,
+  } = node;
   return {
     cluster: view.clusterName,
     clusterId: view.clusterId,
@@ -96,6 +123,8 @@ export function rosterOf({ roster: { view }, network }: Node): RosterResponse {
       voter,
       since,
     })),
+    hardened: view.hardenedAt !== undefined,
+    pending: pendingChangesOf(node),
     removed: network.names.removed(),
   };
 }

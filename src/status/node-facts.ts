@@ -47,6 +47,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     version: deps.version,
     standing: roster.status,
     ...(roster.status === 'removed' ? { removalRemedy: node.removalRemedy() } : {}),
+    ...(node.network.needsApproval && { needsApproval: true }),
     missingAddresses,
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),

@@ -14,7 +14,7 @@
  *
  * Format 3 needs no migration. A directory has it only while it uses a feature that older releases
  * would mishandle. Except for the access list and managed CAs, each such feature can be turned off,
- * which allows a downgrade again.
+ * which allows a downgrade again. Format 4 likewise marks the directories of a hardened cluster.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -41,19 +41,19 @@ const rowSchema = z.object({
 type FormatRow = z.infer<typeof rowSchema>;
 
 /** The newest format that this release opens. */
-export const NEWEST_FORMAT = 3;
+export const NEWEST_FORMAT = 4;
 
 /**
  * The features that need format 3: an encrypted identity key, a recovery list, block files, users
- * and managed CAs. Together they fill the row (see {@link encodeFormatRow}).
+ * and managed CAs. Together they fill the row that release 0.4 can read. A hardened roster needs format 4.
  */
-type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca';
+type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca' | 'harden';
 
 /** Serializes the changes of features, by format file. */
 const featureChanges = new KeyQueue();
 
 const formatFor = (features: readonly string[]): number =>
-  features.length > 0 ? NEWEST_FORMAT : DATA_FORMAT;
+  features.includes('harden') ? 4 : features.length > 0 ? 3 : DATA_FORMAT;
 
 /** The path of the format file, next to the store directory `db`. */
 export const formatFile = (db: string): string => join(dirname(db), 'format');
@@ -177,7 +177,7 @@ async function readRow(root: KeyValue): Promise<FormatRow> {
 
 function read<T>(row: string, schema: z.ZodType<T>, bytes: Uint8Array): T {
   try {
-    return decode(row, schema, bytes, 64);
+    return decode(row, schema, bytes, 256);
   } catch (thrown) {
     throw corruptData(`database entry "${row}"`, thrown);
   }

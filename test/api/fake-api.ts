@@ -198,6 +198,9 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     },
     'GET /v1/roster': () => fake.roster(),
     'GET /v1/roster/history': () => [],
+    'POST /v1/roster/approve': () => ({ state: 'done', epoch: 4 }),
+    'POST /v1/roster/deny': () => ({ withdrawn: ['remove'] }),
+    'POST /v1/roster/harden': () => ({ state: 'waiting' }),
     'POST /v1/roster/rollback': () => ({
       state: 'done',
       epoch: 2,

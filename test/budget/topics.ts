@@ -46,6 +46,7 @@ import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
 import { type Announcement, signAnnouncement } from '../../src/net/announcement.ts';
 import { channelWire } from '../../src/net/channels.ts';
+import { endorseRpc } from '../../src/roster/endorsements.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { recoverRpc } from '../../src/roster/recovery-wire.ts';
@@ -211,6 +212,15 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   'roster/invitation': ask(
     (n) => encodeQuery(id16(n)),
     () => encodeReply('issued'),
+  ),
+  'roster/endorse': ask(
+    (n, { mallory }) =>
+      endorseRpc.request.encode({
+        v: 1,
+        prev: hash(n),
+        change: { kind: 'promote', peer: mallory.peerId },
+      }),
+    () => endorseRpc.response.encode({ v: 1, endorsement: null }),
   ),
   'roster/recover': ask(
     (n, { mallory }) =>

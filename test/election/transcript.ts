@@ -25,7 +25,9 @@ const SIGNS = { admit: '+', remove: '-', promote: '^', demote: 'v' } as const;
 export const formatChange = (change: Change): string =>
   change.kind === 'recover'
     ? `recover ${change.voters.join()}`
-    : `${SIGNS[change.kind]}${change.peer}`;
+    : change.kind === 'harden'
+      ? 'harden'
+      : `${SIGNS[change.kind]}${change.peer}`;
 
 const bodyWord = (body: EntryBody): string => `${formatChange(body.change)} @${body.epoch}`;
 

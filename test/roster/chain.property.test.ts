@@ -80,6 +80,7 @@ function allowed({ members, voters }: Model, change: Change): boolean {
   if (change.kind === 'recover') {
     return change.voters.every((peer) => members.get(peer)?.role === 'persistent');
   }
+  if (change.kind === 'harden') return false;
   const { kind, peer } = change;
   const member = members.get(peer);
   if (kind === 'admit') return member === undefined;
@@ -101,7 +102,7 @@ function apply(model: Model, change: Change): void {
     gone.delete(change.peer);
   } else if (change.kind === 'promote') {
     model.voters = [...model.voters, change.peer];
-  } else {
+  } else if (change.kind !== 'harden') {
     model.voters = model.voters.filter((voter) => voter !== change.peer);
     if (change.kind === 'remove') {
       members.delete(change.peer);

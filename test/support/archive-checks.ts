@@ -15,7 +15,7 @@ interface Signed {
 }
 
 /** Defines the tests of the archive at a path. Call it inside `describe`. */
-export function testArchive(archive: string, { hasBackup = true } = {}): void {
+export function testArchive(archive: string, { hasBackup = true, hardens = false } = {}): void {
   const expected = expectedOf(archive);
   const { commands = [], content = [], restricted = [], scripts = [] } = expected;
   const keys = Object.entries(expected.keys).map(([name, key]) => ({
@@ -33,6 +33,14 @@ export function testArchive(archive: string, { hasBackup = true } = {}): void {
   beforeAll(async () => {
     kept = await ArchivedCluster.unpack(archive);
     await kept.start();
+    if (!hardens) return;
+    for (const node of kept.nodes.slice(0, 2))
+      await node.json(['harden', '--yes', `${expected.roster.cluster}`]);
+    for (const node of kept.nodes)
+      await until(
+        'the host is hardened',
+        async () => (await node.get<{ hardened: boolean }>('/v1/roster')).hardened,
+      );
   });
   afterAll(() => kept?.stop());
 
@@ -48,7 +56,9 @@ export function testArchive(archive: string, { hasBackup = true } = {}): void {
   it('has the roster and every key on each host', async () => {
     const { nodes } = kept;
     for (const [i, node] of nodes.entries()) {
-      expect(await node.get('/v1/roster')).toMatchObject(expected.roster);
+      expect(await node.get('/v1/roster')).toMatchObject(
+        hardens ? { members: expected.roster.members } : expected.roster,
+      );
       for (const [name, key] of Object.entries(expected.keys)) {
         const { status, ...everywhere } = key;
         // The status was recorded on the first host. A host without a share reports `public`.

@@ -195,7 +195,7 @@ export function votersAfter(
   for (const { change } of chain.slice(0, epoch)) {
     if (change.kind === 'recover') voters = new Set(change.voters);
     else if (change.kind === 'promote') voters.add(change.peer);
-    else if (change.kind !== 'admit') voters.delete(change.peer);
+    else if (change.kind === 'remove' || change.kind === 'demote') voters.delete(change.peer);
   }
   return voters;
 }

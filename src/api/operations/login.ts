@@ -47,7 +47,15 @@ export function linkOf(node: Node): Link {
 function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
   const login = loginOf(grant);
   const user = login ? userView(login.user) : null;
-  return { caller, user, host: node.roster.self, ...linkOf(node), members: membersOf(node) };
+  const hardened = node.roster.view.hardenedAt !== undefined;
+  return {
+    caller,
+    user,
+    host: node.roster.self,
+    ...linkOf(node),
+    hardened,
+    members: membersOf(node),
+  };
 }
 
 /** `Logins` writes the audit event, because the caller is anonymous until the login succeeds. */

@@ -81,6 +81,7 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
     peerId: self,
     cluster: view.clusterName,
     clusterId: view.clusterId,
+    hardened: view.hardenedAt !== undefined,
     role: view.members.get(self)?.role ?? null,
     ready: node.unready().length === 0,
     draining: node.draining,

@@ -7,6 +7,7 @@
  * report a replacement.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -15,9 +16,11 @@ import * as s from '../../mpc/api/replacements.ts';
 import type { HostPair } from '../../mpc/replacement/plan.ts';
 import { checkMember } from '../../mpc/selection.ts';
 import type { Node } from '../../node/node.ts';
+import { endorsersOf } from '../../roster/endorsement.ts';
 import { resolvePreferring } from '../../roster/reference.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
+import { tryApprove } from './roster-approvals.ts';
 
 const badHosts = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, { hint });
@@ -51,6 +54,12 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
       throw badHosts('a host cannot replace itself', 'run the command on another host');
   }
   return hosts;
+}
+
+/** In a hardened cluster, the old hosts are removed once a second owner has approved the replacement. */
+async function approveRemovals(node: Node, hosts: readonly HostPair[]): Promise<void> {
+  for (const { old: peer } of hosts)
+    if (node.roster.view.members.has(peer)) await tryApprove(node, { kind: 'remove', peer });
 }
 
 const describe = (_call: unknown, result: s.ReplacementView | undefined): AuditDescription =>
@@ -98,7 +107,8 @@ const startReplacement = operation({
   run: async ({ node }, { body, caller }) => {
     const { replacements } = memberParty(node);
     const hosts = resolveHosts(node, body);
-    for (const { old } of hosts) await node.roster.ensureRemoved(old);
+    if (node.roster.view.hardenedAt !== undefined) await approveRemovals(node, hosts);
+    else for (const { old } of hosts) await node.roster.ensureRemoved(old);
     return replacements.approve(hosts, body.changes, { by: caller, reason: body.reason });
   },
 });
@@ -112,9 +122,13 @@ const approveReplacement = operation({
   audit: { action: 'replacement.approve', describe },
   body: s.approveReplacementRequest,
   response: s.replacement,
-  run: ({ node }, { params: { id = '' }, body: { changes, reason }, caller }) => {
+  run: async ({ node }, { params: { id = '' }, body: { changes, reason }, caller, grant }) => {
     const { replacements } = memberParty(node);
-    return replacements.approve(replacements.hostsOf(id), changes, { by: caller, reason });
+    const hosts = replacements.hostsOf(id);
+    const { view, self } = node.roster;
+    if (grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self))
+      await approveRemovals(node, hosts);
+    return replacements.approve(hosts, changes, { by: caller, reason });
   },
 });
 
@@ -127,9 +141,12 @@ const denyReplacement = operation({
   audit: { action: 'replacement.deny', describe },
   body: s.denyReplacementRequest,
   response: s.replacement,
-  run: ({ node }, { params: { id = '' }, body: { reason }, caller }) => {
+  run: async ({ node }, { params: { id = '' }, body: { reason }, caller }) => {
     const { replacements } = memberParty(node);
-    return replacements.deny(replacements.hostsOf(id), { by: caller, reason });
+    const hosts = replacements.hostsOf(id);
+    if (node.roster.view.hardenedAt !== undefined)
+      for (const { old } of hosts) await node.endorsements.withdraw(old);
+    return replacements.deny(hosts, { by: caller, reason });
   },
 });
 

@@ -27,7 +27,7 @@ const PAGE = 1_000;
 
 function entryView({ network }: Node, { body, hash }: Entry): s.RosterEntryView {
   const { epoch, term, time, change } = body;
-  const peers = change.kind === 'recover' ? change.voters : [change.peer];
+  const peers = change.kind === 'recover' ? change.voters : 'peer' in change ? [change.peer] : [];
   return {
     epoch,
     hash: toHex(hash),

@@ -5,7 +5,7 @@
  */
 
 import { z } from 'zod';
-import { loginOf } from '../../auth/scope.ts';
+import { type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -15,6 +15,7 @@ import * as s from '../../schemas/schemas.ts';
 import { rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
+import { checkOperator, rosterApprovalRoutes } from './roster-approvals.ts';
 import { checkConfirmed, checkDistinct, rosterHistoryRoutes } from './roster-history.ts';
 
 /**
@@ -28,6 +29,22 @@ function requireConnected({ roster, network }: Node, peer: PeerId): void {
     why: 'promoting an offline host could cause a loss of quorum',
     hint: 'start the daemon on that host first; run `bzzz peers` to see which hosts are online',
   });
+}
+
+/**
+ * Makes the operator's change. In a hardened cluster, that is this host's approval of it.
+ * @throws APPROVAL_REQUIRED until a second host has approved it too.
+ */
+async function applyChange(
+  node: Node,
+  grant: Grant,
+  kind: 'remove' | 'promote' | 'demote',
+  peer: PeerId,
+): Promise<number> {
+  const { roster, endorsements } = node;
+  if (roster.view.hardenedAt === undefined) return (await roster[kind](peer)).body.epoch;
+  checkOperator(node, grant);
+  return (await endorsements.approve({ kind, peer })) ?? roster.view.epoch;
 }
 
 const getRoster = operation({
@@ -50,10 +67,10 @@ const promoteMember = operation({
   audit: 'roster.promote',
   body: s.memberRequest,
   response: s.changed,
-  run: async ({ node }, { body }) => {
+  run: async ({ node }, { body, grant }) => {
     const peer = resolvePeer(node, body.peer);
     requireConnected(node, peer);
-    return { epoch: (await node.roster.promote(peer)).body.epoch };
+    return { epoch: await applyChange(node, grant, 'promote', peer) };
   },
 });
 
@@ -66,10 +83,9 @@ const demoteMember = operation({
   audit: 'roster.demote',
   body: s.memberRequest,
   response: s.changed,
-  run: async ({ node }, { body }) => {
-    const entry = await node.roster.demote(resolvePeer(node, body.peer));
-    return { epoch: entry.body.epoch };
-  },
+  run: async ({ node }, { body, grant }) => ({
+    epoch: await applyChange(node, grant, 'demote', resolvePeer(node, body.peer)),
+  }),
 });
 
 const removeMember = operation({
@@ -81,11 +97,11 @@ const removeMember = operation({
   audit: 'roster.remove',
   body: s.memberRequest,
   response: s.removed,
-  run: async ({ node }, { body }) => {
+  run: async ({ node }, { body, grant }) => {
     const peer = resolvePeer(node, body.peer);
     // Read this before the removal. Afterwards, no key lists the host as a share holder.
     const keysStillHeld = node.party.keysHeldBy(peer);
-    return { epoch: (await node.roster.remove(peer)).body.epoch, keysStillHeld };
+    return { epoch: await applyChange(node, grant, 'remove', peer), keysStillHeld };
   },
 });
 
@@ -133,6 +149,7 @@ const createInvitation = operation({
   body: s.inviteRequest,
   response: s.inviteResponse,
   run: async ({ node }, { body, grant, signal }) => {
+    checkOperator(node, grant);
     const [missing] = node.missingAddresses;
     if (missing !== undefined) {
       throw new BzzzError(
@@ -199,6 +216,7 @@ export const rosterRoutes = {
   'POST /v1/roster/remove': { operation: removeMember },
   'POST /v1/roster/recover': { operation: recoverRoster },
   ...rosterHistoryRoutes,
+  ...rosterApprovalRoutes,
   'POST /v1/leave': { operation: leave },
   'POST /v1/invitations': { operation: createInvitation, status: 201 },
   'GET /v1/invitations': { operation: listInvitations },

@@ -3,9 +3,11 @@
  * command can rely on its membership.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../base/errors.ts';
 import { UPGRADE_PATH } from '../../base/hints.ts';
+import { joinerText } from '../../roster/pending-change.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** Generous, because hosts on a LAN normally find each other within two seconds. */
@@ -13,7 +15,8 @@ const TIMEOUT_MS = 15_000;
 const POLL_MS = 200;
 
 /**
- * Returns true once the host is a member, or false if it is not admitted before the timeout.
+ * Returns `member` once the host is admitted, `approval` if an operator must approve it first, and
+ * `waiting` after the timeout.
  * @param warn is called for each host that runs too old a release, which also ends the wait.
  * @throws NOT_A_MEMBER if the join was refused.
  */
@@ -21,11 +24,12 @@ export async function waitForAdmission(
   daemon: ControlClient,
   signal: AbortSignal,
   warn: (text: string) => void,
-): Promise<boolean> {
+): Promise<'member' | 'approval' | 'waiting'> {
   const end = performance.now() + TIMEOUT_MS;
   while (performance.now() < end) {
     const status = await daemon.invoke('GET /v1/status');
-    if (status.role !== null) return true;
+    if (status.role !== null) return 'member';
+    if (status.warnings.includes(joinerText(status.peerId ?? ''))) return 'approval';
     const roster = status.components.find(({ component }) => component === 'roster');
     if (roster?.status === 'failed') {
       throw new BzzzError(
@@ -38,8 +42,8 @@ export async function waitForAdmission(
     }
     const refusals = status.warnings.filter((warning) => warning.endsWith(UPGRADE_PATH));
     for (const refusal of refusals) warn(refusal);
-    if (refusals.length > 0) return false;
+    if (refusals.length > 0) return 'waiting';
     await sleep(POLL_MS, undefined, { signal });
   }
-  return false;
+  return 'waiting';
 }

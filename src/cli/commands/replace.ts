@@ -66,6 +66,7 @@ export async function replace(
     return 0;
   }
   let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
+  await reportWaitingRemovals(context, client, view);
   if (options.wait) {
     view = await waitForKeys(context, client, view);
     view = await waitForConfirmation(context, client, view);
@@ -75,6 +76,20 @@ export async function replace(
   // With --json, the result must be the only document on stdout.
   if (failure !== undefined && !context.json) throw failure;
   return failure?.exit ?? 0;
+}
+
+/** In a hardened cluster, the removal needs a second owner even if no key needs one. */
+async function reportWaitingRemovals(
+  context: Context,
+  client: ControlClient,
+  { hosts, keys }: ReplacementView,
+): Promise<void> {
+  if (context.json || keys.some(({ state }) => state === 'approval')) return;
+  const { pending = [] } = await client.invoke('GET /v1/roster');
+  const removals = pending.filter(
+    ({ change, host }) => change === 'remove' && hosts.some(({ old }) => old === host?.peerId),
+  );
+  context.warn(removals.map(({ text, remedy }) => `${text}: ${remedy}`));
 }
 
 /** @returns the exit code. */

@@ -61,6 +61,9 @@ function planText(context: Context, plan: RollbackResponse): string {
     `\nNew voters: ${hostList(context, membersAmong(plan, voters))}\n` +
     `Members: ${hostList(context, members)}\n` +
     `Excluded: ${hostList(context, excluded)}\n` +
+    (undone.some(({ change }) => change === 'harden')
+      ? 'The cluster will no longer be hardened. Run `bzzz harden` again afterwards.\n'
+      : '') +
     (undoneCount > 0 && plan.without.length === 0
       ? 'If you no longer trust the host that made these changes, add --without HOST.\n'
       : '')

@@ -1,10 +1,12 @@
 /**
  * The commands that show and change the cluster's membership list: `roster`, `roster promote`,
- * `roster demote`, `roster remove`, `roster replace`, `roster history` and `roster recover`.
+ * `roster demote`, `roster remove`, `roster approve`, `roster deny`, `roster replace`,
+ * `roster history`, `roster recover` and `harden`.
  * @module
  */
 
 import type { RosterResponse } from '../../schemas/schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -13,6 +15,7 @@ import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 import { removePrompt } from './prompts.ts';
 import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
+import { approve, changeAsAdministrator, deny, harden, pendingLine } from './roster-approvals.ts';
 import { history } from './roster-history.ts';
 import { type RecoverOptions, recover } from './roster-recover.ts';
 
@@ -32,6 +35,7 @@ async function roster(context: Context): Promise<void> {
         ['epoch', r.epoch],
         ['term', r.term],
         ['head', r.head],
+        ...(r.hardened ? [['hardened', 'yes'] as const] : []),
       ]) +
       '\n' +
       table(
@@ -48,12 +52,25 @@ async function roster(context: Context): Promise<void> {
       removedText(context, r),
     (r) => r.members.map(({ peerId }) => peerId),
   );
+  if (!context.json) context.warn((document.pending ?? []).map(pendingLine));
 }
+
+/** Whether the command must go to several hosts. A host that lies about it only makes it fail. */
+const isAdministering = async (client: ControlClient): Promise<boolean> =>
+  client.login !== undefined && (await client.invoke('GET /v1/roster')).hardened === true;
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  refuseLogin(client, 'removing a host');
+  const isByLogin = await isAdministering(client);
+  if (!isByLogin) refuseLogin(client, 'removing a host');
   await confirmLoss(context, yes, () => removePrompt(client, peer));
+  if (isByLogin) {
+    const epoch = await changeAsAdministrator(context, 'remove', peer);
+    context.result({ epoch }, () => fields([['removed at epoch', epoch]]));
+    return context.warn([
+      'any shares of the removed host stay valid until you reshare their keys; see `bzzz roster replace --help`',
+    ]);
+  }
   const json = { peer };
   const done = await client.invoke('POST /v1/roster/remove', { json });
   context.result(done, (d) =>
@@ -75,7 +92,9 @@ async function changeVote(
   peer: string,
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const done = await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
+  const done = (await isAdministering(client))
+    ? { epoch: await changeAsAdministrator(context, verb, peer) }
+    : await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));
 }
 
@@ -86,6 +105,22 @@ export function addRoster(program: Command, act: Act): void {
     .description('List and manage the members of the cluster')
     .examples('bzzz roster')
     .action(act((context) => roster(context)));
+  members
+    .command('approve')
+    .description('Approve a host that wants to join a hardened cluster')
+    .examples('bzzz roster approve 12D3KooWQYhTNQdmr3ArTeUHRYzFg94BKyTkoWBDWez9kSCVe2Xo')
+    .argument('<peer-id>', 'Full peer ID, as printed by `bzzz join` on the new host')
+    .addHelpText(
+      'after',
+      '\nTo approve a removal, a promotion or a demotion, run that command on a second host.',
+    )
+    .action(act((context, _options, [peer = '']) => approve(context, peer)));
+  members
+    .command('deny')
+    .description("Withdraw this host's approval of a change that is still waiting")
+    .examples('bzzz roster deny cellar')
+    .argument('<host>', 'Host name or peer ID')
+    .action(act((context, _options, [peer = '']) => deny(context, peer)));
   members
     .command('promote')
     .description('Promote a host to voter')
@@ -148,4 +183,14 @@ export function addRoster(program: Command, act: Act): void {
     .option('--cancel', 'Cancel a recovery with --from-epoch that is still waiting')
     .option('--yes <cluster>', 'Skip the confirmation prompt by specifying the cluster name')
     .action(act<RecoverOptions>((context, options) => recover(context, options)));
+  program
+    .command('harden')
+    .description('Require two hosts to approve each change of the members, and guard new keys')
+    .examples('bzzz harden', 'bzzz harden --yes lab')
+    .option('--yes <cluster>', 'Skip the confirmation prompt by specifying the cluster name')
+    .option('--cancel', "Withdraw this host's approval while it waits for a second host")
+    .addHelpText('after', '\nRun it on two persistent hosts. It cannot be undone.')
+    .action(
+      act<{ yes?: string; cancel?: boolean }>((context, options) => harden(context, options)),
+    );
 }

@@ -10,6 +10,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
+import { joinerRemedy } from '../../roster/pending-change.ts';
 import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
@@ -141,10 +142,12 @@ async function join(context: Context, given: string): Promise<void> {
     );
   }
   let isAdmitted = isMember;
+  let needsApproval = false;
   if (daemon !== undefined && running === null) {
-    isAdmitted = await waitForAdmission(daemon, context.signal, (text) =>
+    const state = await waitForAdmission(daemon, context.signal, (text) =>
       context.warnAlways([text]),
     );
+    [isAdmitted, needsApproval] = [state === 'member', state === 'approval'];
     const { cluster } = joined;
     const later = `no host in cluster ${cluster} has admitted this host yet; the daemon will keep trying`;
     context.inform(isAdmitted ? `joined cluster ${cluster}` : later);
@@ -153,6 +156,7 @@ async function join(context: Context, given: string): Promise<void> {
   }
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
     if (isAdmitted) return `run ${bzzz('members')} to list the hosts in the cluster`;
+    if (needsApproval) return joinerRemedy(joined.peerId);
     return daemon === undefined && running === null
       ? `start the daemon with ${start} to finish joining the cluster`
       : `run ${bzzz('status')} to check whether this host has been admitted`;

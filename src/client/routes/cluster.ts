@@ -66,6 +66,15 @@ export interface ClusterRoutes {
         voter: boolean;
         since: number;
       }[];
+      hardened?: boolean;
+      pending?: {
+        change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
+        host?: { peerId: string; name?: string; formerName?: string };
+        approvedBy: string[];
+        waitingFor: string[];
+        text: string;
+        remedy: string;
+      }[];
       removed?: { peerId: string; name?: string; formerName?: string }[];
     };
   };
@@ -86,7 +95,7 @@ export interface ClusterRoutes {
       hash: string;
       term: number;
       time: string;
-      change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';
+      change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'harden' | 'recover';
       hosts: { peerId: string; name?: string; formerName?: string }[];
     }[];
   };
@@ -112,7 +121,7 @@ export interface ClusterRoutes {
         hash: string;
         term: number;
         time: string;
-        change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';
+        change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'harden' | 'recover';
         hosts: { peerId: string; name?: string; formerName?: string }[];
       }[];
       undoneCount: number;
@@ -121,6 +130,40 @@ export interface ClusterRoutes {
     };
   };
   'DELETE /v1/roster/rollback': { result: { epoch: number } };
+  'POST /v1/roster/approve': {
+    body: { change: 'admit' | 'remove' | 'promote' | 'demote'; peer: string };
+    result: {
+      state: 'done' | 'waiting';
+      epoch?: number;
+      pending?: {
+        change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
+        host?: { peerId: string; name?: string; formerName?: string };
+        approvedBy: string[];
+        waitingFor: string[];
+        text: string;
+        remedy: string;
+      };
+    };
+  };
+  'POST /v1/roster/deny': {
+    body: { peer?: string };
+    result: { withdrawn: ('admit' | 'remove' | 'promote' | 'demote' | 'harden')[] };
+  };
+  'POST /v1/roster/harden': {
+    body: { confirm: string; dryRun?: boolean };
+    result: {
+      state: 'done' | 'waiting';
+      epoch?: number;
+      pending?: {
+        change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
+        host?: { peerId: string; name?: string; formerName?: string };
+        approvedBy: string[];
+        waitingFor: string[];
+        text: string;
+        remedy: string;
+      };
+    };
+  };
   'POST /v1/leave': { result: { epoch: number } };
   'POST /v1/invitations': {
     body: { role?: Role; noVoter?: boolean; ttlMs?: number; hosts?: number };

@@ -26,6 +26,7 @@ export interface NodeRoutes {
           peerId: string;
           cluster: string;
           clusterId: string;
+          hardened?: boolean;
           role: Role | null;
           ready: boolean;
           draining: boolean;
@@ -61,6 +62,7 @@ export interface NodeRoutes {
           peerId: null;
           cluster: null;
           clusterId: null;
+          hardened?: boolean;
           role: Role | null;
           ready: boolean;
           draining: boolean;
@@ -618,6 +620,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
+      hardened?: boolean;
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];
@@ -638,6 +641,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
+      hardened?: boolean;
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];

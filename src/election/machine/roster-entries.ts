@@ -50,7 +50,7 @@ export function onChangeRequest(
   input: Extract<ElectionInput, { type: 'propose' }>,
 ): void {
   const { state } = step;
-  const { id, change, invitationId, time } = input;
+  const { id, change, invitationId, endorsements, time } = input;
   if (state.role !== 'leader') {
     refuse(step, id, new BzzzError('NOT_LEADER', 'this host is not the leader'));
     return;
@@ -62,7 +62,7 @@ export function onChangeRequest(
   }
   step.state = {
     ...state,
-    pendingChanges: [...state.pendingChanges, { id, change, invitationId, time }],
+    pendingChanges: [...state.pendingChanges, { id, change, invitationId, endorsements, time }],
   };
   proposeNext(step);
 }
@@ -223,7 +223,7 @@ function buildBody(
   request: PendingChange,
 ): EntryBody | undefined {
   const { roster, crypto } = step.context;
-  const { id, change, invitationId, time } = request;
+  const { id, change, invitationId, endorsements, time } = request;
   const body: EntryBody = {
     v: 1,
     epoch: nextEpoch(roster.epoch),
@@ -231,10 +231,11 @@ function buildBody(
     prev: roster.head,
     change,
     ...(invitationId === undefined ? {} : { invitationId }),
+    ...(endorsements && { endorsements }),
     time,
   };
   try {
-    roster.check(change, invitationId);
+    roster.check(change, invitationId, endorsements);
     // Hashing validates the whole body, whose schema is stricter than the request's. If signing
     // were the first to notice, its exception would stop the machine.
     crypto.hash(body);

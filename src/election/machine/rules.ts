@@ -80,7 +80,7 @@ export const nextEpoch = (epoch: Epoch): Epoch => (epoch + 1) as Epoch;
 /** Describes the membership rule that forbids an entry as the roster's next one, if there is one. */
 export function brokenRule(roster: RosterFacts, body: EntryBody): string | undefined {
   try {
-    roster.check(body.change, body.invitationId);
+    roster.check(body.change, body.invitationId, body.endorsements);
     return undefined;
   } catch (thrown) {
     if (thrown instanceof BzzzError) return thrown.message;

@@ -65,7 +65,11 @@ export interface RosterFacts {
    * Validates a change.
    * @throws CONFLICT, NOT_FOUND, INVITATION_USED or REFUSED_BY_POLICY.
    */
-  check(change: Change, invitationId: Uint8Array | undefined): void;
+  check(
+    change: Change,
+    invitationId: Uint8Array | undefined,
+    endorsements?: readonly Uint8Array[],
+  ): void;
 }
 
 /** The content of a signed vote. */
@@ -226,6 +230,7 @@ export type ElectionInput =
       readonly id: string;
       readonly change: Change;
       readonly invitationId?: Uint8Array;
+      readonly endorsements?: readonly Uint8Array[];
       /** Wall clock in ms, for display. */
       readonly time: number;
     }
@@ -331,6 +336,7 @@ export interface PendingChange {
   readonly id: string;
   readonly change: Change;
   readonly invitationId: Uint8Array | undefined;
+  readonly endorsements?: readonly Uint8Array[] | undefined;
   readonly time: number;
 }
 

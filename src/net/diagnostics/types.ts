@@ -161,6 +161,8 @@ export interface NodeFacts {
   readonly removalRemedy?: string;
   /** Why this host's request to join the cluster was permanently refused. */
   readonly refusal?: ErrorShape;
+  /** Whether the request to join waits for an operator of a hardened cluster. */
+  readonly needsApproval?: boolean;
   /** Configured listen addresses that no interface has yet. */
   readonly missingAddresses: readonly string[];
   /** Peer ids that are in use by two processes. */

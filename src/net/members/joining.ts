@@ -54,6 +54,8 @@ const RESPONSE_MS = 8_000;
 const MAX_UNKNOWN_PEERS = 4;
 /** Back-off between rounds of requests. */
 const RETRY_MS = { first: 500, longest: 15_000 };
+/** While operators have yet to approve this host, the back-off stays at this round. */
+const APPROVAL_ROUND = 2;
 const REQUEST_BYTES = 16_384;
 
 /** From `start` on, serves join requests and sends this node's own if it has one. */
@@ -70,6 +72,7 @@ export class Joining {
   #warned = false;
   #round = 0;
   #done = false;
+  #needsApproval = false;
 
   constructor(options: JoiningOptions, deps: JoiningDeps) {
     this.#options = options;
@@ -80,6 +83,11 @@ export class Joining {
   /** Whether this node is still trying to join. */
   get isJoining(): boolean {
     return this.#deps.own !== undefined && !this.#done;
+  }
+
+  /** Whether the request waits for operators of a hardened cluster to approve this host. */
+  get needsApproval(): boolean {
+    return this.#needsApproval && this.isJoining;
   }
 
   async start(): Promise<void> {
@@ -202,12 +210,19 @@ export class Joining {
       const isFinal = isFinalRefusal(code) && this.#deps.isMember(peer);
       if (isFinal && code === 'INVITATION_USED' && own.skip(ticket)) this.#schedule(0);
       else if (isFinal) this.#refuse(this.#withLocalTime(error));
+      else if (code === 'APPROVAL_REQUIRED') this.#awaitApproval();
       else
         this.#deps.log.warn({ peer, code, message, why }, 'failed to join the cluster; retrying');
     } finally {
       this.#pending.delete(peer);
       if (this.#deps.isAdmitted()) this.#end();
     }
+  }
+
+  #awaitApproval(): void {
+    if (!this.#needsApproval) this.#deps.log.info({}, 'waiting for the approval of a second host');
+    this.#needsApproval = true;
+    this.#round = Math.min(this.#round, APPROVAL_ROUND);
   }
 
   /** Adds this host's time to an INVITATION_EXPIRED error, because either clock may be wrong. */

@@ -115,6 +115,7 @@ export function joinPort(
     request: () =>
       encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
         have: roster.view.epoch,
+        hardened: invitation.hardened,
         ...(name === undefined ? {} : { name }),
       }),
     accept: (response) => acceptJoinResponse(roster, response),

@@ -6,15 +6,17 @@
  * otherwise.
  * @module
  */
+
 import { millis, type PeerId, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { Wakeup } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
 import { type LeaderTask, type Progress, sleepInTask } from '../../election/leader-task.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
-import { planVoters } from '../../election/machine/voters.ts';
+import { planVoters, type VoterFacts } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';
 import type { Network } from '../../net/network.ts';
+import { isSameSubject } from '../../roster/endorsement-rules.ts';
 import { type Change, majority } from '../../roster/entry.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { VoterRanking } from './voter-ranking.ts';
@@ -93,17 +95,39 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
   };
 }
 
+type Observed = Pick<VotersTaskDeps, 'roster' | 'network'>;
+
 /** Returns the next voter change, if one is needed. */
-function nextChange({ roster, network }: VotersTaskDeps): Change | undefined {
+const nextChange = (deps: Observed): Change | undefined => planVoters(voterFacts(deps));
+
+/**
+ * Whether this host sees the need for a change that the leader has planned. Either host may prefer
+ * another spare, and only the leader knows the epochs of the others promptly.
+ */
+export function wouldPlan(deps: Observed, change: Change): boolean {
+  if (change.kind !== 'promote' && change.kind !== 'demote') return false;
+  const facts = voterFacts(deps);
+  const connected = new Set([...facts.connected, facts.self]);
+  const self = facts.voters.find((voter) => connected.has(voter));
+  const members = [...facts.members].map((one) => ({
+    ...one,
+    wasDemoted: one.peerId !== change.peer,
+  }));
+  const planned =
+    self && planVoters({ ...facts, self, connected, members, epochOf: () => facts.epoch });
+  return planned !== undefined && isSameSubject(planned, change);
+}
+
+function voterFacts({ roster, network }: Observed): VoterFacts {
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
   // A restored host abstains until it restarts, so its promotion must not raise the quorum.
   const raisesQuorum = majority(view.voters.length + 1) > majority(view.voters.length);
   const isEligible = (peer: PeerId): boolean =>
-    network.announcer.isReady(peer) &&
+    (peer === roster.self || network.announcer.isReady(peer)) &&
     !(raisesQuorum && peers.get(peer)?.announcement?.restored !== undefined);
-  return planVoters({
+  return {
     self: roster.self,
     voters: view.voters,
     members: [...view.members.values()].filter(({ peerId }) => isEligible(peerId)),
@@ -112,7 +136,7 @@ function nextChange({ roster, network }: VotersTaskDeps): Change | undefined {
     epoch: view.epoch,
     absentMs: (peer) => network.presence.absentMs(peer),
     maxVoters: chain.genesis.policy.maxVoters,
-  });
+  };
 }
 
 /** Returns whether the change was applied. */
@@ -126,7 +150,8 @@ async function propose(change: Change, deps: VotersTaskDeps, progress: Progress)
   } catch (thrown) {
     // The next check plans the change again if it is still needed.
     const { code, message } = toBzzzError(thrown);
-    log.info({ ...change, code, message }, 'failed to change the voters');
+    const level = code === 'APPROVAL_REQUIRED' ? 'debug' : 'info';
+    log[level]({ ...change, code, message }, 'failed to change the voters');
     return false;
   }
 }

@@ -17,6 +17,7 @@ import type {
   Rule,
 } from '../../net/diagnostics/types.ts';
 import { majority } from '../../roster/entry.ts';
+import { joinerRemedy } from '../../roster/pending-change.ts';
 import { advise } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
@@ -255,6 +256,8 @@ export const NETWORK_RULES: readonly Rule[] = [
     find(facts) {
       const { host, node } = facts;
       if (node?.standing !== 'stranger' || node.refusal !== undefined) return NONE;
+      if (node.needsApproval)
+        return advise('this host is waiting for approval', joinerRemedy(node.peerId));
       const known = host.entrances.map((bootstrapPeer) => reasonOf(bootstrapPeer));
       const text = `this host has not been admitted to the cluster yet: ${listOf(known)}`;
       const remedy = 'start the host that issued the invitation and run `bzzz doctor` on it';

@@ -16,6 +16,7 @@ import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { Note, Risk } from '../../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
+import type { PendingChangeView } from '../../schemas/schemas.ts';
 import { redactText } from '../../system/log/redact.ts';
 import { type ExpiryState, userExpiryText } from '../access-risks.ts';
 import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
@@ -55,6 +56,7 @@ type CaEvent = `ca.${CaProblem['kind']}`;
 export interface Notification {
   readonly event:
     | 'approval.pending'
+    | 'roster.pending'
     | 'host.down'
     | 'host.back'
     | 'test'
@@ -158,6 +160,27 @@ export function approvalNotification(
       deadline: one.deadline,
       hosts: one.hosts?.map((pair) => ({ old: host(pair.old), new: host(pair.new) })),
       meta: one.meta && redactText(one.meta),
+    })),
+  };
+}
+
+/** The command is the only markup, and its peer ID has been validated. */
+export function rosterNotification(changes: readonly PendingChangeView[]): Notification {
+  const lines = changes.slice(0, MAX_DESCRIBED).map(({ text, remedy }) =>
+    `${text}: ${remedy}`
+      .split('`')
+      .map((part, i) => (i % 2 === 0 ? inert(part) : part))
+      .join('`'),
+  );
+  return {
+    event: 'roster.pending',
+    text: lines.join('\n'),
+    count: changes.length,
+    requests: changes.slice(0, MAX_LISTED).map(({ change, host, approvedBy, waitingFor }) => ({
+      change,
+      host,
+      approvedBy,
+      waitingFor,
     })),
   };
 }

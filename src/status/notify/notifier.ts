@@ -25,8 +25,10 @@ import type { NotifyState } from '../../net/announcement.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { Node } from '../../node/node.ts';
 import { shortNameOf } from '../../roster/reference.ts';
+import type { PendingChangeView } from '../../schemas/schemas.ts';
 import { accessNotes, accessRisks, dueUsers, EXPIRY_STATES } from '../access-risks.ts';
 import { keysAtRisk } from '../key-risks.ts';
+import { pendingChangesOf } from '../member-views.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
 import { identityRisks, isIgnored, shownCaProblems } from '../risks.ts';
@@ -44,6 +46,7 @@ import {
   RISK_EVENTS,
   type RiskEvent,
   riskNotification,
+  rosterNotification,
   testNotification,
   tokenNotification,
   userNotification,
@@ -58,6 +61,9 @@ const RETAINED_MS = 3_600_000;
  * changes get longer, because replacing a host proposes one for each of its keys.
  */
 const BATCH = { quietMs: 200, changeQuietMs: 2_000, maxMs: 10_000, requests: 8_192 } as const;
+
+/** Hosts agree on an automatic change of voters within seconds. */
+const ROSTER_DELAY_MS = 6_000;
 
 /** Leaves time to finish setting up a CA, and for a host to catch up after a start. */
 const CA_DELAY_MS = 600_000;
@@ -222,6 +228,7 @@ class Notifier {
   readonly #url: string;
   readonly #webhook: Webhook;
   readonly #outages = new OutageTracker();
+  readonly #rosterChanges = new Debouncer();
   readonly #expiries = new ExpiryTracker();
   readonly #timer: Timer;
   readonly #cleanups: readonly Cancel[];
@@ -276,6 +283,28 @@ class Notifier {
       ownName(this.#node),
     );
     for (const notification of [...all, ...expiries]) this.#send(notification);
+    this.#checkRosterChanges();
+  }
+
+  /** The host that wants a change is the last choice as the sender, because it may be compromised. */
+  #checkRosterChanges(): void {
+    const pending = pendingChangesOf(this.#node);
+    const idOf = ({ change, host }: PendingChangeView): string => `${change} ${host?.peerId}`;
+    const nowMs = this.#node.deps.clock.now();
+    const { raised } = this.#rosterChanges.observe(
+      new Set(pending.map(idOf)),
+      nowMs,
+      ROSTER_DELAY_MS,
+    );
+    const due = pending.filter((one) => {
+      if (!raised.has(idOf(one))) return false;
+      const senders = this.#senders();
+      return (
+        (senders.find((peerId) => !one.approvedBy.includes(peerId)) ?? senders[0]) ===
+        this.#node.roster.self
+      );
+    });
+    if (due.length > 0) this.#send(rosterNotification(due));
   }
 
   #collect(request: PendingApproval): void {

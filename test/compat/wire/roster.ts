@@ -1,6 +1,7 @@
 /** Samples of membership: roster entries, invitations, joining and recovery. */
 
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { endorseRpc } from '../../../src/roster/endorsements.ts';
 import {
   assembleEntry,
   type Change,
@@ -89,6 +90,15 @@ export const topics: Record<string, Samples> = {
   'roster/invitation': {
     request: sample(bytes(16), encodeQuery, decodeQuery),
     response: sample('revoked', encodeReply, decodeReply),
+  },
+  'roster/endorse': {
+    request: coded(endorseRpc.request, {
+      v: 1,
+      prev: bytes(32),
+      change: { kind: 'promote', peer },
+      endorsements: [bytes(9)],
+    }),
+    response: coded(endorseRpc.response, { v: 1, endorsement: bytes(9) }),
   },
   'roster/recover': {
     request: coded(recoverRpc.request, {

@@ -1,0 +1,162 @@
+/**
+ * Operations with which operators harden a cluster, and approve changes of its members
+ * (roster/endorsement.ts).
+ * @module
+ */
+import { checkScope, type Grant, loginOf } from '../../auth/scope.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import type { Node } from '../../node/node.ts';
+import { epochOfChange } from '../../roster/chain.ts';
+import { peerOf, type Subject } from '../../roster/endorsement-rules.ts';
+import { rosterField } from '../../roster/fields.ts';
+import { resolveCurrentOrFormer } from '../../roster/reference.ts';
+import * as s from '../../schemas/schemas.ts';
+import { pendingChangesOf } from '../../status/member-views.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+import { checkConfirmed } from './roster-history.ts';
+
+/** A joining host repeats its request within 2 s, and an administrator asks all hosts at once. */
+const WAIT = { ms: 6_000, pollMs: 100 } as const;
+
+/**
+ * A user is valid on every host, and could approve for all of them. In a hardened cluster, that is
+ * allowed only for an administrator who could also change the access list alone.
+ * @throws UNAUTHORISED.
+ */
+export function checkOperator({ roster, accessLists }: Node, grant: Grant): void {
+  const login = loginOf(grant);
+  if (login === undefined || roster.view.hardenedAt === undefined) return;
+  if (login.user.admin && accessLists.current?.list.quorum === 1) return;
+  throw new BzzzError('UNAUTHORISED', 'a user cannot change the members of this cluster', {
+    why: 'the cluster is hardened, and its access list needs more than one administrator',
+    hint: 'run the command on two hosts, without a login',
+  });
+}
+
+/** Records an approval. @returns false if the change waits for another host. */
+export async function tryApprove({ endorsements }: Node, subject: Subject): Promise<boolean> {
+  try {
+    return (await endorsements.approve(subject)) !== undefined;
+  } catch (thrown) {
+    if (toBzzzError(thrown).code === 'APPROVAL_REQUIRED') return false;
+    throw thrown;
+  }
+}
+
+function stateOf(node: Node, subject: Subject): s.RosterApprovalResponse {
+  const { chain, view } = node.roster;
+  const epoch =
+    subject.kind === 'admit'
+      ? view.members.get(subject.peer)?.since
+      : epochOfChange(
+          chain,
+          subject.kind === 'harden'
+            ? subject
+            : { ...subject, kind: subject.kind, reason: 'removed' },
+        );
+  if (epoch !== undefined) return { state: 'done', epoch };
+  const pending = pendingChangesOf(node).find(
+    ({ change, host }) => change === subject.kind && host?.peerId === peerOf(subject),
+  );
+  return { state: 'waiting', ...(pending && { pending }) };
+}
+
+const resolveAny = ({ network: { names } }: Node, reference: string): PeerId =>
+  resolveCurrentOrFormer(names.list(), names.removed(), reference) as PeerId;
+
+/** A name or a prefix would not do, because a compromised host can create a peer with the same one. */
+function newPeerId(text: string): PeerId {
+  const { data } = rosterField.peerId.safeParse(text);
+  if (data !== undefined) return data;
+  throw new BzzzError('BAD_REQUEST', `"${text}" is not a full peer ID`, {
+    hint: 'copy the peer ID that `bzzz join` printed on the new host; to approve another change, run its own command, such as `bzzz roster remove HOST`',
+  });
+}
+
+const approveChange = operation({
+  summary: 'Approve a change of the members of a hardened cluster on behalf of this host',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
+  audit: { action: 'roster.approve', describe: (call) => ({ details: { ...call?.body } }) },
+  body: s.rosterApprovalRequest,
+  response: s.rosterApproval,
+  run: async ({ node }, { body: { change: kind, peer }, grant, signal }) => {
+    checkOperator(node, grant);
+    if (loginOf(grant) === undefined)
+      checkScope('owner', grant, 'approving a change of the members');
+    const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
+    const isDone = (): boolean => stateOf(node, subject).state === 'done';
+    if (node.roster.view.hardenedAt === undefined || !isDone()) await tryApprove(node, subject);
+    const { clock } = node.deps;
+    const end = clock.now() + WAIT.ms;
+    while (!isDone() && clock.now() < end && !signal.aborted) await pause(clock, WAIT.pollMs);
+    return stateOf(node, subject);
+  },
+});
+
+const withdrawApproval = operation({
+  summary: "Withdraw this host's approval of a change of the members",
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
+  audit: {
+    action: 'roster.deny',
+    describe: (call) => ({ details: { peer: call?.body.peer ?? '' } }),
+  },
+  body: s.rosterDenialRequest,
+  response: s.rosterDenial,
+  run: async ({ node }, { body: { peer } }) => {
+    const withdrawn = await node.endorsements.withdraw(
+      peer === undefined ? undefined : resolveAny(node, peer),
+    );
+    return { withdrawn: withdrawn.map(({ kind }) => kind) };
+  },
+});
+
+/** @throws CONFLICT. */
+function checkCanHarden({ accessLists, endorsements, network }: Node): void {
+  if (accessLists.current === undefined) {
+    throw new BzzzError('CONFLICT', 'a cluster without users cannot be hardened', {
+      why: 'its new keys will be guarded, so that only users can use them',
+      hint: 'run `bzzz access init` first',
+    });
+  }
+  const unready = endorsements.unreadyToHarden().map((peer) => network.names.reference(peer));
+  if (unready.length === 0) return;
+  throw new BzzzError('CONFLICT', `cannot harden the cluster without ${unready.join(', ')}`, {
+    why: 'every member must be online and run release 0.5 or later',
+    hint: 'start and upgrade these hosts, or remove them with `bzzz roster remove HOST`',
+  });
+}
+
+const harden = operation({
+  summary: 'Approve that, from now on, two hosts must approve each change of the members',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
+  audit: { action: 'roster.harden', describe: (call) => (call?.body.dryRun ? undefined : {}) },
+  body: s.hardenRequest,
+  response: s.rosterApproval,
+  run: async ({ node }, { body }) => {
+    checkConfirmed(node, body.confirm);
+    const subject = { kind: 'harden' } as const;
+    if (node.roster.view.hardenedAt === undefined) {
+      checkCanHarden(node);
+      if (!body.dryRun) await tryApprove(node, subject);
+    }
+    return stateOf(node, subject);
+  },
+});
+
+export const rosterApprovalRoutes = {
+  'POST /v1/roster/approve': { operation: approveChange },
+  'POST /v1/roster/deny': { operation: withdrawApproval },
+  'POST /v1/roster/harden': { operation: harden },
+} satisfies RouteTable;

@@ -1,0 +1,137 @@
+/**
+ * The commands of a hardened cluster: `harden`, `roster approve` and `roster deny`.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { PendingChangeView, RosterApprovalResponse } from '../../schemas/schemas.ts';
+import { allHosts, askAll } from '../terminal/all-hosts.ts';
+import { requireName } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields, table, visible } from '../terminal/text.ts';
+import { refuseLogin } from './replace.ts';
+
+type Kind = Exclude<PendingChangeView['change'], 'harden'>;
+
+export const pendingLine = ({ text, remedy }: PendingChangeView): string => `${text}: ${remedy}`;
+
+/**
+ * Approves a change on the local host. An administrator approves it on all hosts, and believes that
+ * it is done only if two of them say so.
+ */
+async function approveOnAll(
+  context: Context,
+  change: Kind,
+  peer: string,
+): Promise<RosterApprovalResponse> {
+  const client = await context.client({ waitForStart: true });
+  const clients = client.login ? await allHosts(context) : [client];
+  const responses = await askAll(context, clients, (one) =>
+    one.invoke('POST /v1/roster/approve', { json: { change, peer } }),
+  );
+  const results = responses.map(({ value }) => value);
+  const done = results.filter(({ state }) => state === 'done');
+  // Of two hosts, one may be the host that was removed.
+  const need = clients.length > 2 ? 2 : 1;
+  return (
+    (done.length >= need ? done[0] : results.find(({ state }) => state === 'waiting')) ?? {
+      state: 'waiting',
+    }
+  );
+}
+
+/**
+ * Removes, promotes or demotes a host as a logged-in administrator.
+ * @returns the epoch of the change.
+ * @throws APPROVAL_REQUIRED.
+ */
+export async function changeAsAdministrator(
+  context: Context,
+  change: Kind,
+  peer: string,
+): Promise<number> {
+  const { epoch } = await approveOnAll(context, change, peer);
+  if (epoch !== undefined) return epoch;
+  throw new BzzzError('APPROVAL_REQUIRED', 'two hosts have not confirmed the change yet', {
+    why: 'the hosts that responded keep your approval for a day',
+    hint: 'start the other hosts and repeat the command without --endpoint, or check `bzzz roster`',
+  });
+}
+
+export async function approve(context: Context, peer: string): Promise<void> {
+  const result = await approveOnAll(context, 'admit', peer);
+  const { epoch, pending } = result;
+  context.result(result, () =>
+    fields([epoch === undefined ? ['approved', peer] : ['admitted at epoch', epoch]]),
+  );
+  if (epoch !== undefined)
+    context.inform('next: run `bzzz access link` to print the link with which users log in');
+  else if (pending)
+    context.warn([
+      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
+    ]);
+  else
+    context.warn(['no host with this peer ID has asked to join; the approval is valid for a day']);
+}
+
+/** @param peer undefined withdraws the approval of hardening. */
+export async function deny(context: Context, peer: string | undefined): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const responses = await askAll(
+    context,
+    client.login ? await allHosts(context) : [client],
+    (one) => one.invoke('POST /v1/roster/deny', { json: peer === undefined ? {} : { peer } }),
+  );
+  const withdrawn = [...new Set(responses.flatMap(({ value }) => value.withdrawn))];
+  context.result({ withdrawn }, () => fields([['withdrawn', withdrawn.join(', ') || 'nothing']]));
+  if (withdrawn.length === 0)
+    context.inform(
+      'there was no approval to withdraw; to stop an invited host, run `bzzz invite revoke ID` on the inviting host',
+    );
+}
+
+const EFFECTS = `Once the cluster is hardened:
+- Two hosts, or one administrator, must approve every host that joins or is removed.
+- New keys and CAs are guarded, and a new TLS root has name constraints.
+- With a recovery list, snapshots and share rotation are on by default.
+- No host can run release 0.4 again.
+This cannot be undone. Continue only if you recognize every peer ID above.
+`;
+
+export async function harden(
+  context: Context,
+  options: { readonly yes?: string; readonly cancel?: boolean },
+): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  refuseLogin(client, 'hardening the cluster');
+  if (options.cancel) return deny(context, undefined);
+  const { cluster: confirm, members } = await client.invoke('GET /v1/roster');
+  let result = await client.invoke('POST /v1/roster/harden', { json: { confirm, dryRun: true } });
+  if (result.state === 'done') context.inform('the cluster is already hardened');
+  else {
+    const { yes } = options;
+    const rows = members.map(({ peerId, name = '', role }) => [peerId, name, role]);
+    if (yes === undefined || !(context.json || context.quiet))
+      context.io.err.write(`${table(['PEER', 'NAME', 'ROLE'], rows, 1_000)}\n${EFFECTS}`);
+    if (yes === undefined && !context.interactive) {
+      throw new BzzzError('BAD_USAGE', 'hardening requires confirmation', {
+        hint: `review the list, then repeat the command with --yes ${confirm}`,
+      });
+    }
+    await requireName(context, yes, { text: '', subject: 'cluster', names: [confirm] });
+    result = await client.invoke('POST /v1/roster/harden', { json: { confirm } });
+  }
+  const keys = await client.invoke('GET /v1/keys');
+  const unguarded = keys.flatMap(({ name, guard, status }) =>
+    guard || status === 'retired' ? [] : name,
+  );
+  const { state, epoch, pending } = result;
+  context.result({ ...result, unguarded }, () =>
+    fields([epoch === undefined ? ['state', state] : ['hardened at epoch', epoch]]),
+  );
+  if (pending) context.inform(pendingLine(pending));
+  if (unguarded.length > 0) {
+    context.warn([
+      `any one holder can still use these keys: ${visible(unguarded.join(', '))}; guard each with \`bzzz key rules NAME --guard\``,
+    ]);
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * Decides whether a host endorses a change of the roster (endorsement.ts). Pure. It relies only on
+ * what the host knows itself, because the one that asks may be compromised.
+ *
+ * | change          | a host endorses it if                                                       |
+ * | --------------- | --------------------------------------------------------------------------- |
+ * | harden          | its operator has approved it, and every member can read the entry           |
+ * | admit           | the peer signed the request, and the host invited it or its operator agreed |
+ * | remove          | its operator has approved it, or its own rollback excludes the peer         |
+ * | promote, demote | its operator has approved it, or it would plan that change as the leader    |
+ * | a placeholder   | it has rolled back its roster (exclusions.ts)                               |
+ * @module
+ */
+import type { Epoch, PeerId } from '../base/brands.ts';
+import { equalBytes } from '../base/bytes.ts';
+import { encode } from '../base/codec.ts';
+import { BzzzError } from '../base/errors.ts';
+import { type Chain, hashAt } from './chain.ts';
+import type { Proposal } from './endorsement.ts';
+import type { Change } from './entry.ts';
+import { blockedMembers } from './exclusions.ts';
+import type { TokenStatus } from './invitation-wire.ts';
+import { decideJoin } from './join-rules.ts';
+import type { JoinRequest } from './join-wire.ts';
+import { placeholderId } from './membership.ts';
+
+/** What an operator can approve. The peer's join request supplies the rest of an admission. */
+export type Subject =
+  | { readonly kind: 'harden' }
+  | { readonly kind: 'admit' | 'remove' | 'promote' | 'demote'; readonly peer: PeerId };
+
+/** An operator's approval, which is stored on that operator's host. */
+export interface Approval {
+  readonly subject: Subject;
+  /** The newest entry at the time of the approval. */
+  readonly epoch: Epoch;
+  readonly head: Uint8Array;
+  /** Unix time in ms. */
+  readonly expiresAt: number;
+}
+
+export const APPROVAL_MS = 24 * 3_600_000;
+
+export const peerOf = (subject: Subject | Change): PeerId | undefined =>
+  'peer' in subject ? subject.peer : undefined;
+
+export const isSameSubject = (a: Subject | Change, b: Subject | Change): boolean =>
+  a.kind === b.kind && peerOf(a) === peerOf(b);
+
+/**
+ * An approval ends with the next entry about its peer, or it could remove a host again that has
+ * rejoined since. A recovery or a rollback ends it too.
+ */
+export function isInForce(chain: Chain, approval: Approval, nowMs: number): boolean {
+  const { subject, epoch, head, expiresAt } = approval;
+  const known = hashAt(chain, epoch);
+  if (nowMs >= expiresAt || known === undefined || !equalBytes(known, head)) return false;
+  return chain.links.slice(epoch).every(
+    ({
+      entry: {
+        body: { change },
+      },
+    }) => {
+      if (change.kind === 'recover') return false;
+      // The leader may promote or demote a host while its removal waits.
+      if (subject.kind === 'remove' && change.kind !== 'remove') return true;
+      return peerOf(change) !== peerOf(subject);
+    },
+  );
+}
+
+export interface EndorserFacts {
+  readonly self: PeerId;
+  readonly chain: Chain;
+  /** Unix time in ms. */
+  readonly nowMs: number;
+  readonly approvals: readonly Approval[];
+  /** The request of the peer to admit, whose signatures have been verified. */
+  readonly join?: JoinRequest | undefined;
+  /** The status of that request's invitation in this host's own records. */
+  readonly tokenStatus?: TokenStatus | undefined;
+  /** Whether this host would promote or demote that peer if it were the leader. */
+  readonly wouldPlan: (change: Change) => boolean;
+  /** Whether every member is known to support hardening. */
+  readonly canHarden: () => boolean;
+}
+
+/** Whether the join request asks for exactly this admission, with a usable invitation. */
+export function isRequested(
+  { change, invitationId }: Proposal,
+  {
+    chain,
+    join,
+    nowMs,
+    tokenStatus = 'issued',
+  }: Pick<EndorserFacts, 'chain' | 'join' | 'nowMs' | 'tokenStatus'>,
+): boolean {
+  if (join === undefined) return false;
+  try {
+    const decision = decideJoin(chain, join, { nowMs, tokenStatus });
+    return (
+      decision.kind === 'change' &&
+      equalBytes(
+        encode([decision.change, decision.invitationId]),
+        encode([change, invitationId ?? null]),
+      )
+    );
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) return false;
+    throw thrown;
+  }
+}
+
+const isPlaceholder = ({ change, invitationId }: Proposal): boolean =>
+  change.kind === 'admit' &&
+  change.role === 'observer' &&
+  invitationId !== undefined &&
+  equalBytes(invitationId, placeholderId(change.peer));
+
+export function mayEndorse(proposal: Proposal, facts: EndorserFacts): boolean {
+  const { self, chain, nowMs, approvals, join } = facts;
+  const { change, prev } = proposal;
+  if (!equalBytes(prev, chain.view.head) || chain.abandoned !== undefined) return false;
+  const isApproved = approvals.some(
+    (one) => isSameSubject(one.subject, change) && isInForce(chain, one, nowMs),
+  );
+  switch (change.kind) {
+    case 'harden':
+      return isApproved && facts.canHarden();
+    case 'admit': {
+      if (isPlaceholder(proposal)) return chain.rollback !== undefined;
+      const isInviter = join?.issuer === self && facts.tokenStatus !== undefined;
+      return (isInviter || isApproved) && isRequested(proposal, facts);
+    }
+    case 'remove':
+      // A host that leaves sends its endorsement with its request.
+      if (change.reason === 'left') return false;
+      return (
+        isApproved ||
+        blockedMembers(chain.membership, chain.rollback).some(
+          ({ peerId }) => peerId === change.peer,
+        )
+      );
+    case 'promote':
+    case 'demote':
+      return isApproved || facts.wouldPlan(change);
+    case 'recover':
+      return false;
+  }
+}

@@ -1,0 +1,416 @@
+/**
+ * Collects and gives the endorsements of a hardened cluster (endorsement.ts), and stores the
+ * approvals of this host's operator.
+ *
+ * The host that proposes a change asks the endorsers first. It then tells all members what it has
+ * collected, so that they can report a change that waits. While its operator's approval is in force,
+ * a host proposes that change repeatedly. Nothing is queued at the leader, where a waiting change
+ * would block all others.
+ * @module
+ */
+import { z } from 'zod';
+import type { Epoch, PeerId } from '../base/brands.ts';
+import { equalBytes } from '../base/bytes.ts';
+import { field, wireObject } from '../base/codec.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
+import { CHECK_DISK } from '../base/hints.ts';
+import type { Cancel, Direct, Env, KeyValue, Signer } from '../base/ports.ts';
+import { messageCodec, rpc } from '../base/rpc.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
+import type { TagSupport } from '../base/tags.ts';
+import { Task, Timer } from '../base/task.ts';
+import {
+  needsEndorsements,
+  openEndorsement,
+  type Proposal,
+  quorumFor,
+  signEndorsement,
+} from './endorsement.ts';
+import {
+  APPROVAL_MS,
+  type Approval,
+  isInForce,
+  isRequested,
+  isSameSubject,
+  mayEndorse,
+  peerOf,
+  type Subject,
+} from './endorsement-rules.ts';
+import {
+  type Change,
+  changeSchema,
+  endorsementSchema,
+  endorsementsSchema,
+  majority,
+} from './entry.ts';
+import { rosterField } from './fields.ts';
+import type { InvitationStore } from './invitation-store.ts';
+import { decodeMembershipRequest, type JoinRequest } from './join-wire.ts';
+import { checkChange } from './membership.ts';
+import { approvalRequired, type PendingChange } from './pending-change.ts';
+import type { Evidence, RosterService } from './service.ts';
+
+const MESSAGE_BYTES = 16_384;
+
+const requestSchema = wireObject({
+  v: z.literal(1),
+  prev: rosterField.hash,
+  change: changeSchema,
+  invitationId: rosterField.invitationId.exactOptional(),
+  join: field.bytesUpTo(MESSAGE_BYTES / 2).exactOptional(),
+  endorsements: endorsementsSchema.exactOptional(),
+});
+
+interface Request extends Proposal {
+  readonly v: 1;
+  /** The request of the peer to admit. */
+  readonly join?: Uint8Array;
+  /** Those that the sender has collected. */
+  readonly endorsements?: readonly Uint8Array[];
+}
+
+export const endorseRpc = rpc(
+  'roster/endorse',
+  messageCodec<Request>('endorsement request', requestSchema, MESSAGE_BYTES),
+  messageCodec<{ readonly v: 1; readonly endorsement: Uint8Array | null }>(
+    'endorsement response',
+    wireObject({ v: z.literal(1), endorsement: endorsementSchema.nullable() }),
+    1_024,
+  ),
+);
+
+const MAX_APPROVALS = 64;
+const APPROVALS_KEY = 'approvals';
+const approvalsCodec = messageCodec<readonly Approval[]>(
+  'roster approvals',
+  z.array(
+    z.object({
+      subject: z.union([
+        z.object({ kind: z.literal('harden') }),
+        z.object({ kind: z.enum(['admit', 'remove', 'promote', 'demote']), peer: field.peerId }),
+      ]),
+      epoch: field.epoch,
+      head: rosterField.hash,
+      expiresAt: rosterField.wallMs,
+    }),
+  ),
+  MAX_APPROVALS * 256,
+);
+
+/** A joining host waits for 8 s in all, and the request may have been forwarded. */
+const ASK_MS = 3_000;
+/** How often an approved change is proposed. */
+const PROPOSE_MS = 10_000;
+/** A waiting change is forgotten unless its proposer repeats it within this time. */
+const PENDING_MS = 45_000;
+/** The most waiting changes that one endorser can cause. An invitation has up to 32 tickets. */
+const MAX_PENDING = 40;
+/** An honest leader has this long to commit its own removal, and is then ignored for a while. */
+const OUST_MS = { after: 2_000, until: 32_000 };
+
+export interface EndorsementsDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly roster: RosterService;
+  readonly invitations: Pick<InvitationStore, 'statusOf'>;
+  readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
+  readonly tags: TagSupport;
+  readonly signer: Signer;
+  /** A namespace dedicated to approvals. */
+  readonly store: KeyValue;
+  /** Whether this host would make that change of voters if it were the leader. */
+  readonly wouldPlan: (change: Change) => boolean;
+  readonly wakeElection: () => void;
+}
+
+/** A waiting change, with the roster's head and the time when this host last heard of it. */
+type Noted = PendingChange & { readonly prev: Uint8Array; readonly at: number };
+
+export class Endorsements {
+  readonly #deps: EndorsementsDeps;
+  readonly #writes = new SerialQueue();
+  readonly #task: Task;
+  readonly #oustTimer: Timer;
+  #approvals: readonly Approval[] = [];
+  #pending: readonly Noted[] = [];
+  #ousted: { readonly peer: PeerId; readonly prev: Uint8Array; readonly at: number } | undefined;
+  #unsubscribe: Cancel | undefined;
+
+  /** Registers the handler, so create it before the network starts. */
+  constructor(deps: EndorsementsDeps) {
+    this.#deps = deps;
+    this.#oustTimer = new Timer(deps.clock);
+    this.#task = new Task(deps.clock, async ({ wait }) => {
+      while (await wait((await this.#proposeApproved()) ? PROPOSE_MS : undefined));
+    });
+    deps.roster.useCollector((proposal, evidence) => this.#collect(proposal, evidence));
+    endorseRpc.handle(deps.direct, async (_from, request) => ({
+      v: 1 as const,
+      endorsement: (await this.#serve(request)) ?? null,
+    }));
+  }
+
+  async start(): Promise<void> {
+    const { store, roster, log } = this.#deps;
+    const stored = await store.get(APPROVALS_KEY);
+    try {
+      if (stored !== undefined) this.#approvals = approvalsCodec.decode(stored);
+    } catch (thrown) {
+      log.warn(
+        { error: errorText(thrown), hint: CHECK_DISK },
+        'skipped corrupt approvals of membership changes',
+      );
+    }
+    this.#unsubscribe = roster.onChange(() => this.#task.wake());
+    this.#task.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#unsubscribe?.();
+    this.#oustTimer.clear();
+    await this.#task.stop();
+  }
+
+  /** The changes that an endorser wants, and that wait for a second one. */
+  pending(): readonly Noted[] {
+    const { roster, clock } = this.#deps;
+    return this.#pending.filter(
+      ({ prev, at }) => equalBytes(prev, roster.view.head) && clock.now() - at < PENDING_MS,
+    );
+  }
+
+  /** The members that are not known to support hardening, because they are offline or too old. */
+  unreadyToHarden(): readonly PeerId[] {
+    const { roster, tags } = this.#deps;
+    return [...roster.view.members.keys()].filter(
+      (peer) => tags.support(peer, 'harden/1') !== 'yes',
+    );
+  }
+
+  /**
+   * Records the operator's approval and proposes the change, except for an admission, which the
+   * joining host requests. The approval lasts for a day.
+   * @returns the epoch of the change, or undefined for an admission.
+   * @throws APPROVAL_REQUIRED if it waits for another host; the errors of `RosterService.propose`.
+   */
+  async approve(subject: Subject): Promise<Epoch | undefined> {
+    const { roster, clock } = this.#deps;
+    const { membership, genesis, view } = roster.chain;
+    const change = changeOf(subject);
+    checkChange(membership, genesis.policy, change, undefined);
+    if (!needsEndorsements(view, change)) {
+      throw new BzzzError('CONFLICT', 'the cluster is not hardened, so changes need no approval', {
+        hint: 'run `bzzz roster` to list the members, or `bzzz harden` to require approvals',
+      });
+    }
+    const { endorsers } = quorumFor(membership, change);
+    if (!endorsers.includes(roster.self)) {
+      throw new BzzzError('REFUSED_BY_POLICY', 'this host cannot approve changes of the members', {
+        why: 'it is not a persistent member, or the last roster recovery did not name it',
+        hint: `run the command on one of ${endorsers.join(', ')}`,
+      });
+    }
+    const approval = {
+      subject,
+      epoch: view.epoch,
+      head: view.head,
+      expiresAt: clock.wallMs() + APPROVAL_MS,
+    };
+    await this.#update((all) => [
+      ...all.filter((one) => !isSameSubject(one.subject, subject)),
+      approval,
+    ]);
+    if (subject.kind === 'admit') return undefined;
+    try {
+      return (await roster.propose(change)).body.epoch;
+    } finally {
+      this.#task.wake();
+    }
+  }
+
+  /**
+   * Deletes the operator's approvals for a peer, or for hardening.
+   * @returns what they had approved.
+   */
+  async withdraw(peer: PeerId | undefined): Promise<readonly Subject[]> {
+    const withdrawn = this.#inForce().filter(({ subject }) => peerOf(subject) === peer);
+    await this.#update((all) => all.filter((one) => !withdrawn.includes(one)));
+    const { self } = this.#deps.roster;
+    this.#pending = this.#pending.filter(
+      ({ change, endorsedBy }) => peerOf(change) !== peer || !endorsedBy.includes(self),
+    );
+    return withdrawn.map(({ subject }) => subject);
+  }
+
+  /**
+   * Whether the election must ignore a voter. A compromised leader would otherwise never propose its
+   * own removal. This applies only while the other voters can elect a leader without it.
+   */
+  isOusted(voter: PeerId): boolean {
+    const { roster, direct, clock } = this.#deps;
+    const ousted = this.#ousted;
+    if (ousted?.peer !== voter || !equalBytes(ousted.prev, roster.view.head)) return false;
+    const ageMs = clock.now() - ousted.at;
+    const { voters } = roster.view;
+    const others = [roster.self, ...direct.connected()].filter(
+      (peer) => peer !== voter && voters.includes(peer),
+    );
+    return (
+      ageMs >= OUST_MS.after && ageMs < OUST_MS.until && others.length >= majority(voters.length)
+    );
+  }
+
+  #inForce(): readonly Approval[] {
+    const { roster, clock } = this.#deps;
+    return this.#approvals.filter((one) => isInForce(roster.chain, one, clock.wallMs()));
+  }
+
+  #update(edit: (all: readonly Approval[]) => readonly Approval[]): Promise<void> {
+    return this.#writes.run(async () => {
+      const next = edit(this.#inForce());
+      if (next.length > MAX_APPROVALS) {
+        throw new BzzzError('BUSY', `this host already has ${MAX_APPROVALS} open approvals`, {
+          hint: 'withdraw some with `bzzz roster deny HOST`, or wait until they expire after a day',
+        });
+      }
+      await this.#deps.store.put(APPROVALS_KEY, approvalsCodec.encode(next), { sync: true });
+      this.#approvals = next;
+    });
+  }
+
+  /** @returns whether there was a change to propose. */
+  async #proposeApproved(): Promise<boolean> {
+    const { roster, log } = this.#deps;
+    const subjects = this.#inForce().flatMap(({ subject }) =>
+      subject.kind === 'admit' ? [] : subject,
+    );
+    for (const subject of subjects) {
+      await roster.propose(changeOf(subject)).catch((thrown: unknown) => {
+        log.debug(
+          { ...subject, error: errorText(thrown) },
+          'an approved membership change is still waiting',
+        );
+      });
+    }
+    return subjects.length > 0;
+  }
+
+  /** @throws APPROVAL_REQUIRED. */
+  async #collect(proposal: Proposal, evidence: Evidence): Promise<readonly Uint8Array[]> {
+    const { roster, direct, tags, log } = this.#deps;
+    const { membership, view } = roster.chain;
+    const { prev, change, invitationId } = proposal;
+    const { endorsers, need } = quorumFor(membership, change);
+    const request: Request = {
+      v: 1,
+      prev,
+      change,
+      ...(invitationId && { invitationId }),
+      ...(evidence.request && { join: evidence.request }),
+    };
+    const signed = new Map<PeerId, Uint8Array>();
+    const enough = Promise.withResolvers<void>();
+    const add = (endorsement: Uint8Array | null | undefined): void => {
+      if (!endorsement || signed.size >= need) return;
+      const signer = openEndorsement(view.clusterId, proposal, endorsement);
+      if (endorsers.includes(signer)) signed.set(signer, endorsement);
+      if (signed.size >= need) enough.resolve();
+    };
+    const ask = (peer: PeerId, body: Request): Promise<void> =>
+      endorseRpc
+        .call(direct, peer, body, ASK_MS)
+        .then(({ endorsement }) => add(endorsement))
+        .catch((thrown) =>
+          log.debug({ peer, error: errorText(thrown) }, 'failed to get an endorsement'),
+        );
+    add(evidence.endorsement);
+    add(await this.#serve(request));
+    const peers = direct
+      .connected()
+      .filter((peer) => view.hardenedAt !== undefined || tags.supports(peer, 'harden/1'));
+    const asked = signed.size >= need ? [] : peers.filter((peer) => endorsers.includes(peer));
+    await Promise.race([enough.promise, Promise.all(asked.map((peer) => ask(peer, request)))]);
+    const [endorsedBy, endorsements] = [[...signed.keys()], [...signed.values()]];
+    const isComplete = endorsements.length >= need;
+    if (endorsements.length > 0 && (!isComplete || dismisses(change))) {
+      await this.#serve({ ...request, endorsements });
+      for (const peer of peers) void ask(peer, { ...request, endorsements });
+    }
+    if (isComplete) return endorsements;
+    const waitingFor = endorsers.filter((peer) => !endorsedBy.includes(peer));
+    throw approvalRequired({ change, endorsedBy, waitingFor });
+  }
+
+  /**
+   * Notes the endorsements in a request, and returns this host's own if it has a reason to give one.
+   * @throws BAD_MESSAGE; the errors of an invalid join request.
+   */
+  async #serve(request: Request): Promise<Uint8Array | undefined> {
+    const { roster, invitations, signer, clock, wouldPlan } = this.#deps;
+    const join = this.#joinOf(request);
+    const tokenStatus =
+      join?.issuer === roster.self ? await invitations.statusOf(join.token.id) : undefined;
+    const { chain, self } = roster;
+    const { view, membership } = chain;
+    if (!needsEndorsements(view, request.change) || !equalBytes(request.prev, view.head))
+      return undefined;
+    const nowMs = clock.wallMs();
+    if (request.change.kind !== 'admit' || isRequested(request, { chain, join, nowMs }))
+      this.#note(request);
+    const canHarden = (): boolean => this.unreadyToHarden().length === 0;
+    const facts = {
+      self,
+      chain,
+      nowMs,
+      approvals: this.#approvals,
+      join,
+      tokenStatus,
+      wouldPlan,
+      canHarden,
+    };
+    const isEndorser = quorumFor(membership, request.change).endorsers.includes(self);
+    return isEndorser && mayEndorse(request, facts)
+      ? signEndorsement(view.clusterId, signer, request)
+      : undefined;
+  }
+
+  #joinOf({ join }: Request): JoinRequest | undefined {
+    const request = join && decodeMembershipRequest(this.#deps.roster.view.clusterId, join);
+    return request?.kind === 'join' ? request : undefined;
+  }
+
+  #note(request: Request): void {
+    const { roster, clock, wakeElection } = this.#deps;
+    const { membership, view } = roster.chain;
+    const { change, prev, endorsements = [] } = request;
+    const { endorsers, need } = quorumFor(membership, change);
+    const signers = endorsements.map((one) => openEndorsement(view.clusterId, request, one));
+    const endorsedBy = endorsers.filter((peer) => signers.includes(peer));
+    const [first] = endorsedBy;
+    if (first === undefined) return;
+    const at = clock.now();
+    const others = this.pending().filter((one) => !isSameSubject(one.change, change));
+    this.#pending = others;
+    if (endorsedBy.length < need) {
+      if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
+      const waitingFor = endorsers.filter((peer) => peer !== first);
+      this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];
+    } else if (dismisses(change)) {
+      const old = this.#ousted;
+      if (old && equalBytes(old.prev, prev) && at - old.at < OUST_MS.until) return;
+      this.#ousted = { peer: change.peer, prev, at };
+      this.#oustTimer.set(OUST_MS.after, () => {
+        if (this.isOusted(change.peer)) wakeElection();
+      });
+    }
+  }
+}
+
+const dismisses = (change: Change): change is Extract<Change, { kind: 'remove' | 'demote' }> =>
+  change.kind === 'demote' || (change.kind === 'remove' && change.reason === 'removed');
+
+/** For an admission, this is only good for checking that the peer can be admitted. */
+function changeOf(subject: Subject): Change {
+  if (subject.kind === 'harden') return subject;
+  const { kind, peer } = subject;
+  if (kind === 'admit') return { kind, peer, role: 'persistent', noVoter: false };
+  return kind === 'remove' ? { kind, peer, reason: 'removed' } : { kind, peer };
+}

@@ -1,0 +1,72 @@
+/**
+ * Describes a change of the roster that waits for an operator's approval in a hardened cluster. Pure.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { Change } from './entry.ts';
+
+export interface PendingChange {
+  readonly change: Change;
+  readonly endorsedBy: readonly PeerId[];
+  /** The endorsers that could supply the missing endorsement. */
+  readonly waitingFor: readonly PeerId[];
+}
+
+type NameLookup = (peer: PeerId) => string;
+
+const NOUNS = {
+  admit: 'admission',
+  remove: 'removal',
+  promote: 'promotion',
+  demote: 'demotion',
+} as const;
+
+/** The command with which an operator approves a change. It has the peer ID, since names can repeat. */
+export function approvalCommand(change: Change): string {
+  if (!('peer' in change)) return 'sudo bzzz harden';
+  return `sudo bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
+}
+
+/** Returns the problem and its remedy, each as a sentence without a period. */
+export function pendingText(
+  { change, endorsedBy, waitingFor }: PendingChange,
+  nameOf: NameLookup = String,
+): { readonly text: string; readonly remedy: string } {
+  const subject = 'peer' in change ? change.peer : undefined;
+  const what =
+    'peer' in change
+      ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? (change.name ?? 'a new host') : nameOf(change.peer)}`
+      : 'hardening the cluster';
+  const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
+  const others = waitingFor.filter((peer) => peer !== subject);
+  const hosts = (others.length > 0 ? others : waitingFor).map(nameOf).sort();
+  const run = `run \`${approvalCommand(change)}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
+  // A compromised host can ask for anything, and can give a host of its own any name.
+  const condition =
+    change.kind === 'admit'
+      ? 'if `bzzz join` printed this peer ID on your new host'
+      : 'if you agree';
+  const [survivor] = endorsedBy;
+  const lost =
+    others.length === 0 && survivor !== undefined
+      ? `; if that host is lost or compromised, first run \`sudo bzzz roster recover --voters ${nameOf(survivor)}\``
+      : '';
+  return { text: `${what}${by} is waiting for approval`, remedy: `${condition}, ${run}${lost}` };
+}
+
+export function approvalRequired(pending: PendingChange): BzzzError {
+  const { text, remedy } = pendingText(pending);
+  return new BzzzError('APPROVAL_REQUIRED', text, {
+    why: 'in a hardened cluster, two hosts must approve each change of the members within a day',
+    hint: remedy,
+    details: { waitingFor: pending.waitingFor },
+  });
+}
+
+/** The remedy for the joining host. It uses no text from a member, which could name another peer ID. */
+export const joinerRemedy = (self: string): string =>
+  `run \`sudo bzzz roster approve ${self}\` on a member other than the inviting host`;
+
+export const joinerText = (self: string): string =>
+  `this host is waiting for approval: ${joinerRemedy(self)}`;

@@ -1,0 +1,239 @@
+/** Hardened clusters with real daemons. The tests of each cluster build on each other. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { COMPAT_DIR } from '../../scripts/release/recordings.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
+import type { RosterResponse } from '../../src/schemas/schemas.ts';
+import { testArchive } from '../support/archive-checks.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { patchedLaunchOptions } from '../support/patched-daemon.ts';
+import { protect } from '../support/recovery.ts';
+import { Users } from '../support/users.ts';
+import { type Receiver, startReceiver } from '../support/webhook-receiver.ts';
+
+const rosterOf = (node: TestNode) => node.get<RosterResponse>('/v1/roster');
+const namesOn = async (node: TestNode, only = (_: RosterResponse['members'][number]) => true) =>
+  (await rosterOf(node)).members
+    .filter(only)
+    .map(({ name }) => name)
+    .sort()
+    .join();
+const hasVoters = (node: TestNode, names: string) =>
+  until(
+    `the voters are ${names}`,
+    async () => (await namesOn(node, ({ voter }) => voter)) === names,
+  );
+const hasWarning = (node: TestNode, text: string) =>
+  until(`${node.name} warns: ${text}`, async () =>
+    (await node.get<{ warnings: string[] }>('/v1/status')).warnings.some((one) =>
+      one.includes(text),
+    ),
+  );
+
+/** Starts a host with an invitation, without waiting for its admission. */
+async function knock(
+  cluster: Cluster,
+  inviter: TestNode,
+  env: NodeJS.ProcessEnv = {},
+): Promise<TestNode> {
+  const { invitation } = await inviter.json<{ invitation: string }>(['invite']);
+  const node = await cluster.create();
+  node.peerId = (await node.json<{ peerId: string }>(['join', invitation])).peerId;
+  if (env.CHANGE) node.program = join(import.meta.dirname, '../support/patched-daemon.ts');
+  node.spawn(env);
+  return node;
+}
+
+async function admit(
+  cluster: Cluster,
+  inviter: TestNode,
+  approver: Pick<TestNode, 'json'>,
+  env = {},
+): Promise<TestNode> {
+  const node = await knock(cluster, inviter, env);
+  await approver.json(['roster', 'approve', node.peerId]);
+  await node.ready();
+  return node;
+}
+
+async function expectWaiting(node: TestNode, ...words: string[]): Promise<string> {
+  const { code, stderr } = await node.cli(words);
+  expect({ code, stderr }).toMatchObject({
+    code: 7,
+    stderr: expect.stringContaining('APPROVAL_REQUIRED'),
+  });
+  return stderr;
+}
+
+describe('a cluster that is hardened from the start', () => {
+  let cluster: Cluster;
+  let users: Users;
+  let receiver: Receiver;
+  let [a, b, m, spare] = [] as unknown as [TestNode, TestNode, TestNode, TestNode];
+  let trigger: string;
+
+  beforeAll(async () => {
+    receiver = await startReceiver();
+    const patched = await patchedLaunchOptions();
+    cluster = await Cluster.start(1, { BZZZ_NOTIFY_URL: receiver.url }, (i) =>
+      i === 2 ? patched : undefined,
+    );
+    a = cluster.founder;
+    trigger = join(cluster.home, 'compromised');
+  });
+  afterAll(async () => {
+    await cluster?.stop();
+    receiver?.close();
+  });
+
+  it('needs users, and then admits its second host as usual', async () => {
+    expect((await a.cli(['harden', '--yes', 'lab'])).stderr).toContain('bzzz access init');
+    await Users.init(cluster);
+    expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'done', epoch: 1 });
+    b = await cluster.add();
+    expect(readFileSync(join(b.dataDir, 'format'), 'utf8')).toBe('bzzz-data 4\n');
+  });
+
+  it('tells everyone how to approve the third host, and then has three voters', async () => {
+    const CHANGE = join(import.meta.dirname, '../support/faulty/lone-endorser.ts');
+    m = await knock(cluster, a, { CHANGE, COMPROMISED: trigger });
+    const command = `sudo bzzz roster approve ${m.peerId}`;
+    for (const node of [a, b, m]) await hasWarning(node, command);
+    await until('the webhook', async () =>
+      receiver.bodies.some(({ text }) => text.includes(`${command}\` on n2`)),
+    );
+    expect(await a.json(['roster', 'approve', m.peerId])).toMatchObject({ state: 'waiting' });
+    expect((await b.cli(['roster', 'approve', 'n3'])).stderr).toContain('not a full peer ID');
+    await b.json(['roster', 'approve', m.peerId]);
+    await hasVoters(a, 'n1,n2,n3');
+    await cluster.meshed();
+  });
+
+  it('lets one administrator add a host and change the voters', async () => {
+    users = await Users.init(cluster);
+    await users.admin.json(['key', 'create', 'release']);
+    spare = await admit(cluster, a, users.admin);
+    await cluster.meshed();
+    await users.admin.json(['roster', 'promote', 'n4']);
+    await users.admin.json(['roster', 'demote', 'n4']);
+    await hasVoters(b, 'n1,n2,n3');
+  });
+
+  it('lets a compromised leader change no member and use no key', async () => {
+    const { epoch } = await rosterOf(a);
+    const refusals = async () => (await a.log()).split('required endorsements').length;
+    async function attempt(attack: () => Promise<unknown>): Promise<void> {
+      // A new term ends the leader's earlier attempt.
+      for (const leader of [b, m]) {
+        await until(`${leader.name} leads`, async () => {
+          await b.cli(['leader', 'transfer', leader.name, '--force']);
+          return (await a.get<{ peerId: string }>('/v1/leader')).peerId === leader.peerId;
+        });
+      }
+      writeFileSync(trigger, '');
+      const before = await refusals();
+      await attack();
+      await until('a voter refuses the entry', async () => (await refusals()) > before);
+      expect((await rosterOf(a)).epoch).toBe(epoch);
+    }
+    for (const [verb, host] of [
+      ['remove', 'n1'],
+      ['promote', 'n4'],
+      ['demote', 'n2'],
+    ] as const) {
+      await attempt(() => m.cli(['roster', verb, host]));
+      await m.json(['roster', 'deny', host]);
+    }
+    let own: TestNode | undefined;
+    await attempt(async () => {
+      own = await knock(cluster, m);
+    });
+    await own?.kill();
+    const signed = await m.cli(['sign', 'release', '--message', 'forged']);
+    expect(signed).toMatchObject({ code: 7, stderr: expect.stringMatching(/n[12]/) });
+  }, 600_000);
+
+  it('lets the other two operators replace that leader, which commits nothing', async () => {
+    expect((await a.get<{ peerId: string }>('/v1/leader')).peerId).toBe(m.peerId);
+    await a.json(['roster', 'replace', 'n3', 'n4', '--yes', 'n3', '--no-wait']);
+    expect(await namesOn(a)).toBe('n1,n2,n3,n4');
+    await hasWarning(b, `sudo bzzz roster remove ${m.peerId}`);
+    await b.json(['roster', 'replace', 'n3', 'n4', '--yes', 'n3']);
+    await hasVoters(a, 'n1,n2,n4');
+    await m.kill();
+    rmSync(trigger);
+    const history = await a.get<{ change: string }[]>('/v1/roster/history');
+    expect(history.map(({ change }) => change)).not.toContain('recover');
+    const { parties } = await spare.get<KeyView>('/v1/keys/release');
+    expect(parties.map(({ peerId }) => peerId).sort()).toEqual(
+      [a, b, spare].map(({ peerId }) => peerId).sort(),
+    );
+  });
+
+  it('lets a host leave, and the survivor of two continue alone', async () => {
+    await spare.json(['leave']);
+    await spare.kill();
+    await until('the host has left', async () => (await namesOn(a)) === 'n1,n2');
+    await b.kill();
+    expect(await expectWaiting(a, 'roster', 'remove', 'n2')).toContain('roster recover --voters');
+    await a.json(['roster', 'recover', '--voters', 'n1', '--yes', 'lab']);
+    await hasWarning(a, 'can change the members alone');
+    await a.json(['roster', 'remove', 'n2']);
+    await cluster.add();
+  });
+});
+
+describe('an ordinary cluster', () => {
+  let cluster: Cluster;
+  afterAll(() => cluster?.stop());
+
+  it('is hardened by two owners, and continues from a snapshot', async () => {
+    cluster = await Cluster.start(3);
+    const live = [...cluster.nodes];
+    const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    const recoveryKeys = await protect(cluster);
+    await Users.init(cluster);
+    await a.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
+    await c.kill('SIGTERM');
+    await until('the refusal', async () =>
+      (await a.cli(['harden', '--yes', 'lab'])).stderr.includes('without n3'),
+    );
+    await c.start();
+    await cluster.meshed();
+    expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({
+      state: 'waiting',
+      unguarded: ['release'],
+    });
+    expect(await b.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'done' });
+    await until('the entry', async () => (await rosterOf(a)).hardened);
+    const snapshot = join(cluster.home, 'lab.snap');
+    await a.json(['snapshot', 'save', snapshot]);
+    await Promise.all(live.map((node) => node.kill()));
+
+    const copies = [await cluster.create(), await cluster.create()] as const;
+    for (const [i, copy] of copies.entries()) {
+      const { name } = cluster.node(i);
+      copy.setEnv({
+        BZZZ_NODE_NAME: name,
+        BZZZ_DHT_BOOTSTRAP_NODES: `127.0.0.1:${copies[0].port}`,
+      });
+      const options = ['-i', `${recoveryKeys.get(name)}`, '--hosts', 'n1,n2', '--yes', 'lab'];
+      await copy.json(['snapshot', 'restore', snapshot, ...options]);
+    }
+    await Promise.all(copies.map((copy) => copy.start()));
+    const [first, second] = copies;
+    for (const copy of copies) await hasVoters(copy, 'n1,n2');
+    expect((await rosterOf(first)).hardened).toBe(true);
+    // The restored hosts vote again after a restart.
+    await Promise.all(copies.map(async (copy) => copy.kill('SIGTERM').then(() => copy.start())));
+    const added = await admit(cluster, first, second);
+    await until('the new host is a member', async () =>
+      (await namesOn(first)).includes(added.name),
+    );
+  }, 600_000);
+});
+
+describe('the users, keys and CAs of release 0.4.0, after hardening', () => {
+  testArchive(join(COMPAT_DIR, 'data-deb4b5b4-users.tar.gz'), { hardens: true });
+});

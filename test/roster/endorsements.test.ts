@@ -1,0 +1,283 @@
+/** The rule of hardened clusters, on real roster services that share a voter who signs anything. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import type { DirectHandler, Signer } from '../../src/base/ports.ts';
+import { type Chain, extendChain } from '../../src/roster/chain.ts';
+import { endorsersOf, signEndorsement } from '../../src/roster/endorsement.ts';
+import { APPROVAL_MS } from '../../src/roster/endorsement-rules.ts';
+import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
+import type { Change } from '../../src/roster/entry.ts';
+import { encodeJoin } from '../../src/roster/join-wire.ts';
+import { placeholderId } from '../../src/roster/membership.ts';
+import { pendingText } from '../../src/roster/pending-change.ts';
+import { RosterService } from '../../src/roster/service.ts';
+import { issueTickets } from '../../src/roster/tickets.ts';
+import { memoryKeyValue, quietLogger, testClock } from '../support/world.ts';
+import {
+  ada,
+  admit,
+  ben,
+  bytesOf,
+  chainWith,
+  codeOf,
+  cyd,
+  demote,
+  dov,
+  entryAfter,
+  eve,
+  fay,
+  promote,
+  recoveryAfter,
+  refusalOf,
+  remove,
+} from './support.ts';
+
+const HARDEN = { kind: 'harden' } as const;
+const ORDINARY = chainWith([
+  admit(ben),
+  admit(cyd),
+  admit(dov, { role: 'observer' }),
+  promote(ben),
+  promote(cyd),
+]);
+
+/** Appends a change that all the voters have signed, and that `by` have endorsed. */
+function append(
+  chain: Chain,
+  change: Change,
+  by: readonly Signer[],
+  prev = chain.view.head,
+): Chain {
+  const endorsements = by.map((one) =>
+    signEndorsement(chain.view.clusterId, one, { prev, change }),
+  );
+  const body = by.length > 0 ? { endorsements } : {};
+  return extendChain(chain, [entryAfter(chain, change, { body })]).chain;
+}
+
+const HARDENED = append(ORDINARY, HARDEN, [ada, ben]);
+const left = (who: Signer) => ({ ...remove(who), reason: 'left' }) as const;
+
+describe('a roster entry', () => {
+  it.each<[string, Chain, Change, readonly Signer[], Uint8Array?]>([
+    ['hardens with one endorsement', ORDINARY, HARDEN, [ada]],
+    ['has endorsements in an ordinary cluster', ORDINARY, admit(eve), [ada, ben]],
+    ['hardens twice', HARDENED, HARDEN, [ada, ben]],
+    ['has no endorsements', HARDENED, admit(eve), []],
+    ['has one', HARDENED, demote(ben), [ada]],
+    ['has two from one host', HARDENED, remove(ben), [ada, ada]],
+    ['has one from an observer', HARDENED, remove(ben), [ada, dov]],
+    ['has one from the new host', HARDENED, admit(eve), [ada, eve]],
+    ['has those of an earlier epoch', HARDENED, remove(cyd), [ada, ben], ORDINARY.view.head],
+    ['makes another host leave', HARDENED, left(cyd), [ada, ben]],
+  ])('is rejected if it %s', (_, chain, change, by, prev) => {
+    expect(codeOf(() => append(chain, change, by, prev))).toBe('BAD_MESSAGE');
+  });
+
+  it('is accepted with two endorsements, or that of the host that leaves', () => {
+    expect(append(HARDENED, admit(eve), [cyd, ben]).view.statusOf(eve.peerId)).toBe('member');
+    expect(append(HARDENED, left(dov), [dov]).view.statusOf(dov.peerId)).toBe('removed');
+  });
+
+  it('needs only the named hosts after a recovery, until another is promoted', () => {
+    const recovered = extendChain(HARDENED, [recoveryAfter(HARDENED, [ben])], () => true).chain;
+    expect(codeOf(() => append(recovered, remove(ben), [ada, cyd]))).toBe('BAD_MESSAGE');
+    const promoted = append(append(recovered, remove(ada), [ben]), promote(cyd), [ben]);
+    expect(endorsersOf(promoted.view)).toEqual([ben.peerId, cyd.peerId]);
+  });
+});
+
+async function setUp(chain = HARDENED) {
+  const clock = testClock();
+  const handlers = new Map<PeerId, DirectHandler>();
+  const facts = { plans: false, old: [] as PeerId[], revoked: false, wakes: 0 };
+  const directOf = (self: PeerId) => ({
+    handle: (_: string, handler: DirectHandler) => void handlers.set(self, handler),
+    connected: () => [...handlers.keys()].filter((peer) => peer !== self),
+    async request(to: PeerId, _: string, body: Uint8Array) {
+      const response = await handlers.get(to)?.(self, body);
+      if (response === undefined) throw new BzzzError('PEER_UNREACHABLE', 'offline');
+      return response;
+    },
+  });
+  const rosters: RosterService[] = [];
+  async function open(signer: Signer, store = memoryKeyValue()) {
+    const env = { signer, clock, log: quietLogger };
+    const roster = await RosterService.open(
+      { genesis: chain.genesis.bytes },
+      { ...env, store: store.sub('roster') },
+    );
+    await roster.extend(bytesOf(chain));
+    rosters.push(roster);
+    roster.useCertifier({
+      isLeader: false,
+      async propose(change, invitationId, endorsements) {
+        const body = {
+          ...(invitationId && { invitationId }),
+          ...(endorsements && { endorsements }),
+        };
+        const entry = entryAfter(roster.chain, change, { body });
+        for (const one of rosters) await one.extend([entry.bytes]);
+        return entry.body.epoch;
+      },
+    });
+    const endorsements = new Endorsements({
+      ...env,
+      roster,
+      store,
+      direct: directOf(signer.peerId),
+      invitations: { statusOf: async () => (facts.revoked ? 'revoked' : 'issued') },
+      tags: { supports: () => true, support: (peer) => (facts.old.includes(peer) ? 'no' : 'yes') },
+      wouldPlan: () => facts.plans,
+      wakeElection: () => void facts.wakes++,
+    });
+    await endorsements.start();
+    return { roster, endorsements, store };
+  }
+  const [a, b, c] = [await open(ada), await open(ben), await open(cyd)];
+  /** Returns the arguments with which a leader proposes the admission of `who`. */
+  function joinOf(issuer: Signer, who: Signer) {
+    const { clusterId, epoch } = chain.view;
+    const common = {
+      clusterId,
+      role: 'persistent',
+      noVoter: false,
+      expiresAt: clock.wallMs() + 60_000,
+    } as const;
+    const [ticket] = issueTickets(issuer, common, {
+      id: new Uint8Array(16),
+      secret: new Uint8Array(32),
+      hosts: 1,
+    });
+    const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true });
+    return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
+  }
+  return { a, b, c, clock, facts, handlers, open, joinOf, directOf };
+}
+
+const removal = { kind: 'remove', peer: cyd.peerId } as const;
+const waits = async (work: Promise<unknown>) =>
+  expect((await refusalOf(work)).code).toBe('APPROVAL_REQUIRED');
+const delivered = () => new Promise(setImmediate);
+
+describe('a host', () => {
+  it('applies a change once two operators have approved it, also across a restart', async () => {
+    const { a, b, open } = await setUp();
+    await waits(a.endorsements.approve(removal));
+    await a.endorsements.stop();
+    await open(ada, a.store);
+    await b.endorsements.approve(removal);
+    expect(b.roster.view.statusOf(cyd.peerId)).toBe('removed');
+  });
+
+  it.each<[string, Change, Uint8Array?]>([
+    ['a removal', remove(ada)],
+    ['a departure', left(ada)],
+    ['a demotion', demote(ada)],
+    ['an admission', admit(eve)],
+    ['a placeholder', admit(eve, { role: 'observer', noVoter: true }), placeholderId(eve.peerId)],
+  ])('does not endorse %s for which it has no reason', async (_, change, invitationId) => {
+    const { directOf } = await setUp();
+    const request = {
+      v: 1,
+      prev: HARDENED.view.head,
+      change,
+      ...(invitationId && { invitationId }),
+    } as const;
+    for (const { peerId } of [ada, ben])
+      expect(await endorseRpc.call(directOf(cyd.peerId), peerId, request)).toEqual({
+        v: 1,
+        endorsement: null,
+      });
+  });
+
+  it('endorses a change of voters that it would plan itself', async () => {
+    const { c, facts } = await setUp();
+    await waits(c.roster.demote(ada.peerId));
+    facts.plans = true;
+    await c.roster.demote(ada.peerId);
+    expect(c.roster.view.voters).not.toContain(ada.peerId);
+  });
+
+  it('forgets an approval that has expired or was withdrawn', async () => {
+    const { a, b, clock } = await setUp();
+    await waits(a.endorsements.approve(removal));
+    clock.skew(APPROVAL_MS);
+    await waits(b.endorsements.approve(removal));
+    expect(await b.endorsements.withdraw(cyd.peerId)).toEqual([removal]);
+    await waits(a.endorsements.approve(removal));
+  });
+
+  it('uses an approval only once', async () => {
+    const { a, b, c, facts } = await setUp();
+    const demotion = { kind: 'demote', peer: cyd.peerId } as const;
+    await waits(a.endorsements.approve(demotion));
+    await b.endorsements.approve(demotion);
+    facts.plans = true;
+    await c.roster.promote(cyd.peerId);
+    facts.plans = false;
+    await waits(c.endorsements.approve(demotion));
+  });
+
+  it('admits only the approved peer, and only as that peer has requested', async () => {
+    const { b, c, joinOf } = await setUp();
+    const [change, id, evidence] = joinOf(cyd, eve);
+    await waits(c.roster.propose(change, id, evidence));
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(c.roster.propose(...joinOf(cyd, fay)));
+    await waits(c.roster.propose({ ...change, name: 'attic' }, id, evidence));
+    await waits(c.roster.propose(change, id));
+    await c.roster.propose(change, id, evidence);
+    expect(b.roster.view.members.get(eve.peerId)?.name).toBe('shed');
+  });
+
+  it('endorses the use of its own invitation, unless it is revoked', async () => {
+    const { c, facts, joinOf } = await setUp();
+    await c.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    facts.revoked = true;
+    await waits(c.roster.propose(...joinOf(ada, eve)));
+    facts.revoked = false;
+    await c.roster.propose(...joinOf(ada, eve));
+    expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
+  });
+
+  it('does not harden the cluster while a member could not read the entry', async () => {
+    const { a, b, facts } = await setUp(ORDINARY);
+    await waits(a.endorsements.approve(HARDEN));
+    facts.old = [dov.peerId];
+    await waits(b.endorsements.approve(HARDEN));
+    facts.old = [];
+    expect(await b.endorsements.approve(HARDEN)).toBe(HARDENED.view.epoch);
+  });
+
+  it('reports only changes that an endorser wants, and forgets them', async () => {
+    const { a, b, clock, directOf } = await setUp();
+    const proposal = { prev: HARDENED.view.head, change: remove(ada) };
+    const endorsements = [signEndorsement(HARDENED.view.clusterId, dov, proposal)];
+    await endorseRpc.call(directOf(dov.peerId), ben.peerId, { v: 1, ...proposal, endorsements });
+    expect(b.endorsements.pending()).toEqual([]);
+    await waits(a.endorsements.approve(removal));
+    await a.endorsements.stop();
+    await delivered();
+    expect(b.endorsements.pending().map((one) => pendingText(one).remedy)).toEqual([
+      `if you agree, run \`sudo bzzz roster remove ${cyd.peerId}\` on ${ben.peerId}`,
+    ]);
+    clock.advance(45_000);
+    expect(b.endorsements.pending()).toEqual([]);
+  });
+
+  it('ignores a voter that does not commit its own removal, while the others have a quorum', async () => {
+    const { b, clock, facts, handlers, directOf } = await setUp();
+    const proposal = { prev: HARDENED.view.head, change: remove(cyd) };
+    const tell = async (...by: Signer[]) => {
+      const endorsements = by.map((one) => signEndorsement(HARDENED.view.clusterId, one, proposal));
+      await endorseRpc.call(directOf(ada.peerId), ben.peerId, { v: 1, ...proposal, endorsements });
+      clock.advance(2_000);
+      return b.endorsements.isOusted(cyd.peerId);
+    };
+    expect([await tell(ada), await tell(ada, ben), facts.wakes]).toEqual([false, true, 1]);
+    handlers.delete(ada.peerId);
+    expect(b.endorsements.isOusted(cyd.peerId)).toBe(false);
+  });
+});
