@@ -94,6 +94,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/session-reports',
   'cluster/single-sign-on',
   'cluster/stolen-disks',
+  'cluster/tpm',
   'cluster/transit-agent',
   'cluster/user-approvals',
   'cluster/user-downgrade',

@@ -143,6 +143,14 @@ export const HOST = {
     'File with the passphrase that encrypts the key shares and, optionally, the identity key',
     { secret: true },
   ),
+  keyNewPassphraseFile: defineSetting(
+    'keys.new_passphrase_file',
+    'BZZZ_KEY_NEW_PASSPHRASE_FILE',
+    optional(is.path),
+    undefined,
+    'File with a passphrase that replaces the current one at startup, and also encrypts the identity key',
+    { secret: true },
+  ),
   listen: defineSetting(
     'node.listen',
     'BZZZ_LISTEN',

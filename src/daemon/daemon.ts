@@ -41,6 +41,7 @@ import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
 import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
 import { saveMemoryWhileIdle } from './memory-saver.ts';
+import { applyNewPassphrase, withNewPassphrase } from './new-passphrase.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -66,7 +67,9 @@ export async function runDaemon(
   party: NodeDeps['party'] = {},
 ): Promise<void> {
   try {
-    await run(effective, reload, wait, party);
+    await applyNewPassphrase(effective);
+    const load = async (fileText?: string) => withNewPassphrase(await reload(fileText));
+    await run(withNewPassphrase(effective), load, wait, party);
   } catch (thrown) {
     await saveFailure(effective.config.dataDir, toBzzzError(thrown), new Date());
     throw thrown;

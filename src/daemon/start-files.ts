@@ -18,6 +18,7 @@ import { loadIdentity, loadPeerId } from '../storage/identity.ts';
 import { keySource } from '../storage/shares.ts';
 import { checkPolicyProgram } from '../system/policy-program-check.ts';
 import { systemRandom } from '../system/system.ts';
+import { withNewPassphrase } from './new-passphrase.ts';
 
 type PublicFiles = Omit<NodeFiles, 'key' | 'source'>;
 
@@ -47,7 +48,7 @@ export async function checkStartFiles(
   notSetUp?: () => unknown,
 ): Promise<PublicFiles | undefined> {
   const { dataDir, keyPassphraseFile, policyProgram, controlSocket, groupSocket } =
-    effective.config;
+    withNewPassphrase(effective).config;
   const found = await loadNodeFiles(dataDir);
   if (found === undefined) notSetUp?.();
   else {

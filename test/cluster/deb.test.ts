@@ -202,7 +202,8 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await host.start();
     await until('it waits for a cluster', async () => (await status()).peerId === null);
     const passphrase = 'bzzz key passphrase --file /root/backup.pass';
-    expect(await host.as('root', passphrase)).toContain('sudo -u bzzz env');
+    expect(await host.as('member', passphrase)).toContain('with sudo');
+    expect(await host.as('root', 'bzzz key passphrase --none')).toContain('sudo -u bzzz env');
     expect(await host.stop()).toEqual([0, null]);
     await host.sh(`${SUDO}\n${steps('service:restore')}`);
     await host.start();
@@ -227,16 +228,5 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await isReady();
     expect((await status()).peerId).toBe(peerId);
     expect(await host.stop()).toEqual([0, null]);
-  });
-
-  it('gets a passphrase by the documented steps', async () => {
-    const typed = `${SUDO}\ncd /root; echo "correct horse battery" >passphrase.txt`;
-    await host.sh(`${typed}\n${steps('service:passphrase')}`);
-    await host.start();
-    await isReady();
-    expect(await host.stop()).toEqual([0, null]);
-    await host.sh('echo "another one" >/etc/bzzz/passphrase');
-    await host.start();
-    expect(await host.ended()).toEqual([7, null]);
   });
 });

@@ -57,6 +57,7 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     httpCertificate: ['/etc/ssl/attic.pem', '/etc/ssl/attic.pem', 'a\0b'],
     httpKey: ['/etc/ssl/attic.key', '/etc/ssl/attic.key', 'a\0b'],
     keyPassphraseFile: ['/etc/p', '/etc/p', 'a\0b'],
+    keyNewPassphraseFile: ['/etc/n', '/etc/n', 'a\0b'],
     listen: [
       '/ip4/10.0.0.1/tcp/1,/ip6/::/tcp/0',
       ['/ip4/10.0.0.1/tcp/1', '/ip6/::/tcp/0'],

@@ -16,16 +16,26 @@ import { settingRows } from '../../config/format.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { exists } from '../../storage/datadir.ts';
 import { policyProgramWarnings } from '../../system/policy-program-check.ts';
+import { credentialPath } from '../service/drop-in.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { table, visible } from '../terminal/text.ts';
-import { settingsToShow } from './local-node.ts';
+import { serviceEnv, settingsToShow } from './local-node.ts';
 import { addSettings } from './settings.ts';
 
+/** Includes the passphrase that `bzzz key passphrase` has added to the unit. */
+async function serviceSettings(context: Context): Promise<EffectiveConfig> {
+  const { readDropIn } = await import('../service/systemd.ts');
+  const { current } = await readDropIn();
+  const file = current && credentialPath(current);
+  return context.settings({ ...serviceEnv(), [SETTINGS.keyPassphraseFile.env]: file });
+}
+
 async function showConfig(context: Context, origin: boolean): Promise<void> {
-  const { effective, isOfService } = await settingsToShow(context);
+  const { effective: found, isOfService } = await settingsToShow(context);
+  const effective = isOfService ? await serviceSettings(context) : found;
   if (isOfService)
     context.inform(
       `showing the settings of the system service from ${effective.config.configFile}`,

@@ -1,43 +1,147 @@
 /**
  * The `key passphrase` command, which re-encrypts this node's shares, and optionally its identity
- * and TLS keys. It works directly on the data directory, so the daemon must be stopped.
+ * and TLS keys. It works directly on the data directory, so the daemon must be stopped. For the
+ * packaged service, it stores the passphrase as a systemd credential and restarts the service instead.
  * @module
  */
 
-import { readdir } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { readdir, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isStdin } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import type { Config } from '../../config/config.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../../storage/datadir.ts';
+import { DROP_IN_PATH } from '../service/drop-in.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields } from '../terminal/text.ts';
-import { ownSettings } from './local-node.ts';
+import { ownSettings, serviceSettingsOfRoot, settingsToShow } from './local-node.ts';
 
 interface Options {
   readonly file?: string;
   readonly none?: boolean;
   readonly identity?: boolean;
+  readonly generate?: boolean;
+  readonly tpm: boolean;
 }
 
-async function passphrase(
+const SERVICE_COMMAND = 'sudo bzzz key passphrase --generate';
+const GENERATED_BYTES = 24;
+
+async function passphrase(context: Context, options: Options): Promise<void> {
+  const { file, none = false, generate = false, identity, tpm } = options;
+  const sources = [file !== undefined, none, generate].filter(Boolean).length;
+  if (sources > 1 || (sources === 0 && identity === undefined)) {
+    const other = generate ? '--generate' : '--none';
+    throw new BzzzError(
+      'BAD_USAGE',
+      `specify either ${none && generate ? '--none' : '--file'} or ${other}`,
+      {
+        hint: `to set a new passphrase, run \`bzzz key passphrase --file FILE\`, or \`${SERVICE_COMMAND}\` for the system service`,
+      },
+    );
+  }
+  const local = context.withoutTokenVariables();
+  const isForService = sources === 1 && !none && identity !== false && !(await local.isRemote());
+  const service = isForService ? await serviceSettingsOfRoot(local) : undefined;
+  if (service !== undefined) return changeForService(local, service.config, options);
+  const needsRoot = isForService && (await settingsToShow(local)).isOfService;
+  if (needsRoot) {
+    throw new BzzzError('BAD_USAGE', 'only root can change the passphrase of the system service', {
+      hint: 'run the command again with sudo',
+    });
+  }
+  if (generate || !tpm) {
+    const option = generate ? '--generate' : '--no-tpm';
+    throw new BzzzError('BAD_USAGE', `${option} applies only to the system service`, {
+      why: 'it needs the Debian package, and no option or variable that selects a host or --no-identity',
+      hint: 'for your own daemon, run `bzzz key passphrase --file FILE --identity`',
+    });
+  }
+  return changeInDataDir(context, options);
+}
+
+/** Returns the content of a passphrase file, which the caller wipes. */
+async function readNewPassphrase(file: string): Promise<Uint8Array> {
+  const { readPassphrase } = await import('../../mpc/keys/keyfile.ts');
+  const candidates = await readPassphrase(isStdin(file) ? file : resolve(file));
+  // The last candidate is the file without its line ending.
+  const content = Buffer.concat([...candidates.slice(-1), utf8Bytes('\n')]);
+  for (const candidate of candidates) candidate.fill(0);
+  return content;
+}
+
+async function changeForService(context: Context, config: Config, options: Options): Promise<void> {
+  const [systemd, { changeServicePassphrase }, { UserFile }] = await Promise.all([
+    import('../service/systemd.ts'),
+    import('../service/passphrase-change.ts'),
+    import('../../system/user-file.ts'),
+  ]);
+  const { file } = options;
+  const generated = file === undefined ? randomBytes(GENERATED_BYTES).toString('hex') : null;
+  const protection = options.tpm && (await systemd.hasTpm()) ? 'tpm' : 'disk';
+  const secret = file === undefined ? utf8Bytes(`${generated}\n`) : await readNewPassphrase(file);
+  const next = await systemd.encryptCredential(secret, protection).finally(() => secret.fill(0));
+  await using _lock = await UserFile.lock('/run/bzzz-passphrase-change', {
+    signal: context.signal,
+  });
+  // Print it before the change, which takes effect even if this command is interrupted.
+  if (generated !== null && !context.json)
+    context.data(context.quiet ? `${generated}\n` : fields([['passphrase', generated]]));
+  context.inform('restarting the service, which encrypts its keys...');
+  await changeServicePassphrase(systemd.systemService(context), next);
+
+  const old = config.keyPassphraseFile;
+  const isOnDisk =
+    file !== undefined &&
+    !isStdin(file) &&
+    (await stat(file).then(
+      (found) => found.isFile(),
+      () => false,
+    ));
+  const warnings = [
+    ...(protection === 'tpm'
+      ? []
+      : [
+          `${options.tpm ? 'this host has no usable TPM, so ' : ''}the passphrase is encrypted only with /var/lib/systemd/credential.secret; that protects a copy of ${config.dataDir} alone, but not a stolen disk or a backup of the whole system`,
+        ]),
+    ...(isOnDisk ? [`the service does not need ${file}; remove it from this host`] : []),
+    ...(old === undefined
+      ? []
+      : [
+          `the service no longer reads ${old}; delete it, and remove keys.passphrase_file from ${config.configFile}`,
+        ]),
+    ...(await oldDataWarnings(config.dataDir)),
+  ];
+  context.result({ passphrase: generated, protection, dropIn: DROP_IN_PATH, warnings }, () =>
+    fields([
+      ['stored in', `${DROP_IN_PATH} (${protection === 'tpm' ? 'sealed to the TPM' : 'no TPM'})`],
+      ['encrypts', 'key shares, identity key and TLS key'],
+    ]),
+  );
+  context.warn(warnings);
+  const risk = protection === 'tpm' ? 'a firmware or Secure Boot update' : 'a new machine ID';
+  context.inform(`next: store the passphrase offline; the service needs it after ${risk}`);
+}
+
+async function changeInDataDir(
   context: Context,
   { file, none = false, identity }: Options,
 ): Promise<void> {
-  if (none ? file !== undefined : file === undefined && identity === undefined) {
-    throw new BzzzError('BAD_USAGE', 'specify either --file or --none', {
-      hint: 'to set a new passphrase, run `bzzz key passphrase --file FILE`',
-    });
-  }
   const [{ changePassphrase }, { encryptedFor }, { systemRandom }] = await Promise.all([
     import('../../storage/shares.ts'),
     import('../../storage/host-keys.ts'),
     import('../../system/system.ts'),
   ]);
-  const { config } = await ownSettings(context, 'key passphrase --file FILE');
+  const { config } = await ownSettings(
+    context,
+    `key passphrase ${none ? '--none' : '--file FILE'}`,
+  );
   const paths = dataDirPaths(config.dataDir);
   if (!(await exists(paths.dir))) {
     throw new BzzzError('NOT_INITIALISED', `data directory ${paths.dir} not found`, {
@@ -90,12 +194,15 @@ const oldDataWarnings = async (dir: string): Promise<readonly string[]> =>
 export function addKeyPassphrase(key: Command, act: Act): void {
   const command = key
     .command('passphrase')
-    .description("Change the passphrase of this host's key shares (the daemon must be stopped)")
+    .description("Set or change the passphrase that encrypts this host's keys")
     .examples(
+      'bzzz key passphrase --generate',
       'bzzz key passphrase --file pass',
       'bzzz key passphrase --file pass --identity',
       'bzzz key passphrase --none',
     )
+    .option('--generate', 'Generate the passphrase of the system service, and print it once')
+    .option('--no-tpm', 'Do not seal the passphrase of the system service to the TPM')
     .option('--file <file>', 'File containing the new passphrase (mode 0600)')
     .option(
       '--none',
@@ -105,8 +212,11 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     .option('--no-identity', 'Store those two keys unencrypted, as bzzz 0.3 requires')
     .addHelpText(
       'after',
-      '\nThe current passphrase is read from the file that BZZZ_KEY_PASSPHRASE_FILE specifies.\n' +
-        'Point that setting to the new file afterward. Existing backups keep their passphrase.',
+      '\nFor the system service, run it with sudo and --generate or --file. It seals the passphrase\n' +
+        'to the TPM if there is one, and restarts the service, which encrypts its shares and identity.\n' +
+        '\nFor your own daemon, stop it first. The current passphrase is read from the file that\n' +
+        'BZZZ_KEY_PASSPHRASE_FILE specifies. Point that setting to the new file afterward.\n' +
+        '\nExisting backups keep their passphrase.',
     );
   settingOptions(command, ['keyPassphraseFile']).action(
     act<Options>((context, options) => passphrase(context, options)),

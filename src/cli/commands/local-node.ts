@@ -53,8 +53,8 @@ export interface RestoreTarget {
  * controls.
  */
 export async function restoreTarget(context: Context, command: string): Promise<RestoreTarget> {
-  const shown = process.getuid?.() === 0 ? await settingsToShow(context) : undefined;
-  if (!shown?.isOfService || !(await exists(SYSTEM.dataDir)))
+  const service = await serviceSettingsOfRoot(context);
+  if (service === undefined || !(await exists(SYSTEM.dataDir)))
     return { config: (await ownSettings(context, command)).config, becomeOwner() {} };
   warnIfRemote(context);
   const { uid, gid } = await stat(SYSTEM.dataDir);
@@ -63,9 +63,20 @@ export async function restoreTarget(context: Context, command: string): Promise<
     process.setgid?.(gid);
     process.setuid?.(uid);
   };
-  const { config } = shown.effective;
-  const { keyPassphraseFile = config.keyPassphraseFile } = (await context.settings()).config;
-  return { config: { ...config, keyPassphraseFile }, becomeOwner };
+  const { openServicePassphrase } = await import('../service/systemd.ts');
+  const keyPassphraseFile =
+    (await context.settings()).config.keyPassphraseFile ??
+    (await openServicePassphrase(uid)) ??
+    service.config.keyPassphraseFile;
+  return { config: { ...service.config, keyPassphraseFile }, becomeOwner };
+}
+
+/** Returns the settings of the system service, if root runs the command and it applies to the service. */
+export async function serviceSettingsOfRoot(
+  context: Context,
+): Promise<EffectiveConfig | undefined> {
+  const shown = process.getuid?.() === 0 ? await settingsToShow(context) : undefined;
+  return shown?.isOfService ? shown.effective : undefined;
 }
 
 export interface ShownSettings {
@@ -82,17 +93,20 @@ export interface ShownSettings {
 export async function settingsToShow(
   context: Context,
   isInstalled: () => Promise<boolean> = hasService,
-  service: Readonly<Record<'dataDir' | 'config' | 'groupSocket', string>> = SYSTEM,
+  service: ServicePaths = SYSTEM,
 ): Promise<ShownSettings> {
   const effective = await context.settings();
   const isNamed = isNodeNamed(effective) || isGiven(effective, 'configFile');
   const isOwn = isNamed || (await hasIdentity(effective.config.dataDir));
   if (isOwn || !(await isInstalled())) return { effective, isOfService: false };
-  // Use the environment of the systemd unit. This shell's variables do not affect the service.
-  const env = {
-    BZZZ_DATA_DIR: service.dataDir,
-    BZZZ_CONFIG: service.config,
-    BZZZ_GROUP_SOCKET: service.groupSocket,
-  };
-  return { effective: await context.settings(env), isOfService: true };
+  return { effective: await context.settings(serviceEnv(service)), isOfService: true };
 }
+
+type ServicePaths = Readonly<Record<'dataDir' | 'config' | 'groupSocket', string>>;
+
+/** The environment of the systemd unit. This shell's variables do not affect the service. */
+export const serviceEnv = (service: ServicePaths = SYSTEM): Record<string, string> => ({
+  BZZZ_DATA_DIR: service.dataDir,
+  BZZZ_CONFIG: service.config,
+  BZZZ_GROUP_SOCKET: service.groupSocket,
+});
