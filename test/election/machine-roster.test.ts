@@ -300,6 +300,17 @@ describe('a voter that receives a proposal signs', () => {
     expect(cluster.host('B').disk.accepted).toBeNull();
   });
 
+  it("no entry with a term below the roster's, which no host could append", () => {
+    const cluster = three();
+    cluster.propose('A', 'w', admit('D'));
+    cluster.settle();
+    const next = { epoch: epoch(6), prev: cluster.host('B').chain.hash, change: admit('E') };
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster, { ...next, term: term(0) })));
+    expect(signed(cluster)).toBe(false);
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster, { ...next, term: term(1) })));
+    expect(signed(cluster)).toBe(true);
+  });
+
   it('nothing if it is no longer a voter', () => {
     const cluster = three('D');
     const prev = cluster.host('D').chain.hash;

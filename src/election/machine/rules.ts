@@ -77,8 +77,12 @@ export const nextTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): Te
   (knownTerm(hard, roster) + 1) as Term;
 export const nextEpoch = (epoch: Epoch): Epoch => (epoch + 1) as Epoch;
 
-/** Describes the membership rule that forbids an entry as the roster's next one, if there is one. */
+/**
+ * Describes the rule that forbids an entry as the roster's next one, if there is one. Voters must not
+ * accept an entry that the roster would refuse, because every later leader would inherit it.
+ */
 export function brokenRule(roster: RosterFacts, body: EntryBody): string | undefined {
+  if (body.term < roster.term) return `the entry has term ${body.term}, below the roster's term`;
   try {
     roster.check(body.change, body.invitationId, body.endorsements);
     return undefined;
