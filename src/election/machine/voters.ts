@@ -11,7 +11,8 @@
  *
  * - spare: a connected non-voter that joined as a persistent member, has not opted out of voting,
  *   and has the latest epoch (version) of the membership log. With an even number of voters the
- *   previous epoch suffices, since the second change is urgent.
+ *   previous epoch suffices, since the second change is urgent. A host that the recovery of a
+ *   hardened cluster left out is no spare: it may be compromised, and would endorse again.
  * - lost: a voter that has been disconnected for longer than `graceMs`.
  * - goal: the largest odd number that exceeds neither `target` nor the cluster's `maxVoters`.
  *
@@ -38,7 +39,9 @@ export interface VoterFacts {
   readonly self: PeerId;
   readonly voters: readonly PeerId[];
   /** In order of preference: the first suitable one is promoted. */
-  readonly members: Iterable<Pick<Member, 'peerId' | 'role' | 'noVoter' | 'wasDemoted'>>;
+  readonly members: Iterable<
+    Pick<Member, 'peerId' | 'role' | 'noVoter' | 'wasDemoted' | 'wasLeftOut'>
+  >;
   readonly connected: ReadonlySet<PeerId>;
   /** Returns the epoch that a member last reported. */
   readonly epochOf: (peer: PeerId) => Epoch | undefined;
@@ -86,7 +89,7 @@ function sparesOf(facts: VoterFacts): readonly PeerId[] {
   const { voters, members, connected, epochOf, epoch } = facts;
   const oldest = voters.length % 2 === 0 ? epoch - 1 : epoch;
   return [...members]
-    .filter(({ role, noVoter }) => role === 'persistent' && !noVoter)
+    .filter(({ role, noVoter, wasLeftOut }) => role === 'persistent' && !noVoter && !wasLeftOut)
     .sort((a, b) => Number(a.wasDemoted === true) - Number(b.wasDemoted === true))
     .map(({ peerId }) => peerId)
     .filter((peer) => !voters.includes(peer) && connected.has(peer))

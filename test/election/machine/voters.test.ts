@@ -14,6 +14,7 @@ interface Host {
   readonly role?: Role;
   readonly noVoter?: boolean;
   readonly wasDemoted?: boolean;
+  readonly wasLeftOut?: boolean;
   /** Undefined if the host is connected. */
   readonly awayMs?: number;
   /** How many epochs its roster is behind. */
@@ -37,12 +38,15 @@ function factsOf({ voters, hosts: all, target, maxVoters = 7 }: World): VoterFac
   return {
     self: peer(voters[0] ?? ''),
     voters: voters.map(peer),
-    members: all.map(({ name, role = 'persistent', noVoter = false, wasDemoted = false }) => ({
-      peerId: peer(name),
-      role,
-      noVoter,
-      wasDemoted,
-    })),
+    members: all.map(
+      ({ name, role = 'persistent', noVoter = false, wasDemoted = false, wasLeftOut = false }) => ({
+        peerId: peer(name),
+        role,
+        noVoter,
+        wasDemoted,
+        wasLeftOut,
+      }),
+    ),
     connected: new Set(all.filter((one) => one.awayMs === undefined).map(({ name }) => peer(name))),
     epochOf: (who) => (EPOCH - (byName.get(who)?.behind ?? 0)) as Epoch,
     epoch: EPOCH,
@@ -115,6 +119,7 @@ describe('adding voters', () => {
     ['a temporary member', { role: 'temporary' }],
     ['an observer', { role: 'observer' }],
     ['one that opted out', { noVoter: true }],
+    ['one that a recovery left out', { wasLeftOut: true }],
     ['one that is disconnected', { awayMs: 1 }],
     ['one whose roster is old', { behind: 2 }],
   ])('ignores %s', (_what, extra) => {
