@@ -21,6 +21,7 @@ export interface ServeDeps {
   readonly leader: () => Leadership | undefined;
   readonly certificate: (term: Term) => Uint8Array | undefined;
   readonly history: Pick<TermHistory, 'records'>;
+  readonly assertNotOusted: (voter: PeerId) => void;
   readonly propose: (
     change: Change,
     invitationId: Uint8Array | undefined,
@@ -39,6 +40,7 @@ export function serveLeaderRequests(deps: ServeDeps): void {
     async (from, body) => {
       const { term } = assertLeading(deps);
       assertVoter(deps, from);
+      deps.assertNotOusted(from);
       await work(body);
       return leaderWire.term.encode({ term });
     };

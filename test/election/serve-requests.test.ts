@@ -21,6 +21,7 @@ beforeEach(() => {
     leader: () => ({ leader: self, term }) as ReturnType<ServeDeps['leader']>,
     certificate: (of) => (of === term ? Uint8Array.of(1, 2, 3) : undefined),
     history: { records: [{ term, leader: self, since: 0, until: null, trigger: 'closed' }] },
+    assertNotOusted: () => {},
     transfer: async () => void done.push('transfer'),
     stepDown: async () => void done.push('step down'),
   };

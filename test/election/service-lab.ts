@@ -62,6 +62,7 @@ export interface LabSettings {
   readonly changeTimeoutMs?: number;
   readonly store?: (store: KeyValue) => KeyValue;
   readonly log?: Logger;
+  readonly isOusted?: (voter: PeerId) => boolean;
 }
 
 export const admit = (signer: Signer): Change => paper.admit(signer);
@@ -128,6 +129,7 @@ export class ElectionLab {
       ranking: () => roster.view.voters,
       roundTripMs: () => 0,
       rttOf: () => null,
+      isOusted: settings.isOusted ?? (() => false),
       exchange: (peer) => this.#exchange(peerId, peer),
       emit: (kind, data) => void events.push({ kind, data }),
       ...(settings.changeTimeoutMs === undefined

@@ -415,6 +415,21 @@ describe('leadership', () => {
     });
   });
 
+  it('cannot be deposed by an ousted voter, with a higher term or a request', async () => {
+    let ousted: LabNode | undefined;
+    await started(3, { isOusted: (voter) => voter === ousted?.peerId });
+    const leader = await lab.leader();
+    const before = leader.election.term;
+    ousted = await lab.follower();
+    const refusal = { code: 'NOT_A_VOTER' };
+    await expect(leader.election.fence(ousted.peerId, term(before + 1))).rejects.toMatchObject(
+      refusal,
+    );
+    await expect(ousted.election.stepDown()).rejects.toMatchObject(refusal);
+    await sleep(200);
+    expect([leader.election.isLeader, leader.election.term]).toEqual([true, before]);
+  });
+
   it('fails pending requests with DRAINING when the node stops', async () => {
     await started(3);
     const leader = await lab.leader();
