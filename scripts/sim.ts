@@ -21,7 +21,7 @@ Options:
     ca: { file: 'ca/run.ts', summary: "A managed CA's revocations and inventory" },
     election: {
       file: 'run.ts',
-      summary: 'Leader election; --outcomes turns off the white-box checks',
+      summary: 'Leader election; --hardened adds a faulty host, --outcomes skips white-box checks',
     },
     keys: { file: 'keys/run.ts', summary: 'Key certificates and shares, with faulty holders' },
     'keys-cluster': {

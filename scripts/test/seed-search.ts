@@ -27,6 +27,7 @@ export const SEARCHES: readonly Search[] = [
   { simulator: 'access', batch: 100 },
   { simulator: 'ca', batch: 20 },
   { simulator: 'election', batch: 2_000 },
+  { simulator: 'election', batch: 1_000, flags: ['--hardened'] },
   { simulator: 'keys', batch: 400 },
   { simulator: 'keys-cluster', batch: 6 },
   { simulator: 'lifecycle', batch: 60, range: LOW },

@@ -2,7 +2,7 @@
  * Endorsements, as pure functions. In a hardened cluster, an entry of the roster needs more than the
  * voters' signatures: two *endorsers* must have signed its change. Voters sign whatever a leader
  * proposes, so that a proposal never blocks the roster. An endorser signs only what it has its own
- * reason to want (endorsement-rules.ts).
+ * reason to want (endorsement-rules.ts), so one host cannot change the members (invariant M1).
  *
  * | entry                              | must be endorsed by                        |
  * | ---------------------------------- | ------------------------------------------ |

@@ -8,6 +8,7 @@ export interface CampaignOptions {
   readonly from: number;
   readonly seeds: number;
   readonly outcomes?: boolean;
+  readonly hardened?: boolean;
   /** If set, violations of other invariants end their run but are not counted. */
   readonly only?: readonly string[] | undefined;
   /** Continue after a violation, in order to count them all. */
@@ -28,7 +29,7 @@ export interface Campaign {
 const TAIL = 60;
 
 export function runSeeds(options: CampaignOptions): Campaign {
-  const { from, seeds, outcomes = false, only, keepGoing = false } = options;
+  const { from, seeds, outcomes = false, hardened = false, only, keepGoing = false } = options;
   const began = performance.now();
   const failures: SeedResult[] = [];
   const stats = emptyStats();
@@ -40,7 +41,7 @@ export function runSeeds(options: CampaignOptions): Campaign {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   for (let seed = from; seed < from + seeds; seed++) {
-    const result = runSeed(seed, { trace: false, outcomes });
+    const result = runSeed(seed, { trace: false, outcomes, hardened });
     ran++;
     events += result.events;
     ms += result.ms;
@@ -66,19 +67,33 @@ export function summary({
   failures,
 }: Campaign): string {
   const { elections, certified, fenced, crashes, idle, replacedAtRest } = stats;
+  const { forged, removals, recoveries, rollbacks } = stats;
+  const counts =
+    forged > 0
+      ? [
+          `${forged} entries forged, ${removals} faulty hosts removed by the others,`,
+          `${recoveries} recoveries, ${rollbacks} rollbacks after a fork,`,
+        ]
+      : [
+          `${fenced} stale messages fenced, ${crashes} crashes, ${idle} idle heartbeats,`,
+          `${replacedAtRest} leaders replaced at rest,`,
+        ];
   return [
     `${seeds} seeds in ${seconds.toFixed(1)} s: ${events} events,`,
     `${minutes.toFixed(0)} simulated minutes, ${elections} elections,`,
     `${certified} roster changes certified, ${refusals} requests refused,`,
-    `${fenced} stale messages fenced, ${crashes} crashes, ${idle} idle heartbeats,`,
-    `${replacedAtRest} leaders replaced at rest, ${failures.length} violations`,
+    ...counts,
+    `${failures.length} violations`,
   ].join(' ');
 }
 
 /** Formats the violation, the command that reproduces it, and the end of its trace. */
-export function describeFailure({ seed, violation }: SeedResult, outcomes = false): string {
-  const again = runSeed(seed, { trace: true, outcomes });
-  const flag = outcomes ? ' --outcomes' : '';
+export function describeFailure(
+  { seed, violation }: SeedResult,
+  { outcomes = false, hardened = false } = {},
+): string {
+  const again = runSeed(seed, { trace: true, outcomes, hardened });
+  const flag = `${outcomes ? ' --outcomes' : ''}${hardened ? ' --hardened' : ''}`;
   return [
     `seed ${seed}: ${violation?.message}`,
     `npm run sim -- election --seeds 1 --from ${seed}${flag}`,

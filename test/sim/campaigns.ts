@@ -28,6 +28,19 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
+/** Asserts invariants M1 and M2 for simulated hardened clusters with a faulty host. */
+export function hardeningHolds({ from, seeds }: Seeds): void {
+  const campaign = runSeeds({ from, seeds, hardened: true });
+  console.log(summary(campaign));
+  const failures = campaign.failures.map((one) => describeFailure(one, { hardened: true }));
+  expect(failures.join('\n')).toBe('');
+  // Guard against runs that pass because nothing happens in them.
+  expect(campaign.stats.certified).toBeGreaterThan(2 * seeds);
+  expect(campaign.stats.forged).toBeGreaterThan(20 * seeds);
+  expect(campaign.stats.removals).toBeGreaterThan(seeds / 5);
+  expect(campaign.stats.recoveries).toBeGreaterThan(seeds / 5);
+}
+
 type Simulated =
   | 'access'
   | 'ca'

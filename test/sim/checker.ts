@@ -45,6 +45,11 @@ export interface Stats {
   idle: number;
   /** Leaders that were failed at rest, and replaced in time. */
   replacedAtRest: number;
+  /** In hardened clusters: the entries that the faulty host built, and how the owners removed it. */
+  forged: number;
+  removals: number;
+  recoveries: number;
+  rollbacks: number;
 }
 
 export const emptyStats = (): Stats => ({
@@ -54,6 +59,10 @@ export const emptyStats = (): Stats => ({
   crashes: 0,
   idle: 0,
   replacedAtRest: 0,
+  forged: 0,
+  removals: 0,
+  recoveries: 0,
+  rollbacks: 0,
 });
 
 /** The checker's record of one node. */
@@ -187,12 +196,13 @@ export class Checker {
     }
   }
 
-  /** Checks that one chain is a prefix of the other. */
-  compare(a: Link, b: Link): void {
+  /** Checks that one chain is a prefix of the other. Where forks are possible, returns that instead. */
+  compare(a: Link, b: Link): boolean {
     const epoch = Math.min(a.epoch, b.epoch);
     if (!equalBytes(ancestor(a, epoch).hash, ancestor(b, epoch).hash)) {
       this.fail('E8', `two chains differ at or before epoch ${epoch}`);
     }
+    return true;
   }
 
   #knowLink(head: Link): void {

@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { MUTANTS } from './mutants.ts';
 import { runMutant } from './mutate.ts';
 
-describe.each(MUTANTS)('$name', ({ name, edits, expects, outcomes, seeds = [1, 1] }) => {
+describe.each(MUTANTS)('$name', ({ name, edits, expects, outcomes, seeds = [1, 1], hardened }) => {
   const ways = [
-    ['', expects, [], seeds[0]],
+    ['', expects, hardened ? ['--hardened'] : [], seeds[0]],
     [' without white-box checks', outcomes, ['--outcomes'], seeds[1]],
   ] as const;
   it.each(ways.filter(([, expected]) => expected.length > 0))(

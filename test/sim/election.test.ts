@@ -1,9 +1,12 @@
 /** Runs the election simulator with the first 200 seeds and with regression seeds. */
 import { expect, it } from 'vitest';
-import { electionHolds } from './campaigns.ts';
+import { electionHolds, hardeningHolds } from './campaigns.ts';
 import { runSeed } from './run-seed.ts';
 
 it('upholds E1 to E8 for 200 seeds', () => electionHolds({ from: 1, seeds: 200 }));
+
+it('upholds M1 and M2 for 100 hardened clusters with a faulty host', () =>
+  hardeningHolds({ from: 1, seeds: 100 }));
 
 it('produces the same trace for the same seed', () => {
   for (const seed of [3, 42, 91]) {

@@ -19,9 +19,72 @@ export interface Mutant {
   readonly outcomes: readonly Invariant[];
   /** The first seed that detects the mutant in each of the two modes. @default [1, 1] */
   readonly seeds?: readonly [expects: number, outcomes: number];
+  /** Whether it takes the profile `--hardened` to detect the mutant. */
+  readonly hardened?: true;
 }
 
+const ENDORSEMENT = 'src/roster/endorsement.ts';
+const ENDORSEMENT_RULES = 'src/roster/endorsement-rules.ts';
+
+const hardened = (name: string, expects: Invariant, seed: number, edit: Edit): Mutant => ({
+  name,
+  edits: [edit],
+  expects: [expects],
+  outcomes: [],
+  seeds: [seed, 1],
+  hardened: true,
+});
+
+const HARDENED_MUTANTS: readonly Mutant[] = [
+  hardened('endorsements are not checked', 'M1', 1, {
+    file: ENDORSEMENT,
+    snippet: 'if (!needsEndorsements(roster, proposal.change)) {',
+    replacement: 'return; {',
+  }),
+  hardened('repeated endorsements and those of other hosts count', 'M1', 1, {
+    file: ENDORSEMENT,
+    snippet: 'endorsers.filter((peer) => signers.includes(peer)).length',
+    replacement: 'signers.length',
+  }),
+  hardened('an observer is an endorser', 'M1', 1, {
+    file: ENDORSEMENT,
+    snippet: "role === 'persistent' && !isPlaceholder",
+    replacement: '!isPlaceholder',
+  }),
+  hardened('an endorsement does not cover the previous entry', 'M1', 1, {
+    file: ENDORSEMENT,
+    snippet: '[prev, change, invitationId ?? null]',
+    replacement: '[change, invitationId ?? null]',
+  }),
+  hardened('an inviter endorses a host that did not present its invitation', 'M1', 1, {
+    file: ENDORSEMENT_RULES,
+    snippet: '(isInviter || isApproved) && isRequested(proposal, facts)',
+    replacement: 'isInviter || isApproved',
+  }),
+  hardened('an approval outlasts its change', 'M1', 1, {
+    file: ENDORSEMENT_RULES,
+    snippet: 'return peerOf(change) !== peerOf(subject);',
+    replacement: 'return true;',
+  }),
+  hardened('a leader inherits an invalid entry', 'M2', 1, {
+    file: 'src/election/machine/candidate.ts',
+    snippet: 'if (brokenRule(roster, accepted.body) !== undefined) return null;',
+    replacement: '',
+  }),
+  hardened("voters accept an entry whose term is below the roster's", 'M2', 1, {
+    file: 'src/election/machine/rules.ts',
+    snippet: 'body.term < roster.term',
+    replacement: 'false',
+  }),
+  hardened('a host that a recovery left out is promoted automatically', 'M2', 1, {
+    file: 'src/election/machine/voters.ts',
+    snippet: ' && !wasLeftOut',
+    replacement: '',
+  }),
+];
+
 export const MUTANTS: readonly Mutant[] = [
+  ...HARDENED_MUTANTS,
   {
     name: 'the hard state is never persisted',
     edits: [

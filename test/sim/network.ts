@@ -155,7 +155,8 @@ export class Network extends LinkModel<number> {
       if (delay > LATE_MS) world.checker.late(source.index, target.index, message);
       if (!target.up) return;
       if (!this.#admits(source, target) && world.plan.gated) return;
-      target.feed({ type: 'message', from: source.id, message });
+      const arrived = world.intercept(source, target, message);
+      if (arrived) target.feed({ type: 'message', from: source.id, message: arrived });
     });
   }
 

@@ -159,6 +159,7 @@ export class SimNode {
   /** Adopts a longer chain from a roster exchange. */
   adopt(head: Link): void {
     if (!this.up || head.epoch <= this.head.epoch) return;
+    if (!this.#world.checker.compare(this.head, head)) return;
     this.#grow(head);
     this.#world.trace(this, `has epoch ${head.epoch} by exchange`);
     this.#announce();

@@ -6,6 +6,8 @@ import type { PeerId } from '../../src/base/brands.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Stats } from './checker.ts';
 import { leaderOf, requestChange, scheduleFaults } from './faults.ts';
+import { withNames } from './hardened/cast.ts';
+import { HardenedRun } from './hardened/run.ts';
 import type { SimNode } from './node.ts';
 import { checkIdleCluster, failRestingLeader } from './rest-phase.ts';
 import { majorityOf } from './toy.ts';
@@ -27,17 +29,24 @@ export interface SeedResult {
 
 /** Runs one seed. Violations and exceptions of the machines are returned rather than thrown. */
 export function runSeed(seed: number, options: WorldOptions): SeedResult {
-  const world = new World(seed, options);
+  const hardened = options.hardened ? new HardenedRun(seed) : undefined;
+  const world = new World(seed, options, hardened);
   let violation: Violation | undefined;
   try {
     scheduleFaults(world);
+    hardened?.start();
     world.run(world.plan.chaosMs + world.plan.timing.timeoutMs);
-    checkLiveness(world);
+    if (hardened === undefined) checkLiveness(world);
+    else {
+      endFaults(world, hardened.survivors());
+      hardened.checkLiveness();
+    }
   } catch (thrown) {
     violation = asViolation(thrown);
     world.trace(undefined, violation.message);
   }
-  const { events, now, lines } = world;
+  const { events, now } = world;
+  const lines = hardened ? world.lines.map(withNames) : world.lines;
   const { stats, requests } = world.checker;
   return { seed, violation, events, ms: now, stats, refusals: requests.refusals, lines };
 }

@@ -3,6 +3,7 @@
  *
  *   npm run sim -- election --seeds N --from S [--trace] [--keep-going] [--outcomes] [--only E1,E8]
  *
+ * `--hardened` simulates hardened clusters with a faulty host instead.
  * `--trace` prints the full trace of the first seed. `--keep-going` continues after a violation.
  * `--outcomes` turns off the white-box checks. `--only` counts only the listed invariants. On a
  * violation it prints the command to reproduce it and the end of the trace, and exits with code 1.
@@ -19,23 +20,26 @@ const { values } = parseArgs({
     trace: { type: 'boolean', default: false },
     only: { type: 'string' },
     outcomes: { type: 'boolean', default: false },
+    hardened: { type: 'boolean', default: false },
     'keep-going': { type: 'boolean', default: false },
   },
 });
 
 const { from, seeds, only } = seedOptions(values);
+const { outcomes, hardened } = values;
 
 if (values.trace) {
-  const result = runSeed(from, { trace: true, outcomes: values.outcomes });
+  const result = runSeed(from, { trace: true, outcomes, hardened });
   console.log(result.lines.join('\n'));
 }
 const campaign = runSeeds({
   from,
   seeds,
-  outcomes: values.outcomes,
+  outcomes,
+  hardened,
   only,
   keepGoing: values['keep-going'],
 });
 console.log(summary(campaign));
-for (const failure of campaign.failures) console.log(describeFailure(failure, values.outcomes));
+for (const failure of campaign.failures) console.log(describeFailure(failure, values));
 process.exitCode = campaign.failures.length > 0 ? 1 : 0;

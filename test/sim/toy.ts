@@ -3,21 +3,25 @@
  * handle into a table that only the signing functions fill, so it cannot be forged or altered.
  * Signing the same content twice gives equal bytes, as with Ed25519.
  *
- * The chain applies the real rules of roster/membership.ts. A hash covers `prev` and so identifies
- * a whole chain. All nodes therefore share one tree of links, and each points to its own head.
+ * The chain applies the real rules of roster/membership.ts and roster/endorsement.ts, so endorsements
+ * are real signatures. A hash covers `prev` and so identifies a whole chain. All nodes therefore
+ * share one tree of links, and each points to its own head.
  */
-import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
+import type { ClusterId, Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
 import type { ElectionCrypto, RosterFacts, Vote } from '../../src/election/machine/types.ts';
+import { rosterFacts } from '../../src/election/machine-adapters.ts';
+import type { Chain } from '../../src/roster/chain.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
 import type { Policy } from '../../src/roster/genesis.ts';
 import {
   applyChange,
-  checkChange,
+  checkRecover,
   type Membership,
   mutableCopy,
 } from '../../src/roster/membership.ts';
+import { recoveryBody } from '../../src/roster/recovery-rules.ts';
 
 /** A node of the tree, which also stands for the chain that ends in it. */
 export interface Link {
@@ -27,6 +31,8 @@ export interface Link {
   readonly body: EntryBody | null;
   readonly parent: Link | null;
   readonly membership: Membership;
+  /** The parts of a real chain that the rules for changes and endorsements read. */
+  readonly chain: Chain;
   readonly facts: RosterFacts;
   /** One certified encoding of the entry, for sending to peers. */
   readonly bytes: Uint8Array | null;
@@ -49,6 +55,7 @@ type Kind = 'vote' | 'hash' | 'signature' | 'entry';
 const KINDS: readonly Kind[] = ['vote', 'hash', 'signature', 'entry'];
 const HANDLE_BYTES = 4;
 
+export const CLUSTER_ID = '00'.repeat(32) as ClusterId;
 const POLICY: Policy = { maxMembers: 64, maxVoters: 7 };
 
 /** The quorum size. It is computed separately here so that a bug in the real one is detected. */
@@ -160,35 +167,46 @@ export class Toy {
    */
   extend(head: Link, bytes: Uint8Array): Link {
     const entry = this.openEntry(bytes);
-    const { epoch, prev, term, change, invitationId } = entry.body;
+    const { epoch, prev, term, change, invitationId, endorsements } = entry.body;
     if (epoch > head.epoch + 1) bad(`epoch ${epoch}: the chain ends at ${head.epoch}`);
     if (epoch <= head.epoch) return this.#known(head, entry);
     if (!equalBytes(prev, head.hash)) bad(`epoch ${epoch}: does not follow the head`);
     if (term < head.facts.term) bad(`epoch ${epoch}: term ${term} after ${head.facts.term}`);
     verifySigners(entry, head.membership.voters);
-    const index = indexOf(entry.hash);
-    const existing = this.#links.get(index);
+    const existing = this.#links.get(indexOf(entry.hash));
     if (existing !== undefined) return existing;
     try {
-      checkChange(head.membership, POLICY, change, invitationId);
+      head.facts.check(change, invitationId, endorsements);
     } catch (thrown) {
       bad(`epoch ${epoch}: ${toBzzzError(thrown).message}`);
     }
+    return this.#append(head, entry.body, bytes);
+  }
+
+  /** Appends a recovery. `extend` refuses it, so only the hosts that are given this link consent. */
+  recover(head: Link, voters: readonly PeerId[]): Link {
+    const body = recoveryBody(head.chain.view, head.body?.time ?? 0, voters);
+    checkRecover(head.membership, POLICY, body.change);
+    return this.#append(head, body, null);
+  }
+
+  #append(head: Link, body: EntryBody, bytes: Uint8Array | null): Link {
     const membership = mutableCopy(head.membership);
-    applyChange(membership, epoch, change, invitationId);
-    const link = linkOf(head, entry.hash, entry.body, membership, bytes);
-    this.#links.set(index, link);
+    applyChange(membership, body.epoch, body.change, body.invitationId);
+    const link = linkOf(head, this.hash(body), body, membership, bytes);
+    this.#links.set(indexOf(link.hash), link);
     return link;
   }
 
   /** Appends an entry signed by all voters. Used to build the initial roster. */
-  grow(head: Link, change: Change): Link {
+  grow(head: Link, change: Change, endorsements?: readonly Uint8Array[]): Link {
     const body: EntryBody = {
       v: 1,
       epoch: (head.epoch + 1) as Epoch,
       term: 0 as Term,
       prev: head.hash,
       change,
+      ...(endorsements && { endorsements }),
       time: 0,
     };
     const ballot = 0 as Term;
@@ -230,6 +248,9 @@ export function ancestor(head: Link, epoch: number): Link {
   return link;
 }
 
+/** Whether the chain that ends in `head` contains `link`. */
+export const contains = (head: Link, link: Link): boolean => ancestor(head, link.epoch) === link;
+
 /** Returns the table index that a handle encodes. */
 export const indexOf = (handle: Uint8Array): number =>
   (handle[1] ?? 0) | ((handle[2] ?? 0) << 8) | ((handle[3] ?? 0) << 16);
@@ -254,13 +275,11 @@ function linkOf(
   bytes: Uint8Array | null,
 ): Link {
   const epoch = body?.epoch ?? (0 as Epoch);
-  const facts: RosterFacts = {
-    epoch,
-    term: body?.term ?? (0 as Term),
-    head: hash,
-    voters: membership.voters,
-    members: membership.members,
-    check: (change, invitationId) => checkChange(membership, POLICY, change, invitationId),
-  };
-  return { epoch, hash, body, parent, membership, facts, bytes };
+  const chain = {
+    genesis: parent?.chain.genesis ?? { clusterId: CLUSTER_ID, policy: POLICY, hash },
+    links: parent === null ? [] : [...parent.chain.links, { entry: { body, hash } }],
+    membership,
+    view: { ...membership, epoch, term: body?.term ?? 0, head: hash },
+  } as unknown as Chain;
+  return { epoch, hash, body, parent, membership, chain, facts: rosterFacts(() => chain)(), bytes };
 }

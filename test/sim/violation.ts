@@ -11,6 +11,8 @@ export const INVARIANTS = [
   'E6',
   'E7',
   'E8',
+  'M1',
+  'M2',
   /** The rules for a resting election, which rest-checker.ts lists. */
   'REST',
   'S1',

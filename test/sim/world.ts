@@ -17,6 +17,16 @@ export interface WorldOptions {
   readonly outcomes: boolean;
   /** No node supports `rest/1`. */
   readonly neverRests?: boolean;
+  /** Simulate a hardened cluster with a faulty host (hardened/run.ts). */
+  readonly hardened?: boolean;
+}
+
+/** Replaces the parts of a world that assume an ordinary cluster with honest voters. */
+export interface Variant {
+  plan(ordinary: Plan): Plan;
+  /** Returns the first roster of all nodes. */
+  roster(toy: Toy): Link;
+  checker(world: World): Checker;
 }
 
 const MAX_CRASHES = 30;
@@ -43,20 +53,28 @@ export class World extends VirtualTime {
   readonly #meeting = new Set<number>();
   /** True after the fault phase: no more crashes, restarts, losses or delays. */
   peaceful = false;
+  /** Sees each message on arrival, and returns the one to deliver, if any. */
+  intercept: (from: SimNode, to: SimNode, message: Message) => Message | undefined = (
+    _from,
+    _to,
+    message,
+  ) => message;
   #crashes = 0;
   #nonce = 0;
 
-  constructor(seed: number, options: WorldOptions) {
+  constructor(seed: number, options: WorldOptions, variant?: Variant) {
     super(MAX_EVENTS);
     this.#options = options;
     this.rng = createRng(seed);
     this.restRng = createRng(~seed);
-    const plan = planOf(this.rng);
-    this.plan = options.neverRests ? plan : withRest(plan, this.restRng);
+    const drawn = planOf(this.rng);
+    const plan = options.neverRests ? drawn : withRest(drawn, this.restRng);
+    this.plan = variant?.plan(plan) ?? plan;
     this.toy = new Toy(this.plan.peers[0] as PeerId);
-    this.checker = new Checker(this, options.outcomes);
+    this.checker = variant?.checker(this) ?? new Checker(this, options.outcomes);
     this.net = new Network(this, this.plan.peers.length);
-    const heads = this.#firstHeads();
+    const first = variant?.roster(this.toy);
+    const heads = first ? this.plan.peers.map(() => first) : this.#firstHeads();
     const order = this.rng.shuffled(this.plan.peers);
     for (const [index, id] of this.plan.peers.entries()) {
       const own = this.plan.disagree ? this.rng.shuffled(order) : order;
