@@ -15,13 +15,8 @@ const SET_BY_UNIT: readonly string[] = [
   'BZZZ_GROUP_SOCKET',
 ];
 
-function entry({ yaml, doc, defaultText, type: kind }: Setting<unknown>): string {
-  // The default's text may not be a valid value: `none`, `off`, or a description of a host-specific
-  // default.
-  const isValue = defaultText !== 'none' && kind.parse(defaultText) !== undefined;
-  return isValue
-    ? `\n# ${doc}\n#${yaml}: ${defaultText}\n`
-    : `\n# ${doc} (default: ${defaultText})\n#${yaml}:\n`;
+function entry({ yaml, doc, defaultText }: Setting<unknown>): string {
+  return `\n# ${doc}\n#${yaml}:${defaultText === 'none' ? '' : ` ${defaultText}`}\n`;
 }
 
 /** @returns the text of /etc/bzzz/config.yaml. */
@@ -29,6 +24,7 @@ export function settingsFile(): string {
   const shown = SETTING_LIST.filter(([, s]) => !s.clientOnly && !SET_BY_UNIT.includes(s.env));
   const entries = shown.map(([, setting]) => entry(setting));
   const title =
-    '# Settings for the bzzz service. To apply changes, run: sudo systemctl restart bzzz\n';
+    '# Settings for the bzzz service, with their defaults. Change one with `sudo bzzz config set`,\n' +
+    '# or edit this file and run `sudo systemctl restart bzzz`.\n';
   return title + entries.join('');
 }

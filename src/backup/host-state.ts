@@ -106,7 +106,7 @@ const settingsOf = ({
   httpNames,
   httpCertificate,
 }: ListenerConfig): Record<string, string> =>
-  httpListen === 'off'
+  httpListen === 'off' || httpListen === 'auto'
     ? {}
     : {
         BZZZ_HTTP_LISTEN: httpListen,

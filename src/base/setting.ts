@@ -4,7 +4,7 @@
  * the tables and loads the values.
  * @module
  */
-import type { ValueType } from './setting-values.ts';
+import { type RawValue, text, type ValueType } from './setting-values.ts';
 
 /** Durations in ms. */
 export const S = 1_000;
@@ -32,6 +32,13 @@ export interface Setting<T> {
   readonly defaultValue: (hostContext: HostContext) => T;
   /** The default as shown in the documentation. */
   readonly defaultText: string;
+  /**
+   * A word that selects the default, such as `auto`. A setting needs one if its default behaves
+   * differently from every value that can be written, or depends on other settings.
+   */
+  readonly defaultWord: string | undefined;
+  /** The value selects the host that a command applies to, so naming even the default path counts. */
+  readonly selectsHost: boolean;
   /** One-line description for `--help` and the packaged configuration file. */
   readonly doc: string;
   /** The value is the path of a secret file, which must be readable by its owner only. */
@@ -51,6 +58,8 @@ export interface Setting<T> {
 interface SettingOptions {
   readonly flag?: string;
   readonly defaultText?: string;
+  readonly defaultWord?: string;
+  readonly selectsHost?: boolean;
   readonly secret?: boolean;
   readonly clientOnly?: boolean;
   readonly live?: boolean;
@@ -83,7 +92,9 @@ export function defineSetting<T>(
     defaultValue: isComputed
       ? (defaultValue as (hostContext: HostContext) => T)
       : () => defaultValue,
-    defaultText: extra.defaultText ?? formatDefault(defaultValue),
+    defaultText: extra.defaultWord ?? extra.defaultText ?? formatDefault(defaultValue),
+    defaultWord: extra.defaultWord,
+    selectsHost: extra.selectsHost ?? false,
     doc,
     secret: extra.secret ?? false,
     clientOnly: extra.clientOnly ?? false,
@@ -96,6 +107,13 @@ function formatDefault(value: unknown): string {
   if (value === undefined) return 'none';
   return Array.isArray(value) ? value.join(',') || 'none' : String(value);
 }
+
+export const isDefaultWord = ({ defaultWord }: Setting<unknown>, raw: RawValue): boolean =>
+  defaultWord !== undefined && text(raw)?.toLowerCase() === defaultWord;
+
+/** Completes the error message `expected ...`. */
+export const expectedValue = ({ type, defaultWord }: Setting<unknown>): string =>
+  defaultWord === undefined ? type.expects : `"${defaultWord}" or ${type.expects}`;
 
 /** Widens a value type for a setting that may be unset. */
 export const optional = <T>(type: ValueType<T>): ValueType<T | undefined> => type;

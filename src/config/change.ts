@@ -4,14 +4,18 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { expectedValue, isDefaultWord } from '../base/setting.ts';
 import {
   type EffectiveConfig,
+  hasSource,
   isGiven,
+  publicValue,
   SETTING_LIST,
   SETTINGS,
   type SettingKey,
 } from './config.ts';
 import { withoutSetting, withSetting } from './edit.ts';
+import { effectiveText } from './format.ts';
 import { readConfigFile } from './load.ts';
 import { nearest } from './nearest.ts';
 import { HIDDEN } from './values.ts';
@@ -33,6 +37,7 @@ export interface PlannedChange {
   /** Path of the configuration file. `text` is its new content. */
   readonly file: string;
   readonly text: string;
+  readonly oldText: string;
   /** Whether the file contained the setting before the change. */
   readonly wasInFile: boolean;
   /** The effective configuration before and after the change. */
@@ -73,19 +78,37 @@ export async function planChange(
   // Unsetting a setting that is not in the file changes nothing, so it needs no restart.
   if (value === null && wasInFile) checkApplicable(key, change);
   const text = value === null ? without : withSetting(parsed, yaml, value);
-  return { key, file, text, wasInFile, before, after: await load(text) };
+  return { key, file, text, oldText: old, wasInFile, before, after: await load(text) };
+}
+
+/** The old and the new value, as the API reports them. */
+export function describeChange({ key, wasInFile, before, after }: PlannedChange) {
+  const wasDefault = !hasSource(before, key);
+  return {
+    key: SETTINGS[key].yaml,
+    value: publicValue(key, after.config[key]),
+    was: effectiveText(before, key),
+    wasDefault,
+    // A YAML key without a value does not count as being in the file.
+    wasInFile: wasInFile && !wasDefault,
+    now: effectiveText(after, key) || SETTINGS[key].defaultText,
+  };
 }
 
 /** @throws BAD_CONFIG if the value does not parse. */
 function checkValue(key: SettingKey, value: string): void {
   const { yaml, type } = SETTINGS[key];
-  if (type.parse(value) !== undefined) return;
+  if (isDefaultWord(SETTINGS[key], value) || type.parse(value) !== undefined) return;
   const why = type.explain?.(value);
   const given = type.isSecret ? HIDDEN : JSON.stringify(value).slice(0, 80);
-  throw new BzzzError('BAD_CONFIG', `${yaml}: invalid value ${given}: expected ${type.expects}`, {
-    ...(why === undefined ? {} : { why }),
-    hint: 'no changes were made; specify a valid value',
-  });
+  throw new BzzzError(
+    'BAD_CONFIG',
+    `${yaml}: invalid value ${given}: expected ${expectedValue(SETTINGS[key])}`,
+    {
+      ...(why === undefined ? {} : { why }),
+      hint: 'no changes were made; specify a valid value',
+    },
+  );
 }
 
 /**

@@ -44,6 +44,8 @@ export interface Origin {
   readonly label: string;
   /** For a default value, the variable or file that names the setting without giving a value. */
   readonly emptyIn?: string;
+  /** The source only writes out the default. */
+  readonly isDefault?: true;
 }
 
 /** The resolved value of every setting, and where each came from. */
@@ -52,9 +54,18 @@ export interface EffectiveConfig {
   readonly origins: ReadonlyMap<SettingKey, Origin>;
 }
 
-/** Whether a flag, variable or file set the value, as opposed to the default. */
-export const isGiven = ({ origins }: Pick<EffectiveConfig, 'origins'>, key: SettingKey): boolean =>
+type Origins = Pick<EffectiveConfig, 'origins'>;
+
+/** Whether a flag, variable or file has the setting. Use it only for display. */
+export const hasSource = ({ origins }: Origins, key: SettingKey): boolean =>
   origins.get(key)?.layer !== 'default';
+
+/**
+ * Whether the operator chose a value. It is false for a default that is written out, so that no
+ * code can treat that differently from an unset setting.
+ */
+export const isGiven = (effective: Origins, key: SettingKey): boolean =>
+  hasSource(effective, key) && effective.origins.get(key)?.isDefault !== true;
 
 /** Returns a setting's value for a JSON document: null if it is unset, and masked if it is secret. */
 export const publicValue = (key: SettingKey, value: unknown): unknown =>

@@ -4,6 +4,7 @@
  */
 import {
   type EffectiveConfig,
+  hasSource,
   isGiven,
   SETTING_LIST,
   SETTINGS,
@@ -21,15 +22,20 @@ export function settingText(key: SettingKey, value: unknown): string {
   return isSecret ? HIDDEN : format(value);
 }
 
+/** Formats a setting so that writing the text to the configuration file changes nothing. */
+export const effectiveText = (effective: EffectiveConfig, key: SettingKey): string =>
+  (isGiven(effective, key) ? undefined : SETTINGS[key].defaultWord) ??
+  settingText(key, effective.config[key]);
+
 /**
  * Table rows of key, value, environment variable and origin. Settings that only the client library
  * reads appear only if they are set.
  */
 export const settingRows = (effective: EffectiveConfig): readonly (readonly string[])[] =>
-  SETTING_LIST.filter(([key, { clientOnly }]) => !clientOnly || isGiven(effective, key)).map(
+  SETTING_LIST.filter(([key, { clientOnly }]) => !clientOnly || hasSource(effective, key)).map(
     ([key, { yaml, env }]) => [
       yaml,
-      settingText(key, effective.config[key]),
+      effectiveText(effective, key),
       env,
       effective.origins.get(key)?.label ?? 'default',
     ],

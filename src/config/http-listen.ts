@@ -3,6 +3,7 @@
  *
  * | Value | The API listens |
  * | --- | --- |
+ * | `auto` | on the peer port, once the host has users or a CA |
  * | `off` | on no TCP port |
  * | `127.0.0.1:8750` | on loopback only |
  * | `192.168.1.7:8750`, `:8750` | on the network, with TLS |

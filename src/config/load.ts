@@ -8,6 +8,7 @@ import { hostname } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { fileText } from '../base/file-text.ts';
+import { isDefaultWord } from '../base/setting.ts';
 import { systemAdvice } from '../base/system-reason.ts';
 import { homeDirectory } from '../client/node/home.ts';
 import { deniedAncestor } from '../system/permission.ts';
@@ -84,8 +85,8 @@ const PATHS: readonly SettingKey[] = ['dataDir', 'configFile', 'controlSocket', 
 function absolute(key: SettingKey, raw: RawValue, home: string): RawValue {
   if (SETTINGS[key].type.isPath !== true || typeof raw !== 'string') return raw;
   const path = expandHome(unquoted(raw), home);
-  const isOff = key === 'groupSocket' && path === 'off';
-  return PATHS.includes(key) && path !== '' && !isOff ? resolve(path) : path;
+  const isWord = key === 'groupSocket' && (path === 'off' || isDefaultWord(SETTINGS[key], path));
+  return PATHS.includes(key) && path !== '' && !isWord ? resolve(path) : path;
 }
 
 function absolutePaths(

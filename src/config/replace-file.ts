@@ -22,6 +22,7 @@ export async function editConfigFile<T extends { readonly text: string }>(
   path: string,
   plan: () => Promise<T>,
   hint: string,
+  writer = 'the daemon',
 ): Promise<T> {
   const signal = AbortSignal.timeout(LOCK_WAIT_MS);
   try {
@@ -37,7 +38,7 @@ export async function editConfigFile<T extends { readonly text: string }>(
       });
     }
     if (!FORBIDDEN.includes(systemCode(thrown))) throw toBzzzError(thrown, 'DISK_FAILED');
-    throw new BzzzError('UNAUTHORISED', `the daemon does not have permission to write ${path}`, {
+    throw new BzzzError('UNAUTHORISED', `${writer} does not have permission to write ${path}`, {
       why: toBzzzError(thrown).message,
       hint,
       cause: thrown,

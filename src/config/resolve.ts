@@ -3,8 +3,9 @@
  * It collects all errors and reports them together. Pure: the caller reads the three sources.
  * @module
  */
+import { isDeepStrictEqual } from 'node:util';
 import { BzzzError } from '../base/errors.ts';
-import type { HostContext, Setting } from '../base/setting.ts';
+import { expectedValue, type HostContext, isDefaultWord, type Setting } from '../base/setting.ts';
 import { TOKEN_VARIABLES } from '../base/token-text.ts';
 import type { Config, EffectiveConfig, Origin, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
@@ -111,26 +112,32 @@ function pickValue(
   hostContext: HostContext,
   problems: ProblemList,
 ): { value: unknown; origin: Origin } {
+  const { type, defaultWord, selectsHost } = setting;
+  const usual = setting.defaultValue(hostContext);
   let found: { value: unknown; origin: Origin } | undefined;
   for (const candidate of given) {
     if (candidate === undefined) continue;
-    const { type } = setting;
+    const writtenDefault = {
+      value: usual,
+      origin: { ...candidate.origin, isDefault: true },
+    } as const;
+    if (isRaw(candidate.raw) && isDefaultWord(setting, candidate.raw)) {
+      found ??= writtenDefault;
+      continue;
+    }
     const value = isRaw(candidate.raw) ? type.parse(candidate.raw) : undefined;
     if (value === undefined) {
       const detail = isRaw(candidate.raw) ? type.explain?.(candidate.raw) : undefined;
       const why = detail === undefined ? '' : `${detail}; `;
       const shown = type.isSecret ? HIDDEN : formatRaw(candidate.raw);
       problems.push(
-        `${candidate.origin.label}: invalid value ${shown}: ${why}expected ${type.expects}`,
+        `${candidate.origin.label}: invalid value ${shown}: ${why}expected ${expectedValue(setting)}`,
       );
+    } else if (defaultWord === undefined && !selectsHost && isDeepStrictEqual(value, usual)) {
+      found ??= writtenDefault;
     } else found ??= { value, origin: candidate.origin };
   }
-  return (
-    found ?? {
-      value: setting.defaultValue(hostContext),
-      origin: { layer: 'default', label: 'default' },
-    }
-  );
+  return found ?? { value: usual, origin: { layer: 'default', label: 'default' } };
 }
 
 const isRaw = (raw: unknown): raw is RawValue =>

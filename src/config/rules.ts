@@ -8,16 +8,14 @@ import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Role } from '../roster/types.ts';
 import type { Config, EffectiveConfig, SettingKey } from './config.ts';
-import { LAYERS, SETTINGS } from './config.ts';
+import { isGiven, LAYERS, SETTINGS } from './config.ts';
 import { daemonMocks } from './mock-backends.ts';
 import { formatDuration } from './values.ts';
 
 type Rule = (effective: EffectiveConfig) => string | undefined;
 
 const rank = (e: EffectiveConfig, key: SettingKey): number =>
-  LAYERS.indexOf(e.origins.get(key)?.layer ?? 'default');
-
-const isSet = (e: EffectiveConfig, key: SettingKey): boolean => rank(e, key) > 0;
+  isGiven(e, key) ? LAYERS.indexOf(e.origins.get(key)?.layer ?? 'default') : 0;
 
 /** Formats a setting, its value and its source: `log.level = debug (env BZZZ_LOG_LEVEL)`. */
 function describeSetting(e: EffectiveConfig, key: SettingKey): string {
@@ -41,7 +39,7 @@ type FallbackKey = 'fallbackOnError' | 'connectorFallback';
 const switchMatchesBackend =
   (flag: SwitchKey, backend: BackendKey): Rule =>
   (e) => {
-    if (!isSet(e, flag) || !isSet(e, backend) || rank(e, flag) !== rank(e, backend)) return;
+    if (!isGiven(e, flag) || !isGiven(e, backend) || rank(e, flag) !== rank(e, backend)) return;
     return e.config[flag] === (e.config[backend] !== 'mock')
       ? undefined
       : conflict(
@@ -55,7 +53,7 @@ const switchMatchesBackend =
 const backendMatchesFallback =
   (backend: BackendKey, fallback: FallbackKey): Rule =>
   (e) => {
-    if (!isSet(e, backend) || !isSet(e, fallback)) return;
+    if (!isGiven(e, backend) || !isGiven(e, fallback)) return;
     if (e.config[backend] !== 'hybrid' || e.config[fallback]) return;
     return conflict(e, backend, fallback, 'the hybrid backend requires the fallback to be enabled');
   };
@@ -150,7 +148,7 @@ function withFallback(
   backend: BackendKey,
   fallback: FallbackKey,
 ): EffectiveConfig {
-  const isOn = isSet(e, fallback) && e.config[fallback] && rank(e, fallback) >= rank(e, backend);
+  const isOn = isGiven(e, fallback) && e.config[fallback] && rank(e, fallback) >= rank(e, backend);
   if (!isOn || e.config[backend] !== 'real') return e;
   return withBackend(e, backend, 'hybrid', fallback);
 }

@@ -1,7 +1,7 @@
 /**
  * Configuration drift detection. A shared setting is one that should be the same on every host.
- * Each host announces its non-default values, and this file compares them. The election timing
- * settings have an effect whenever they are set, so a host announces those at any value. Pure.
+ * Each host announces its non-default values, and this file compares them. A fixed election timing
+ * differs from `auto` at any value, so a host always announces it. Pure.
  * @module
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -13,11 +13,11 @@ import { settingText } from './format.ts';
 
 const SHARED = SETTING_LIST.filter(([, { shared }]) => shared);
 
-/** Setting one of these, even to its default, keeps the election from adapting to the load. */
+/** Any value but `auto` keeps the election from adapting to the load. */
 export const ELECTION_TIMING: readonly SettingKey[] = ['heartbeatInterval', 'electionTimeout'];
 
 /** Whether `key` is an election timing setting that the operator has set. */
-export const fixesTiming = (effective: EffectiveConfig, key: SettingKey): boolean =>
+const fixesTiming = (effective: EffectiveConfig, key: SettingKey): boolean =>
   ELECTION_TIMING.includes(key) && isGiven(effective, key);
 
 /** A setting's key and value, as written in a configuration file. */
@@ -52,7 +52,7 @@ export interface SettingComparison {
   readonly same: boolean;
   /** The most common value comes first. */
   readonly values: readonly { readonly value: string; readonly hosts: readonly PeerId[] }[];
-  /** The hosts that set an election timing setting to its default. Absent if there are none. */
+  /** The hosts that fix an election timing setting at the value that `auto` starts from. Absent if there are none. */
   readonly explicitDefault?: readonly PeerId[];
 }
 

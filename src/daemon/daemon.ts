@@ -22,7 +22,7 @@ import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { nativeSodium } from '../base/native-sodium.ts';
 import { watchOverload } from '../base/overload.ts';
 import type { Cancel, Logger } from '../base/ports.ts';
-import { type Config, type EffectiveConfig, isGiven } from '../config/config.ts';
+import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
 import type { NodeDeps } from '../node/assembly.ts';
@@ -190,9 +190,7 @@ async function run(
         get access() {
           return access;
         },
-        listenOnPeerPort: isGiven(effective, 'httpListen')
-          ? undefined
-          : () => listenOnPeerPort(files),
+        listenOnPeerPort: config.httpListen === 'auto' ? () => listenOnPeerPort(files) : undefined,
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());

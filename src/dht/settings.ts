@@ -16,8 +16,8 @@ export const DHT_SETTINGS = {
     'BZZZ_DHT_BACKEND',
     is.backend,
     'hybrid',
-    'Record storage backend: local (embedded store), dht (network) or hybrid',
-    { live: true, shared: true },
+    'Record storage backend: local (embedded store), dht (network) or hybrid. auto is hybrid, unless dht.enabled or dht.fallback.enabled is set',
+    { defaultWord: 'auto', live: true, shared: true },
   ),
   useRealDht: defineSetting(
     'dht.enabled',
@@ -32,8 +32,8 @@ export const DHT_SETTINGS = {
     'BZZZ_FALLBACK_ON_ERROR',
     is.bool,
     true,
-    'Fall back to the local store when the network fails (true selects hybrid, false dht)',
-    { live: true },
+    'Fall back to the local store when the network fails (true selects hybrid, false dht, and auto follows dht.backend)',
+    { defaultWord: 'auto', live: true },
   ),
   fallbackThresholdErrors: defineSetting(
     'dht.fallback.threshold_errors',

@@ -14,8 +14,8 @@ export const PARTY_SETTINGS = {
     'BZZZ_PARTY_ROLE',
     optional(is.oneOf(ROLES)),
     undefined,
-    'Role of this host, which must match the roster',
-    { defaultText: 'from the roster' },
+    'Role of this host, which must match the roster, or auto to accept any role',
+    { defaultWord: 'auto' },
   ),
   sessionTimeout: defineSetting(
     'sessions.timeout',
@@ -47,7 +47,7 @@ export const PARTY_SETTINGS = {
     optional(is.duration(S, 10 * 365 * 24 * H)),
     undefined,
     'Maximum age of the key shares that this host will sign with',
-    { defaultText: 'off', live: true, shared: true },
+    { defaultWord: 'off', live: true, shared: true },
   ),
   signPolicy: defineSetting<PolicyMode>(
     'sessions.sign_policy',
@@ -63,6 +63,7 @@ export const PARTY_SETTINGS = {
     optional(is.absolutePath),
     undefined,
     'Program that checks each signing request (reads JSON on stdin, exits with 0 to allow)',
+    { defaultWord: 'off' },
   ),
 } as const;
 

@@ -11,25 +11,29 @@ import { encode } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import { type PlannedChange, planChange, type SettingChange } from '../config/change.ts';
+import {
+  describeChange,
+  type PlannedChange,
+  planChange,
+  type SettingChange,
+} from '../config/change.ts';
 import {
   type Config,
   type EffectiveConfig,
   isGiven,
-  publicValue,
   SETTING_LIST,
   SETTINGS,
 } from '../config/config.ts';
-import { settingText } from '../config/format.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
 import { editConfigFile } from '../config/replace-file.ts';
-import { fixesTiming, sharedSettings } from '../config/shared.ts';
+import { sharedSettings } from '../config/shared.ts';
 import { HIDDEN } from '../config/values.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { SettingChangeResponse } from '../schemas/setting-schemas.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { Resolver } from '../ucxl/resolver.ts';
+import { SYSTEM } from './control-socket/find-socket.ts';
 import type { Backends } from './records/backends.ts';
 
 /**
@@ -106,32 +110,28 @@ export class ConfigReloader {
       const plan = (): Promise<PlannedChange> => planChange(change, this.#deps.load);
       let planned = await plan();
       const { key, file } = planned;
-      const { yaml, defaultText } = SETTINGS[key];
+      const { yaml } = SETTINGS[key];
       const { value, temporary } = change;
-      if (!temporary && (value !== null || planned.wasInFile)) {
+      // The file already has the change if root has written it for the packaged service.
+      if (!temporary && planned.text !== planned.oldText) {
         const shown = SETTINGS[key].type.isSecret ? HIDDEN : value;
         const what =
           value === null
             ? `remove \`${yaml}\` from the file`
             : `set \`${yaml}: ${shown}\` in the file`;
-        const hint = `${what} as root and reload the daemon, or use --temporary`;
+        const hint =
+          file === SYSTEM.config
+            ? 'run the command with sudo on that host, without options that select a daemon'
+            : `${what} as root and reload the daemon, or use --temporary`;
         // The first plan has located the file. The one that is written is made under its lock.
         planned = await editConfigFile(file, plan, hint);
       }
-      const { wasInFile, before, after } = planned;
-      const wasDefault = !isGiven(before, key);
-      const earlier = changesBetween(this.#effective, before).needRestart;
-      const { needRestart } = this.#adopt(after, without(earlier, yaml));
+      const earlier = changesBetween(this.#effective, planned.before).needRestart;
+      const { needRestart } = this.#adopt(planned.after, without(earlier, yaml));
       return {
-        key: yaml,
-        value: publicValue(key, after.config[key]),
+        ...describeChange(planned),
         file: temporary ? null : file,
         needsRestart: needRestart.includes(yaml),
-        was: settingText(key, before.config[key]),
-        wasDefault,
-        // A YAML key without a value does not count as being in the file.
-        wasInFile: wasInFile && !wasDefault,
-        now: settingText(key, after.config[key]) || defaultText,
       };
     });
   }
@@ -222,9 +222,9 @@ const without = (names: readonly string[], ...left: readonly string[]): readonly
 
 function changesBetween(before: EffectiveConfig, after: EffectiveConfig): Changes {
   const changed = SETTING_LIST.filter(
-    ([key]) =>
+    ([key, setting]) =>
       JSON.stringify(before.config[key]) !== JSON.stringify(after.config[key]) ||
-      fixesTiming(before, key) !== fixesTiming(after, key),
+      (setting.defaultWord !== undefined && isGiven(before, key) !== isGiven(after, key)),
   ).map(([, setting]) => setting);
   const names = (isLive: boolean): readonly string[] =>
     changed.filter(({ live }) => live === isLive).map(({ yaml }) => yaml);

@@ -7,7 +7,7 @@ import { BASELINE_TAGS, TAGS, type Tag } from '../base/tags.ts';
 import { type EffectiveConfig, isGiven, type SettingKey } from '../config/config.ts';
 import { ELECTION_TIMING } from '../config/shared.ts';
 
-/** The settings that make a host withhold each tag, even if they are set to their default value. */
+/** The settings that make a host withhold each tag, unless they are `auto`. */
 const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly SettingKey[]>>> = {
   'rest/1': ELECTION_TIMING,
 };

@@ -41,7 +41,9 @@ const apiTokens = ({ tokens, deps }: Node): Resumable => ({
   kind: 'token',
   warnings: [
     'the list includes any tokens that were revoked or rotated after the snapshot or backup; run `bzzz token revoke NAME` on those first',
-    ...(deps.access === undefined ? ['BZZZ_HTTP_LISTEN is off, so no client can use a token'] : []),
+    ...(deps.access === undefined
+      ? ['the HTTP listener is off (BZZZ_HTTP_LISTEN), so no client can use a token']
+      : []),
   ],
   suspended: () =>
     tokens

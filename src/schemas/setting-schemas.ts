@@ -52,8 +52,7 @@ const clusterSetting = z.strictObject({
   same: z.boolean(),
   values: z.array(z.strictObject({ value: z.string(), hosts: z.array(peerId) })),
   explicitDefault: z.array(peerId).optional().meta({
-    description:
-      'Hosts that set this election timing setting to its default, which has side effects',
+    description: 'Hosts that set this election timing setting to its usual value instead of `auto`',
   }),
 });
 export const clusterSettings = z.strictObject({

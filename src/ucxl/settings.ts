@@ -37,8 +37,8 @@ export const UCXL_SETTINGS = {
     'BZZZ_RESOLVER_BACKEND',
     is.backend,
     'hybrid',
-    "Read backend: local (this host's disk), dht (a majority of hosts) or hybrid",
-    { live: true },
+    "Read backend: local (this host's disk), dht (a majority of hosts) or hybrid. auto is hybrid, unless resolver.distributed is false",
+    { defaultWord: 'auto', live: true },
   ),
   cacheEnabled: defineSetting(
     'resolver.cache_enabled',
@@ -69,8 +69,8 @@ export const UCXL_SETTINGS = {
     'BZZZ_USE_DISTRIBUTED_RESOLVER',
     is.bool,
     true,
-    'Legacy alias for resolver.backend: false selects local, true selects hybrid',
-    { live: true },
+    'Legacy alias for resolver.backend: false selects local, true selects hybrid, and auto has no effect',
+    { defaultWord: 'auto', live: true },
   ),
 } as const;
 

@@ -159,7 +159,7 @@ describe('config', () => {
     expect(ran.code).toBe(0);
     expect(ran.stdout).toMatch(/^log\.level +debug +BZZZ_LOG_LEVEL +flag --log-level$/m);
     expect(ran.stdout).toMatch(/^resolver\.cache_ttl +1m +BZZZ_CACHE_TTL +env BZZZ_CACHE_TTL$/m);
-    expect(ran.stdout).toMatch(/^dht\.backend +hybrid +BZZZ_DHT_BACKEND +default$/m);
+    expect(ran.stdout).toMatch(/^dht\.backend +auto +BZZZ_DHT_BACKEND +default$/m);
     expect(ran.stdout).toMatch(
       /^election\.weights +uptime=0\.3,capabilities=0\.2,.* +BZZZ_ELECTION_WEIGHTS +default$/m,
     );

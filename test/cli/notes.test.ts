@@ -48,7 +48,7 @@ it('`config diff` names the hosts that set election timing to its default', asyn
   const settings = [{ key: 'election.timeout', same: true, values, explicitDefault: [PEER_B] }];
   h.node.set('settingsEverywhere', () => ({ settings, unknown: [] }));
   expect((await run('config diff')).stdout).toMatch(
-    /^note: election.timeout is explicitly set to its default on shelf, which /m,
+    /^note: election.timeout is not auto on shelf, which /m,
   );
   expect((await run('config diff --quiet')).stdout).not.toContain('election.timeout');
 });

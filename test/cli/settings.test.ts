@@ -120,9 +120,9 @@ describe('config set', () => {
 
   it('can be undone to no value', async () => {
     await daemon();
-    const set = await type('config set sessions.key_max_age 30d');
+    const set = await type('config set versions.keep 30');
     expect(set).toMatch(/^previous value: none; to undo, run: /m);
-    expect(await type(backIn(set))).toMatch(/^removed sessions.key_max_age from .* is now off$/m);
+    expect(await type(backIn(set))).toMatch(/^removed versions.keep from .* is now none$/m);
   });
 
   it('can be undone if the value came from a legacy setting', async () => {

@@ -190,6 +190,47 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(await host.stop()).toEqual([0, null]);
   });
 
+  it('lets root change its configuration file, which keeps its owner, mode and comments', async () => {
+    const file = '/etc/bzzz/config.yaml';
+    await host.sh(`chgrp bzzz ${file}; chmod 640 ${file}`);
+    const state = (): Promise<string> => host.sh(`stat -c '%U %G %a' ${file}; cat ${file}`);
+    const original = await state();
+    const config = (words: string): Promise<string> => host.as('root', `bzzz config ${words}`);
+    const inEffect = async (name: string): Promise<unknown> =>
+      JSON.parse((await host.ask('/v1/config')).text).find(
+        ({ key }: { key: string }) => key === name,
+      ).value;
+
+    expect(await config('set node.max_connections 200')).toContain('takes effect after a restart');
+    await host.start();
+    await isReady();
+    expect(await inEffect('node.max_connections')).toBe(200);
+    expect(await config('set audit.reads true')).toBe(
+      `changed audit.reads and saved it to ${file}\n` +
+        'previous value: false (default); to undo, run: bzzz config unset audit.reads\n',
+    );
+    expect(await inEffect('audit.reads')).toBe(true);
+    const changed = await state();
+    expect(changed).toContain('#audit.reads: false\naudit.reads: true\n');
+
+    expect(await config('set audit.reads perhaps')).toContain('expected true or false');
+    expect(await config('set dht.replication 3')).toContain('--after-restart');
+    expect(await config('set discovery.mdns_enabled true --after-restart')).toContain(
+      "is set by the daemon's env BZZZ_MDNS_ENABLED",
+    );
+    expect(await host.as('member', 'bzzz config set audit.reads false')).toContain('sudo');
+    expect(await state()).toBe(changed);
+
+    expect(await config('unset audit.reads')).toContain(`removed audit.reads from ${file}`);
+    expect(await inEffect('audit.reads')).toBe(false);
+    expect(await config('unset node.max_connections --after-restart')).toContain(
+      'will be 300 after a restart',
+    );
+    expect(await state()).toBe(original);
+    expect(await host.sh('bzzz audit --action config.set')).toContain('config.set');
+    expect(await host.stop()).toEqual([0, null]);
+  });
+
   it('is restored from a backup by the documented steps', async () => {
     await host.start();
     await isReady();

@@ -151,5 +151,5 @@ it('does not rest beside a host that sets the election timeout, even to its defa
   expect(await restsUnder(cluster.nodes.slice(1))).toBe(false);
   await expectBlockedByFounder('fixed-timing');
   const { stdout } = await cluster.node(1).cli(['config', 'diff']);
-  expect(stdout).toContain('election.timeout is explicitly set to its default');
+  expect(stdout).toContain('election.timeout is not auto');
 });

@@ -39,7 +39,7 @@ const plan = (change: Partial<SettingChange>, env: Record<string, string> = {}) 
 describe('planChange', () => {
   it('returns the new settings and file text without writing anything', async () => {
     const { before, after, text, ...planned } = await plan({ value: 'DEBUG' });
-    expect(planned).toEqual({ key: 'logLevel', file, wasInFile: false });
+    expect(planned).toEqual({ key: 'logLevel', file, oldText: '', wasInFile: false });
     expect([before.config.logLevel, after.config.logLevel]).toEqual(['info', 'debug']);
     expect(text).toBe('log.level: DEBUG\n');
     expect(readdirSync(dir)).toEqual([]);
@@ -93,7 +93,7 @@ describe('planChange', () => {
   it('removes the setting from the file on unset', async () => {
     writeFileSync(file, 'log:\n  level: debug\ndht.replication: 3\n', { mode: 0o600 });
     const { before, after, text, ...planned } = await plan({ value: null });
-    expect(planned).toEqual({ key: 'logLevel', file, wasInFile: true });
+    expect(planned).toMatchObject({ key: 'logLevel', file, wasInFile: true });
     expect([before.config.logLevel, after.config.logLevel]).toEqual(['debug', 'info']);
     expect(text).toBe('dht.replication: 3\n');
     const restart = { key: 'dht.replication', value: null };

@@ -5,9 +5,12 @@ import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { settingsFile } from '../../scripts/package/settings.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { Config, EffectiveConfig, SettingKey } from '../../src/config/config.ts';
-import { describeConfig, SETTING_LIST, SETTINGS } from '../../src/config/config.ts';
+import { describeConfig, isGiven, SETTING_LIST, SETTINGS } from '../../src/config/config.ts';
+import { emptyGuardWarnings } from '../../src/config/empty-guards.ts';
+import { settingRows } from '../../src/config/format.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { nearest } from '../../src/config/nearest.ts';
 import { checkAgainstRoster } from '../../src/config/rules.ts';
@@ -181,7 +184,7 @@ describe('settings', () => {
       dataDir: dir,
       configFile: `${dir}/config.yaml`,
       controlSocket: `${dir}/control.sock`,
-      httpListen: 'off',
+      httpListen: 'auto',
       listen: ['/ip4/0.0.0.0/tcp/4750', '/ip6/::/tcp/4750'],
       logLevel: 'info',
       logFormat: 'json',
@@ -252,6 +255,61 @@ describe('settings', () => {
     const { config, origins } = await load({ BZZZ_MAX_CONNECTIONS: '' });
     expect(config.maxConnections).toBe(300);
     expect(origins.get('maxConnections')?.layer).toBe('default');
+  });
+});
+
+describe('writing out the defaults', () => {
+  const ROWS = SETTING_LIST.filter(([, { selectsHost }]) => !selectsHost);
+  const line = (yaml: string, value: string): string =>
+    `${yaml}: ${value === '' || value === 'none' ? '' : JSON.stringify(value)}`;
+
+  /** Everything that code can learn about the settings, apart from where they are written. */
+  async function behavior(lines: readonly string[], terminal: boolean) {
+    const env = { HOME: home };
+    const effective = await loadConfig({ env, terminal, fileText: lines.join('\n') });
+    const given = ROWS.filter(([key]) => isGiven(effective, key)).map(([key]) => key);
+    return { config: effective.config, given, warnings: emptyGuardWarnings(effective) };
+  }
+
+  it.each<[string, () => Promise<readonly string[]>]>([
+    ['the reference', async () => ROWS.map(([, { yaml, defaultText }]) => line(yaml, defaultText))],
+    ['the packaged file', async () => settingsFile().match(/(?<=^#)\S+:.*/gm) ?? []],
+    [
+      'config show',
+      async () =>
+        settingRows(await load())
+          .filter(([yaml]) => ROWS.some(([, setting]) => setting.yaml === yaml))
+          .map(([yaml = '', value = '']) => line(yaml, value)),
+    ],
+  ])('from %s changes nothing, whichever other setting is set', async (_, written) => {
+    const defaults = await written();
+    expect(defaults.length).toBeGreaterThan(60);
+    expect(await behavior(defaults, true)).toEqual(await behavior([], true));
+    for (const [key, { yaml }] of ROWS) {
+      const own = line(yaml, TABLE[key][0]);
+      const others = defaults.filter((text) => !text.startsWith(`${yaml}:`));
+      expect(await behavior([own, ...others], false), own).toEqual(await behavior([own], false));
+    }
+  });
+
+  it('overrides a value from a source with lower precedence', async () => {
+    const effective = await loadFile('election.timeout: 5s', { BZZZ_ELECTION_TIMEOUT: 'auto' });
+    expect(effective.config.electionTimeout).toBe(1_000);
+    expect(isGiven(effective, 'electionTimeout')).toBe(false);
+    expect((await load({ BZZZ_GROUP_SOCKET: 'auto' })).config.groupSocket).toBe('off');
+  });
+
+  it.each([
+    ['httpListen', 'off'],
+    ['groupSocket', 'off'],
+    ['electionTimeout', '1s'],
+    ['heartbeatInterval', '100ms'],
+    ['fallbackOnError', 'true'],
+    ['dhtBackend', 'hybrid'],
+    ['resolverBackend', 'hybrid'],
+    ['nodeName', 'auto'],
+  ] as const)('differs from %s = %s, which keeps its released meaning', async (key, value) => {
+    expect(isGiven(await load({}, [[key, value]]), key)).toBe(true);
   });
 });
 

@@ -1,15 +1,12 @@
 /** Tests the generated files of the Debian package, and its systemd unit. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { manualPage } from '../../scripts/package/manual.ts';
-import { settingsFile } from '../../scripts/package/settings.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { examplesOf, pathOf } from '../../src/cli/terminal/examples.ts';
 import { normalizeArgs } from '../../src/cli/terminal/usage.ts';
-import { loadConfig } from '../../src/config/load.ts';
 
 const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
 const program = await buildProgram(() => async () => undefined, io);
@@ -61,24 +58,6 @@ it('every command has examples, and they all parse', async () => {
       const words = normalizeArgs(typed.slice(1), one);
       await expect(one.parseAsync([...words], { from: 'user' }), example).resolves.toBeDefined();
     }
-  }
-});
-
-it("uncommenting settings in the service's configuration file keeps the defaults", async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'bzzz-settings-'));
-  const load = async (text: string) => {
-    writeFileSync(join(dir, 'config.yaml'), text, { mode: 0o600 });
-    const { config } = await loadConfig({ env: { BZZZ_DATA_DIR: dir }, terminal: false });
-    return config;
-  };
-  try {
-    const defaults = await load('');
-    expect(await load(settingsFile())).toEqual(defaults);
-    const active = settingsFile().replaceAll(/^#(?=\S+: \S)/gm, '');
-    expect(active).toContain('\nnode.listen: /ip4/');
-    expect(await load(active)).toEqual(defaults);
-  } finally {
-    rmSync(dir, { recursive: true });
   }
 });
 

@@ -112,7 +112,7 @@ export interface AccessPoint {
 /** @throws CONFLICT if the HTTP listener is off, has failed, or has no address yet. */
 export function accessPointOf(access: NetworkAccess | undefined): AccessPoint {
   if (access === undefined) {
-    throw notListening('BZZZ_HTTP_LISTEN is off, so tokens cannot be used', {
+    throw notListening('the HTTP listener is off (BZZZ_HTTP_LISTEN), so tokens cannot be used', {
       hint: 'set http.listen to :8750 in the configuration file, then restart the daemon',
     });
   }

@@ -1,11 +1,12 @@
 /**
- * The `config` commands that need a running daemon: `config set`, `config unset` and `config diff`.
+ * The commands `config set`, `config unset` and `config diff`.
  * @module
  */
 
 import { stat } from 'node:fs/promises';
 import { HIDDEN } from '../../base/setting-values.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import type { SettingChange } from '../../config/change.ts';
 import { SETTING_LIST, SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import { shortNameOf } from '../../roster/reference.ts';
@@ -16,6 +17,7 @@ import type { Command } from '../terminal/examples.ts';
 import { fetchMembers, nameLookup } from '../terminal/host-names.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { table, visible } from '../terminal/text.ts';
+import { serviceEnv, serviceSettingsOfRoot } from './local-node.ts';
 
 interface SetOptions {
   readonly afterRestart?: boolean;
@@ -31,6 +33,18 @@ async function readValue({ io }: Context): Promise<string> {
   return (await readSecretText('-', options)).trim();
 }
 
+async function change(context: Context, json: SettingChange): Promise<SettingChangeResponse> {
+  const isLocal = !json.temporary && !(await context.isRemote());
+  if (isLocal && (await serviceSettingsOfRoot(context)) !== undefined) {
+    const { changeServiceSetting } = await import('../service/setting-change.ts');
+    const load = (fileText?: string) => context.settings(serviceEnv(), fileText);
+    const changed = await changeServiceSetting(context, json, load);
+    if (changed !== undefined) return changed;
+  }
+  const client = await context.client({ waitForStart: true });
+  return client.invoke('POST /v1/config', { json });
+}
+
 /** @param given undefined resets the setting to its default. */
 async function set(
   context: Context,
@@ -39,11 +53,8 @@ async function set(
   given?: string,
 ): Promise<void> {
   const value = given === '-' && isSecret(key) ? await readValue(context) : given;
-  const client = await context.client({ waitForStart: true });
   const { afterRestart = false, temporary = false } = options;
-  const changed = await client.invoke('POST /v1/config', {
-    json: { key, value: value ?? null, afterRestart, temporary },
-  });
+  const changed = await change(context, { key, value: value ?? null, afterRestart, temporary });
   if (
     value !== undefined &&
     isSecret(key) &&
@@ -61,7 +72,8 @@ async function set(
     const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
     return isWritten ? `${text}\n${undoText(done, afterRestart)}\n` : `${text}\n`;
   });
-  if (value !== undefined && ELECTION_TIMING.some((name) => SETTINGS[name].yaml === changed.key))
+  const isTiming = ELECTION_TIMING.some((name) => SETTINGS[name].yaml === changed.key);
+  if (isTiming && changed.now !== 'auto')
     context.inform(`note: while ${changed.key} is set, ${TIMING_EFFECTS}`);
 }
 
@@ -133,7 +145,7 @@ async function diff(context: Context, all: boolean): Promise<void> {
     const hosts = explicitDefault.map(hostName).join(', ');
     const effect =
       'which keeps heartbeats from slowing down while the cluster is idle; run `bzzz doctor` for details';
-    context.data(`note: ${key} is explicitly set to its default on ${hosts}, ${effect}\n`);
+    context.data(`note: ${key} is not auto on ${hosts}, ${effect}\n`);
   }
   if (found.unknown.length > 0) context.data(`${words.unknown}: ${nameOf(found.unknown)}\n`);
 }
@@ -142,7 +154,9 @@ async function diff(context: Context, all: boolean): Promise<void> {
 export function addSettings(config: Command, act: Act): void {
   config
     .command('set')
-    .description('Change a setting of the running daemon and save it to the configuration file')
+    .description(
+      'Change a setting and save it to the configuration file (with sudo for the service)',
+    )
     .examples(
       'bzzz config set log.level debug',
       'bzzz config set dht.replication 3 --after-restart',
@@ -158,7 +172,7 @@ export function addSettings(config: Command, act: Act): void {
     );
   config
     .command('unset')
-    .description('Reset a setting of the running daemon and remove it from the configuration file')
+    .description('Reset a setting and remove it from the configuration file')
     .examples('bzzz config unset log.level')
     .argument('<key>', 'Setting name, as shown by `config show`')
     .option('--after-restart', 'Allow resetting a setting that only takes effect after a restart')

@@ -13,7 +13,7 @@ import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import { SETTINGS } from '../../config/config.ts';
 import { SYSTEM } from '../../node/control-socket/find-socket.ts';
 import type { SettingView } from '../../schemas/setting-schemas.ts';
-import { dataDirPaths } from '../../storage/datadir.ts';
+import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import { ignoreMissing, syncDir, writeAtomically } from '../../system/atomic-write.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Context } from '../terminal/context.ts';
@@ -127,6 +127,14 @@ async function keysState(): Promise<string> {
     return found === undefined ? 'none' : `${found.ino}-${found.mtimeNs}`;
   });
   return (await Promise.all(states)).join(' ');
+}
+
+/** Whether the unit names another configuration file, as it does after some upgrades (packaging/postinst). */
+export async function setsConfigFile(): Promise<boolean> {
+  if (!(await exists('/run/systemd/system'))) return false;
+  const { stdout } = await run('systemctl', ['show', '--property=Environment', '--value', UNIT]);
+  const file = new RegExp(`\\b${SETTINGS.configFile.env}=(\\S+)`).exec(stdout.toString())?.[1];
+  return file !== undefined && file !== SYSTEM.config;
 }
 
 /** @returns the settings of the local daemon, or undefined if it is not running. */

@@ -1,6 +1,6 @@
 /**
  * Serves the API on the peer port once this host has an access list or a managed CA that clients
- * need to reach, unless `BZZZ_HTTP_LISTEN` is set. It opens no socket of its own, so it is
+ * need to reach, if `BZZZ_HTTP_LISTEN` is `auto`. It opens no socket of its own, so it is
  * reachable exactly where libp2p is.
  * @module
  */
@@ -18,7 +18,7 @@ interface Deps extends Pick<Env, 'clock' | 'log'> {
   readonly lists: Pick<AccessLists, 'current' | 'onChange' | 'announce'>;
   readonly authorities: Pick<Authorities, 'list' | 'onChange'>;
   readonly isListening: () => boolean;
-  /** Undefined if `BZZZ_HTTP_LISTEN` is set. */
+  /** Undefined unless `BZZZ_HTTP_LISTEN` is `auto`. */
   readonly listen: (() => Promise<void>) | undefined;
   /** Called when the TLS key may have been created. */
   readonly onListening: () => void;
