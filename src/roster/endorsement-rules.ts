@@ -8,7 +8,7 @@
  * | admit           | the peer signed the request, and the host invited it or its operator agreed |
  * | remove          | its operator has approved it, or its own rollback excludes the peer         |
  * | promote, demote | its operator has approved it, or it would plan that change as the leader    |
- * | a placeholder   | it has rolled back its roster (exclusions.ts)                               |
+ * | a placeholder   | its own rollback has dropped that peer (exclusions.ts)                      |
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -62,6 +62,8 @@ export function isInForce(chain: Chain, approval: Approval, nowMs: number): bool
       },
     }) => {
       if (change.kind === 'recover') return false;
+      // The operator has not reviewed that host, which could be the second endorser.
+      if (subject.kind === 'harden' && change.kind === 'admit') return false;
       // The leader may promote or demote a host while its removal waits.
       if (subject.kind === 'remove' && change.kind !== 'remove') return true;
       return peerOf(change) !== peerOf(subject);
@@ -128,7 +130,9 @@ export function mayEndorse(proposal: Proposal, facts: EndorserFacts): boolean {
     case 'harden':
       return isApproved && facts.canHarden();
     case 'admit': {
-      if (isPlaceholder(proposal)) return chain.rollback !== undefined;
+      // Unlimited placeholders would let a leader void all other endorsements by changing the head.
+      if (isPlaceholder(proposal))
+        return chain.rollback?.dropped.some(({ peerId }) => peerId === change.peer) ?? false;
       const isInviter = join?.issuer === self && facts.tokenStatus !== undefined;
       return (isInviter || isApproved) && isRequested(proposal, facts);
     }

@@ -138,8 +138,8 @@ export class Endorsements {
   constructor(deps: EndorsementsDeps) {
     this.#deps = deps;
     this.#oustTimer = new Timer(deps.clock);
-    this.#task = new Task(deps.clock, async ({ wait }) => {
-      while (await wait((await this.#proposeApproved()) ? PROPOSE_MS : undefined));
+    this.#task = new Task(deps.clock, async ({ wait, signal }) => {
+      while (await wait((await this.#proposeApproved(signal)) ? PROPOSE_MS : undefined));
     });
     deps.roster.useCollector((proposal, evidence) => this.#collect(proposal, evidence));
     endorseRpc.handle(deps.direct, async (_from, request) => ({
@@ -277,12 +277,13 @@ export class Endorsements {
   }
 
   /** @returns whether there was a change to propose. */
-  async #proposeApproved(): Promise<boolean> {
+  async #proposeApproved(signal: AbortSignal): Promise<boolean> {
     const { roster, log } = this.#deps;
     const subjects = this.#inForce().flatMap(({ subject }) =>
       subject.kind === 'admit' ? [] : subject,
     );
     for (const subject of subjects) {
+      if (signal.aborted) break;
       await roster.propose(changeOf(subject)).catch((thrown: unknown) => {
         log.debug(
           { ...subject, error: errorText(thrown) },
@@ -336,7 +337,7 @@ export class Endorsements {
     }
     if (isComplete) return endorsements;
     const waitingFor = endorsers.filter((peer) => !endorsedBy.includes(peer));
-    throw approvalRequired({ change, endorsedBy, waitingFor });
+    throw approvalRequired({ change, endorsedBy, waitingFor }, roster.self);
   }
 
   /**
@@ -385,7 +386,8 @@ export class Endorsements {
     const signers = endorsements.map((one) => openEndorsement(view.clusterId, request, one));
     const endorsedBy = endorsers.filter((peer) => signers.includes(peer));
     const [first] = endorsedBy;
-    if (first === undefined) return;
+    // A host could otherwise hide its waiting removal by pretending to leave.
+    if (first === undefined || need === 1) return;
     const at = clock.now();
     const others = this.pending().filter((one) => !isSameSubject(one.change, change));
     this.#pending = others;

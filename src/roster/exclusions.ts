@@ -66,17 +66,22 @@ export function applyExclusions(
   return { members, formerMembers };
 }
 
-/** Returns the next change from the table above, or undefined if the roster has them all. */
+/**
+ * Returns the next change from the table above, or undefined if the roster has them all.
+ * @param postponed the peers to pass over.
+ */
 export function nextExclusion(
   membership: Membership,
   by: Exclusions | undefined,
+  postponed: ReadonlySet<PeerId> = new Set(),
 ): { readonly change: Change; readonly invitationId?: Uint8Array } | undefined {
-  const [blocked] = blockedMembers(membership, by);
+  const blocked = blockedMembers(membership, by).find(({ peerId }) => !postponed.has(peerId));
   if (blocked !== undefined)
     return { change: { kind: 'remove', peer: blocked.peerId, reason: 'removed' } };
   // A faulty voter may have used a placeholder's ID. That host is excluded without an entry.
   const unlisted = unlistedHosts(membership, by).find(
-    ({ peerId }) => !membership.invitations.has(toHex(placeholderId(peerId))),
+    ({ peerId }) =>
+      !postponed.has(peerId) && !membership.invitations.has(toHex(placeholderId(peerId))),
   );
   if (unlisted === undefined) return undefined;
   const { peerId: peer, role, noVoter, name } = unlisted;

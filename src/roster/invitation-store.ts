@@ -80,6 +80,7 @@ const KEEP_CLOSED_MS = 30 * 24 * 3_600_000;
  * still commit the admission.
  */
 const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'APPROVAL_REQUIRED',
   'CONFLICT',
   'NOT_FOUND',
   'NOT_A_VOTER',

@@ -31,6 +31,7 @@ export function approvalCommand(change: Change): string {
 /** Returns the problem and its remedy, each as a sentence without a period. */
 export function pendingText(
   { change, endorsedBy, waitingFor }: PendingChange,
+  self: PeerId,
   nameOf: NameLookup = String,
 ): { readonly text: string; readonly remedy: string } {
   const subject = 'peer' in change ? change.peer : undefined;
@@ -47,16 +48,16 @@ export function pendingText(
     change.kind === 'admit'
       ? 'if `bzzz join` printed this peer ID on your new host'
       : 'if you agree';
-  const [survivor] = endorsedBy;
+  // Never suggest a recovery in favor of another host, which would then be in sole control.
   const lost =
-    others.length === 0 && survivor !== undefined
-      ? `; if that host is lost or compromised, first run \`sudo bzzz roster recover --voters ${nameOf(survivor)}\``
+    others.length === 0 && endorsedBy.includes(self)
+      ? `; if that host is lost or compromised, first run \`sudo bzzz roster recover --voters ${nameOf(self)}\``
       : '';
   return { text: `${what}${by} is waiting for approval`, remedy: `${condition}, ${run}${lost}` };
 }
 
-export function approvalRequired(pending: PendingChange): BzzzError {
-  const { text, remedy } = pendingText(pending);
+export function approvalRequired(pending: PendingChange, self: PeerId): BzzzError {
+  const { text, remedy } = pendingText(pending, self);
   return new BzzzError('APPROVAL_REQUIRED', text, {
     why: 'in a hardened cluster, two hosts must approve each change of the members within a day',
     hint: remedy,

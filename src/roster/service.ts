@@ -26,6 +26,7 @@ import {
   isShareable,
 } from './chain.ts';
 import { needsEndorsements, type Proposal } from './endorsement.ts';
+import { isSameSubject } from './endorsement-rules.ts';
 import {
   assembleEntry,
   type Change,
@@ -390,7 +391,7 @@ export class RosterService {
           { prev: view.head, change, invitationId },
           evidence,
         );
-        return await this.#commit(change, invitationId, endorsements);
+        return await this.#commit(change, invitationId, endorsements, view.epoch);
       } catch (thrown) {
         if (equalBytes(view.head, this.view.head) || round === ENDORSEMENT_ROUNDS) throw thrown;
         const epoch = mayShare ? epochOfChange(this.#chain, change) : undefined;
@@ -400,10 +401,12 @@ export class RosterService {
     }
   }
 
+  /** @param before the epoch for which the endorsements were made. */
   async #commit(
     change: Change,
     invitationId: Uint8Array | undefined,
     endorsements: readonly Uint8Array[] | undefined,
+    before = 0,
   ): Promise<Entry> {
     const certifier = this.#certifier;
     if (certifier === undefined) {
@@ -421,7 +424,11 @@ export class RosterService {
     const epoch = await certifier.propose(change, invitationId, endorsements);
     const entry = this.#chain.links[epoch - 1]?.entry;
     assert(entry !== undefined, `certified epoch ${epoch} is missing from the roster`);
-    return entry;
+    // A compromised leader could report its own removal with the epoch of another entry.
+    if (isSameSubject(entry.body.change, change) && epoch > before) return entry;
+    throw new BzzzError('BAD_MESSAGE', 'the leader reported a change that it has not made', {
+      hint: 'check `bzzz roster`; if the leader is compromised, continue without it by running `bzzz roster recover --voters HOST,...`',
+    });
   }
 
   /**

@@ -299,6 +299,7 @@ export const rosterDenialRequest = z.strictObject({
 });
 export const rosterDenial = z.strictObject({ withdrawn: z.array(pendingChange.shape.change) });
 export const hardenRequest = z.strictObject({
+  head: hex.optional().meta({ description: 'The head of the roster whose members were reviewed' }),
   confirm: text(LIMITS.nameBytes).meta({ description: 'Cluster name, as confirmation' }),
   dryRun: z
     .boolean()

@@ -90,7 +90,11 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
 }
 
 /** Describes the changes of the roster that wait for a second host's approval. */
-export function pendingChangesOf({ endorsements, network }: Node): readonly PendingChangeView[] {
+export function pendingChangesOf({
+  endorsements,
+  network,
+  roster,
+}: Node): readonly PendingChangeView[] {
   return endorsements.pending().flatMap((pending) => {
     const { change, endorsedBy, waitingFor } = pending;
     if (change.kind === 'recover') return [];
@@ -100,7 +104,7 @@ export function pendingChangesOf({ endorsements, network }: Node): readonly Pend
       ...('peer' in change && { host: { ...network.names.of(change.peer), ...name } }),
       approvedBy: endorsedBy,
       waitingFor,
-      ...pendingText(pending, (peer) => network.names.reference(peer)),
+      ...pendingText(pending, roster.self, (peer) => network.names.reference(peer)),
     };
   });
 }

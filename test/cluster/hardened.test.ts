@@ -127,7 +127,7 @@ describe('a cluster that is hardened from the start', () => {
       // A new term ends the leader's earlier attempt.
       for (const leader of [b, m]) {
         await until(`${leader.name} leads`, async () => {
-          await b.cli(['leader', 'transfer', leader.name, '--force']);
+          await b.cli(['leader', 'transfer', leader.name]);
           return (await a.get<{ peerId: string }>('/v1/leader')).peerId === leader.peerId;
         });
       }
@@ -156,7 +156,11 @@ describe('a cluster that is hardened from the start', () => {
 
   it('lets the other two operators replace that leader, which commits nothing', async () => {
     expect((await a.get<{ peerId: string }>('/v1/leader')).peerId).toBe(m.peerId);
-    await a.json(['roster', 'replace', 'n3', 'n4', '--yes', 'n3', '--no-wait']);
+    const replace = ['roster', 'replace', 'n3', 'n4'];
+    await a.json([...replace, '--yes', 'n3', '--no-wait']);
+    await a.cli([...replace, '--deny']);
+    expect(await a.json(['roster', 'deny', 'n3'])).toEqual({ withdrawn: [] });
+    await a.json([...replace, '--yes', 'n3', '--no-wait']);
     expect(await namesOn(a)).toBe('n1,n2,n3,n4');
     await hasWarning(b, `sudo bzzz roster remove ${m.peerId}`);
     await b.json(['roster', 'replace', 'n3', 'n4', '--yes', 'n3']);

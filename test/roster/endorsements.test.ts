@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
-import { type Chain, extendChain } from '../../src/roster/chain.ts';
+import { type Chain, extendChain, withRollback } from '../../src/roster/chain.ts';
 import { endorsersOf, signEndorsement } from '../../src/roster/endorsement.ts';
-import { APPROVAL_MS } from '../../src/roster/endorsement-rules.ts';
+import { APPROVAL_MS, mayEndorse } from '../../src/roster/endorsement-rules.ts';
 import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { encodeJoin } from '../../src/roster/join-wire.ts';
@@ -251,6 +251,52 @@ describe('a host', () => {
     expect(await b.endorsements.approve(HARDEN)).toBe(HARDENED.view.epoch);
   });
 
+  it('forgets an approval of hardening when a host joins that its operator has not seen', async () => {
+    const { a, c } = await setUp(ORDINARY);
+    await waits(a.endorsements.approve(HARDEN));
+    await c.roster.admit(eve.peerId, { role: 'observer' });
+    await waits(c.endorsements.approve(HARDEN));
+  });
+
+  it('endorses a placeholder only for a host that its own rollback has dropped', () => {
+    const rollback = {
+      epoch: HARDENED.view.epoch,
+      voters: [],
+      without: [],
+      readmit: [],
+      serial: 1,
+      retracted: [],
+      dropped: [{ peerId: eve.peerId }],
+    };
+    const chain = withRollback(HARDENED, rollback);
+    const facts = {
+      self: ada.peerId,
+      chain,
+      nowMs: 0,
+      approvals: [],
+      wouldPlan: () => false,
+      canHarden: () => false,
+    };
+    const endorses = (who: Signer) =>
+      mayEndorse(
+        {
+          prev: chain.view.head,
+          change: admit(who, { role: 'observer' }),
+          invitationId: placeholderId(who.peerId),
+        },
+        facts,
+      );
+    expect([endorses(eve), endorses(fay)]).toEqual([true, false]);
+  });
+
+  it('does not believe a leader that reports a change with the epoch of another', async () => {
+    const { a, b } = await setUp();
+    await waits(a.endorsements.approve(removal));
+    await a.endorsements.stop();
+    b.roster.useCertifier({ isLeader: false, propose: async () => HARDENED.view.epoch });
+    expect((await refusalOf(b.endorsements.approve(removal))).code).toBe('BAD_MESSAGE');
+  });
+
   it('reports only changes that an endorser wants, and forgets them', async () => {
     const { a, b, clock, directOf } = await setUp();
     const proposal = { prev: HARDENED.view.head, change: remove(ada) };
@@ -260,7 +306,7 @@ describe('a host', () => {
     await waits(a.endorsements.approve(removal));
     await a.endorsements.stop();
     await delivered();
-    expect(b.endorsements.pending().map((one) => pendingText(one).remedy)).toEqual([
+    expect(b.endorsements.pending().map((one) => pendingText(one, ben.peerId).remedy)).toEqual([
       `if you agree, run \`sudo bzzz roster remove ${cyd.peerId}\` on ${ben.peerId}`,
     ]);
     clock.advance(45_000);

@@ -3,9 +3,11 @@
  * (roster/endorsement.ts).
  * @module
  */
+
 import { checkScope, type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Node } from '../../node/node.ts';
@@ -149,6 +151,11 @@ const harden = operation({
     const subject = { kind: 'harden' } as const;
     if (node.roster.view.hardenedAt === undefined) {
       checkCanHarden(node);
+      if (body.head !== undefined && body.head !== toHex(node.roster.view.head)) {
+        throw new BzzzError('CONFLICT', 'the members have changed since you reviewed them', {
+          hint: 'run the command again',
+        });
+      }
       if (!body.dryRun) await tryApprove(node, subject);
     }
     return stateOf(node, subject);

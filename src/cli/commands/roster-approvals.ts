@@ -83,7 +83,11 @@ export async function deny(context: Context, peer: string | undefined): Promise<
   );
   const withdrawn = [...new Set(responses.flatMap(({ value }) => value.withdrawn))];
   context.result({ withdrawn }, () => fields([['withdrawn', withdrawn.join(', ') || 'nothing']]));
-  if (withdrawn.length === 0)
+  if (withdrawn.length > 0)
+    context.inform(
+      'a compromised host that has already received the approval can use it until the members next change',
+    );
+  else
     context.inform(
       'there was no approval to withdraw; to stop an invited host, run `bzzz invite revoke ID` on the inviting host',
     );
@@ -104,21 +108,26 @@ export async function harden(
   const client = await context.client({ waitForStart: true });
   refuseLogin(client, 'hardening the cluster');
   if (options.cancel) return deny(context, undefined);
-  const { cluster: confirm, members } = await client.invoke('GET /v1/roster');
+  const { cluster: confirm, members, head } = await client.invoke('GET /v1/roster');
   let result = await client.invoke('POST /v1/roster/harden', { json: { confirm, dryRun: true } });
-  if (result.state === 'done') context.inform('the cluster is already hardened');
-  else {
+  const rows = members.map(({ peerId, name = '', role }) => [peerId, name, role]);
+  const list = table(['PEER', 'NAME', 'ROLE'], rows, 1_000);
+  if (result.state === 'done') {
+    if (!context.json && !context.quiet)
+      context.io.err.write(
+        `${list}\nThe cluster is already hardened. Check that you recognize every peer ID above.\n`,
+      );
+  } else {
     const { yes } = options;
-    const rows = members.map(({ peerId, name = '', role }) => [peerId, name, role]);
     if (yes === undefined || !(context.json || context.quiet))
-      context.io.err.write(`${table(['PEER', 'NAME', 'ROLE'], rows, 1_000)}\n${EFFECTS}`);
+      context.io.err.write(`${list}\n${EFFECTS}`);
     if (yes === undefined && !context.interactive) {
       throw new BzzzError('BAD_USAGE', 'hardening requires confirmation', {
         hint: `review the list, then repeat the command with --yes ${confirm}`,
       });
     }
     await requireName(context, yes, { text: '', subject: 'cluster', names: [confirm] });
-    result = await client.invoke('POST /v1/roster/harden', { json: { confirm } });
+    result = await client.invoke('POST /v1/roster/harden', { json: { confirm, head } });
   }
   const keys = await client.invoke('GET /v1/keys');
   const unguarded = keys.flatMap(({ name, guard, status }) =>

@@ -68,7 +68,10 @@ function recoveryPrompt(roster: RosterResponse, voters: readonly string[]): Prom
     `Current voters of cluster ${roster.cluster} (epoch ${roster.epoch}): ${list(before)}\n` +
     `New voters: ${list(voters)}\n` +
     'Continue only if a majority of the voters is permanently lost. If those voters are still\n' +
-    'running, the cluster will split, and the new voters will reject hosts that follow the old ones.\n';
+    'running, the cluster will split, and the new voters will reject hosts that follow the old ones.\n' +
+    (roster.hardened
+      ? 'Afterward, only the new voters approve changes of the members. A single one controls the cluster.\n'
+      : '');
   return { text, subject: 'cluster', names: [roster.cluster] };
 }
 

@@ -150,7 +150,7 @@ export interface ClusterRoutes {
     result: { withdrawn: ('admit' | 'remove' | 'promote' | 'demote' | 'harden')[] };
   };
   'POST /v1/roster/harden': {
-    body: { confirm: string; dryRun?: boolean };
+    body: { head?: string; confirm: string; dryRun?: boolean };
     result: {
       state: 'done' | 'waiting';
       epoch?: number;
