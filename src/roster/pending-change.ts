@@ -23,7 +23,7 @@ const NOUNS = {
 } as const;
 
 /** The command with which an operator approves a change. It has the peer ID, since names can repeat. */
-export function approvalCommand(change: Change): string {
+function approvalCommand(change: Change): string {
   if (!('peer' in change)) return 'sudo bzzz harden';
   return `sudo bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
 }

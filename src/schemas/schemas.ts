@@ -52,7 +52,7 @@ const backupStatus = z.strictObject({
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
 
-export const hardened = z.boolean().optional().meta({
+const hardened = z.boolean().optional().meta({
   description: 'Whether two hosts must approve each change of the members. Release 0.4 omits this.',
 });
 

@@ -1,4 +1,5 @@
 /** Hardened clusters with real daemons. The tests of each cluster build on each other. */
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -6,7 +7,9 @@ import { COMPAT_DIR } from '../../scripts/release/recordings.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testArchive } from '../support/archive-checks.ts';
-import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
+import { steps } from '../support/pages.ts';
 import { patchedLaunchOptions } from '../support/patched-daemon.ts';
 import { protect } from '../support/recovery.ts';
 import { Users } from '../support/users.ts';
@@ -42,6 +45,7 @@ async function knock(
   node.peerId = (await node.json<{ peerId: string }>(['join', invitation])).peerId;
   if (env.CHANGE) node.program = join(import.meta.dirname, '../support/patched-daemon.ts');
   node.spawn(env);
+  node.program = bzzzPath;
   return node;
 }
 
@@ -105,7 +109,7 @@ describe('a cluster that is hardened from the start', () => {
     );
     expect(await a.json(['roster', 'approve', m.peerId])).toMatchObject({ state: 'waiting' });
     expect((await b.cli(['roster', 'approve', 'n3'])).stderr).toContain('not a full peer ID');
-    await b.json(['roster', 'approve', m.peerId]);
+    await type(b, steps('hosts:approve', { PEER_ID: m.peerId }));
     await hasVoters(a, 'n1,n2,n3');
     await cluster.meshed();
   });
