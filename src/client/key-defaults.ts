@@ -8,7 +8,6 @@ import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import { trustedHosts } from './checks/new-key.ts';
 import type { HostClient } from './host-client.ts';
-import { fieldsOf } from './known-hosts.ts';
 import { quorumRead } from './quorum-read.ts';
 
 const MIN_HOLDERS = 3;
@@ -18,7 +17,7 @@ const MAX_HOLDERS = 5;
 export async function isHardened(client: HostClient): Promise<boolean> {
   if (client.login?.link.hardened === true) return true;
   const read = async (host: HostClient) =>
-    fieldsOf(await host.unchecked('GET /v1/roster')).hardened === true;
+    (await host.unchecked('GET /v1/roster')).hardened === true;
   return quorumRead(client, read, (hardened) => hardened);
 }
 

@@ -14,6 +14,7 @@ export type CaJson =
       readonly url?: string | undefined;
       readonly root?: string | undefined;
       readonly keyIdentifier?: string | undefined;
+      readonly nameConstraints?: readonly string[] | undefined;
     };
 
 export function caToJson(ca: CaConfig): CaJson {
@@ -36,13 +37,14 @@ function bytesOf(hex: string): Uint8Array {
 /** @throws BAD_REQUEST. */
 export function caFromJson(ca: CaJson): CaConfig {
   if (ca.kind === 'ssh') return ca;
-  const { kind, subject, url, root, keyIdentifier } = ca;
+  const { kind, subject, url, root, keyIdentifier, nameConstraints } = ca;
   return {
     kind,
     subject: bytesOf(subject),
     ...(url !== undefined && { url }),
     ...(root !== undefined && { root: bytesOf(root) }),
     ...(keyIdentifier !== undefined && { keyIdentifier: bytesOf(keyIdentifier) }),
+    ...(nameConstraints && { nameConstraints }),
   };
 }
 

@@ -67,7 +67,18 @@ export const allow = z
 /** Requires the tag `access/1`. */
 export const guard = z.strictObject({ approvals: z.int().min(0).max(ACCESS_LIMITS.approvals) });
 
-export const CA_BYTES = { subject: 1_024, url: 272, keyIdentifier: 64 } as const;
+export const CA_BYTES = {
+  subject: 1_024,
+  url: 272,
+  keyIdentifier: 64,
+  nameConstraints: 2_048,
+} as const;
+
+/** Requires the tag `harden/1` of every member. */
+export const nameConstraints = z
+  .array(field.text(CA_BYTES.nameConstraints).min(1))
+  .min(1)
+  .refine((all) => all.join().length <= CA_BYTES.nameConstraints, 'too many name constraints');
 
 /** Requires the tag `ca/1`. */
 export const ca = z.discriminatedUnion('kind', [
@@ -78,6 +89,7 @@ export const ca = z.discriminatedUnion('kind', [
     url: field.text(CA_BYTES.url).exactOptional(),
     root: field.bytes(32).exactOptional(),
     keyIdentifier: field.bytesUpTo(CA_BYTES.keyIdentifier).exactOptional(),
+    nameConstraints: nameConstraints.exactOptional(),
   }),
 ]);
 

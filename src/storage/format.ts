@@ -14,7 +14,8 @@
  *
  * Format 3 needs no migration. A directory has it only while it uses a feature that older releases
  * would mishandle. Except for the access list and managed CAs, each such feature can be turned off,
- * which allows a downgrade again. Format 4 likewise marks the directories of a hardened cluster.
+ * which allows a downgrade again. Format 4 likewise marks the directories of a hardened cluster,
+ * and those that have stored a CA with name constraints.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -45,15 +46,20 @@ export const NEWEST_FORMAT = 4;
 
 /**
  * The features that need format 3: an encrypted identity key, a recovery list, block files, users
- * and managed CAs. Together they fill the row that release 0.4 can read. A hardened roster needs format 4.
+ * and managed CAs. Together they fill the row that release 0.4 can read.
+ * A hardened roster and a CA with name constraints need format 4.
  */
-type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca' | 'harden';
+type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca' | 'harden' | 'constraints';
 
 /** Serializes the changes of features, by format file. */
 const featureChanges = new KeyQueue();
 
 const formatFor = (features: readonly string[]): number =>
-  features.includes('harden') ? 4 : features.length > 0 ? 3 : DATA_FORMAT;
+  features.includes('harden') || features.includes('constraints')
+    ? 4
+    : features.length > 0
+      ? 3
+      : DATA_FORMAT;
 
 /** The path of the format file, next to the store directory `db`. */
 export const formatFile = (db: string): string => join(dirname(db), 'format');

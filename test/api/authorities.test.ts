@@ -1,9 +1,13 @@
 /** Creating, adopting and reading managed CAs, on three real nodes in this process. */
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
+import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
+import { constraintsExtension } from '../../src/ca/x509/name-constraints.ts';
+import { readFormat } from '../../src/storage/format.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';
@@ -75,12 +79,36 @@ it('prints the URLs, and warns about an unused port and a manual rule beside ACM
   expect(stdout).toMatch(/http:\/\/ca.lab:1\/ca\/\w{64}\/crl/);
   expect(stderr).toContain(`has port 1, but this host listens on port ${world.target.port}`);
   expect(stderr).toContain('without validation');
+  expect(stderr).toContain('only a new CA can have --name-constraints');
   expect(stderr).toContain('wildcard certificate will be refused');
 
   const change = `cert adopt web --url ca.lab:${world.target.port}`;
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
   expect(changed.stdout, changed.stderr).toContain(`https://ca.lab:${world.target.port}/acme/`);
   expect(changed.stderr).not.toContain('listens on port');
+});
+
+it('confines a root to its names, also after a change of the rules', async () => {
+  const line = 'cert init fenced --suite ed25519 --names *.lab --out @fenced.crt';
+  const { stdout, stderr } = await cli(`${line} --name-constraints`);
+  expect(stdout, stderr).toMatch(/^name constraints +lab$/m);
+  expect((await cli(line)).stderr).toContain('differs from the request in: ca');
+  await vi.waitFor(
+    async () => expect(await readFormat(`${world.honest.dir}/format`)).toBe(4),
+    9_000,
+  );
+  const renewed = await cli('cert ca fenced --days 4000 --out -');
+  expect(new X509Certificate(renewed.stdout).raw.toString('hex')).toContain(
+    toHex(constraintsExtension(['lab']).value),
+  );
+  const change = 'cert adopt fenced --names *.lab,*.example';
+  const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
+  expect(changed.stderr).toContain("allow *.example, but the root's name constraints do not");
+  const { tags } = world.target.node.network;
+  const supports = vi.spyOn(tags, 'supports').mockReturnValue(false);
+  const mixed = await cli('cert init mixed --names *.lab --name-constraints --out -');
+  supports.mockRestore();
+  expect(mixed.stderr).toContain('require bzzz 0.5 or later on every member');
 });
 
 it("adopts an SSH CA, and saves only over that CA's own file", async () => {

@@ -45,6 +45,7 @@ describe('cert init', () => {
     expect(existsSync(file)).toBe(false);
     const named = await init(`--participants ${a},${b},${STRANGER}`, heldBy(a, b, STRANGER));
     expect(named.code, named.stderr).toBe(0);
+    expect(named.stdout).toMatch(/bzzz-ssh-revoked fetch \S+\/ca\/\w{64}\/revoked .*RevokedKeys/s);
   });
 
   it('refuses other holders, requesters or a lower threshold, and a changed key', async () => {

@@ -16,6 +16,7 @@ interface Request {
   readonly parties?: number;
   readonly participants?: readonly string[];
   readonly guard?: object;
+  readonly nameConstraints?: boolean;
 }
 
 async function setUp({ size = 3, inLink = {} } = {}) {
@@ -120,6 +121,19 @@ describe.each([
     b.mode = 'down';
     expect([contested.sent, (await bzzz(line)).sent]).toEqual([undefined, undefined]);
   });
+});
+
+it('constrains a new root by default only in a hardened cluster', async () => {
+  const { a, hosts, report, bzzz } = await setUp();
+  const asked = async (option = '') => {
+    const { sent } = await bzzz(`cert init k --names *.lab --guard --out -${option}`);
+    return sent && sent.nameConstraints === true;
+  };
+  report([a], { hardened: true });
+  expect([await asked(), await asked(' --name-constraints')]).toEqual([false, true]);
+  report(hosts, { hardened: true });
+  report([a]);
+  expect([await asked(), await asked(' --no-name-constraints')]).toEqual([true, false]);
 });
 
 it('warns about an unguarded key unless it was asked for, and keeps the released output', async () => {

@@ -18,6 +18,7 @@ import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import { isX509Key, rootMessage } from '../../ca/x509/templates.ts';
+import { isPermitted, subtreeOf } from '../../formats/x509-subtrees.ts';
 import { type CreateKeyRequest, createKeyRequest } from '../../mpc/api/requests.ts';
 import { ca, type KeyView } from '../../mpc/api/responses.ts';
 import { caUrlOf } from '../../mpc/policy/ca-config.ts';
@@ -27,7 +28,7 @@ import type { Node } from '../../node/node.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
-import { resolvePeers } from './keys.ts';
+import { checkConstraintSupport, resolvePeers } from './keys.ts';
 
 const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
 const SIGN_TIMEOUT_MS = 30_000;
@@ -49,6 +50,9 @@ const initRequest = createKeyRequest
     wildcards: z.boolean().optional(),
     subject: text(1_024).optional(),
     url: text(256).optional(),
+    nameConstraints: z.boolean().optional().meta({
+      description: 'Confines an X.509 root to the domains in the rules and the URL, permanently',
+    }),
   });
 type KeyRequest = Omit<CreateKeyRequest, 'threshold'> & { readonly threshold?: number | undefined };
 
@@ -153,6 +157,17 @@ function wildcardWarnings({ state: { key } }: Authority): readonly string[] {
   return problem ? [`a wildcard certificate will be refused: ${problem}`] : [];
 }
 
+function constraintWarnings({ state: { key } }: Authority): readonly string[] {
+  const permitted = isX509Key(key) && key.ca.nameConstraints;
+  if (!permitted) return [];
+  return [...new Set((key.allow ?? []).flatMap((rule) => valuesOf(rule, 'dns')))]
+    .filter((name) => {
+      const subtree = subtreeOf(name);
+      return subtree !== undefined && !isPermitted(permitted, subtree);
+    })
+    .map((name) => `the rules allow ${name}, but the root's name constraints do not`);
+}
+
 async function setupResult(
   node: Node,
   authority: Authority,
@@ -162,6 +177,7 @@ async function setupResult(
     ...ruleWarnings,
     ...guardWarnings,
     ...wildcardWarnings(authority),
+    ...constraintWarnings(authority),
     ...(await listenerWarnings(node, authority)),
   ];
   return { ...authorityView(authority), warnings };
@@ -183,8 +199,10 @@ const init = operation({
   async run(context, { body, signal }) {
     const { node } = context;
     const party = memberParty(node);
-    const { names, principals, max, acme, challenges, wildcards, subject, url, ...fields } = body;
+    const { names, principals, max, acme, challenges, wildcards, subject, url, ...rest } = body;
+    const { nameConstraints, ...fields } = rest;
     const request = resolvePeers(node, { ...fields, ...planCa(body) });
+    checkConstraintSupport(node, request);
     const existing = party.keys().find(({ name, shadowed }) => name === body.name && !shadowed);
     if (existing !== undefined) checkRepeat(node, existing, request);
     const { keyId } = existing ?? (await party.createKey(withHolders(node, request), signal));

@@ -6,9 +6,10 @@
 
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { isPermitted, parseSubtree, subtreeOf } from '../../formats/x509-subtrees.ts';
 import type { CaJson } from '../../mpc/ca-json.ts';
 import { CA_BYTES } from '../../mpc/key-config.ts';
-import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
+import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { limitOf } from '../../mpc/policy/formats/limits.ts';
 import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import { parseSubject } from '../x509/names.ts';
@@ -150,11 +151,42 @@ export function rejectForSsh(options: Readonly<Record<string, unknown>>): void {
       throw invalid(`${option} does not apply to an SSH CA`, `remove ${option}`);
 }
 
+/**
+ * Returns the fewest subtrees that include the names in the rules and the host in the URL.
+ * @throws BAD_REQUEST.
+ */
+function constraintsFor(allow: readonly string[], url: string | undefined): readonly string[] {
+  const impossible = (why: string, remedy: string): BzzzError =>
+    new BzzzError('BAD_REQUEST', 'cannot derive name constraints for the root', {
+      why,
+      hint: `${remedy}, or specify --no-name-constraints`,
+    });
+  const names = parseRules(allow).flatMap((rule) => {
+    const listed = valuesOf(rule, 'dns');
+    if (listed.length > 0) return listed;
+    throw impossible(`rule ${ruleText(rule)} allows every name`, 'add dns=NAME to the rule');
+  });
+  const subtrees = [...names, ...(url ? [new URL(url).hostname] : [])].flatMap((name) => {
+    const subtree = subtreeOf(name);
+    if (subtree === undefined || parseSubtree(subtree)) return subtree ?? [];
+    throw impossible(`no constraint can permit ${name}`, 'remove that name');
+  });
+  const all = [...new Set(subtrees)].sort();
+  const needed = all.filter((one, i) => !isPermitted(all.toSpliced(i, 1), one));
+  if (needed.join().length > CA_BYTES.nameConstraints) {
+    const why = `the names exceed ${CA_BYTES.nameConstraints} bytes`;
+    throw impossible(why, "use patterns such as '*.lab'");
+  }
+  // A CA for subjects such as `CN=Ada Lovelace` needs no alternative names at all.
+  return needed.length > 0 ? needed : ['invalid'];
+}
+
 export interface NewCa extends Issuance {
   readonly name: string;
   readonly suite?: string | undefined;
   readonly subject?: string | undefined;
   readonly url?: string | undefined;
+  readonly nameConstraints?: boolean | undefined;
 }
 
 export interface CaPlan {
@@ -165,10 +197,14 @@ export interface CaPlan {
 
 /** The configuration of a new CA. @throws BAD_REQUEST; BAD_USAGE for the subject. */
 export function planCa(options: NewCa): CaPlan {
-  const { name, suite, subject, url } = options;
+  const { name, suite, subject, url, nameConstraints } = options;
   const allow = rulesFor(options);
   if (kindOf(name, allow) === 'ssh') {
-    rejectForSsh({ '--subject': subject, '--url': url });
+    rejectForSsh({
+      '--subject': subject,
+      '--url': url,
+      '--name-constraints': nameConstraints || undefined,
+    });
     return { suite: suite ?? 'ed25519', allow, ca: { kind: 'ssh' } };
   }
   if (url === undefined && servesAcme(allow)) {
@@ -178,7 +214,12 @@ export function planCa(options: NewCa): CaPlan {
   const encoded = parseSubject(subject ?? `CN=${name.slice(0, 61)} CA`);
   if (encoded.length > CA_BYTES.subject)
     throw invalid(`--subject exceeds ${CA_BYTES.subject} bytes`, 'specify a shorter name');
-  const ca = { subject: toHex(encoded), ...(url !== undefined && { url: parseCaUrl(url) }) };
+  const origin = url === undefined ? undefined : parseCaUrl(url);
+  const ca = {
+    subject: toHex(encoded),
+    ...(origin !== undefined && { url: origin }),
+    ...(nameConstraints && { nameConstraints: constraintsFor(allow, origin) }),
+  };
   // Browsers do not accept Ed25519.
   return { suite: suite ?? 'ecdsa-p256', allow, ca: { kind: 'x509', ...ca } };
 }

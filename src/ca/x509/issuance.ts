@@ -17,7 +17,7 @@ import { extensionOf, subjectText, timeText, type Validity, validityFrom } from 
 import type { Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
 import { pemChain, type SignedCertificate } from './pem.ts';
-import { leafProblem } from './profile.ts';
+import { constraintProblem, leafProblem } from './profile.ts';
 import { certificateMessage, signerOf, withIssuerExtensions, type X509Key } from './templates.ts';
 
 export type IssuingKey = X509Key & Pick<ManagedKey, 'allow'>;
@@ -96,6 +96,13 @@ export function draftLeaf(
   wallMs: number,
 ): Draft {
   const [ca] = path;
+  const outside = constraintProblem(key, request);
+  if (outside !== undefined)
+    throw refusal(
+      key,
+      outside,
+      'name constraints cannot change, so use another name or another CA',
+    );
   const extensions = withIssuerExtensions(key, request.extensions);
   const lasting = (ms: number) => ({ ...request, ...validityFrom(wallMs, ms), serial, extensions });
   const longest = () => longestLifetime(key, certificateMessage(key, lasting(0)), wallMs);

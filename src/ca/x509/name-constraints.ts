@@ -1,5 +1,6 @@
 /**
- * Checks a certificate's names against the name constraints of a CA above it (RFC 5280 §4.2.1.10).
+ * Encodes the name constraints of a root, and checks a certificate's names against those of a CA
+ * above it (RFC 5280 §4.2.1.10).
  * @module
  */
 import { memoizeWeak } from '../../base/memoize.ts';
@@ -13,18 +14,56 @@ import {
 } from '../../formats/der.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { altNameText, isValidAltName, NAME_TAGS } from '../../formats/x509-names.ts';
-import { type Certificate, readName } from '../../formats/x509-parts.ts';
+import { type Certificate, type Extension, readName } from '../../formats/x509-parts.ts';
+import { parseSubtree, type Subtree } from '../../formats/x509-subtrees.ts';
 import { extensionOf, subjectText } from './fields.ts';
-import { comparableName } from './names.ts';
+import { addressBytes, comparableName } from './names.ts';
 
 type Name = Pick<DerValue, 'tag' | 'content'>;
 export type Named = Pick<Certificate, 'subject' | 'extensions'>;
 
 const DIRECTORY_NAME = contextConstructed(4);
 const PERMITTED = contextConstructed(0);
+const EXCLUDED = contextConstructed(1);
 const MAX_CHAIN_NAMES = 32;
 const MAX_NAME_BYTES = 1_024;
 const MAX_CONSTRAINT_BYTES = 16_384;
+
+/**
+ * The extension that permits only these subtrees. Holders compare a root with it byte for byte, so
+ * the encoding must never change.
+ *
+ * A kind of name that the extension omits would be unrestricted. All IP addresses can be excluded,
+ * but verifiers disagree on how to exclude all names of the other kinds. Those are confined to the
+ * reserved domain `invalid` (RFC 6761) instead.
+ */
+export function constraintsExtension(texts: readonly string[]): Extension {
+  const subtrees = texts.flatMap((text) => parseSubtree(text) ?? []);
+  const basesOf = (wanted: Subtree['kind']): readonly string[] =>
+    subtrees.flatMap(({ kind, base }) => (kind === wanted ? base : []));
+  const subtree = (kind: Subtree['kind'], ...content: readonly Uint8Array[]): Uint8Array =>
+    der(TAG.sequence, der(NAME_TAGS[kind], ...content));
+  const named = (kind: Subtree['kind'], bases = basesOf(kind)): readonly Uint8Array[] =>
+    (bases.length > 0 ? bases : ['invalid']).map((base) => subtree(kind, Buffer.from(base)));
+  const addresses = basesOf('ip');
+  const permitted = [
+    // OpenSSL takes an IPv4 address in a common name for a DNS name.
+    ...named('dns', [...basesOf('dns'), ...addresses.filter((ip) => !ip.includes(':'))]),
+    ...addresses.map(addressBytes).map((bytes) =>
+      subtree(
+        'ip',
+        bytes,
+        bytes.map(() => 0xff),
+      ),
+    ),
+    ...named('email'),
+    ...named('uri'),
+  ];
+  const everyAddress = [4, 16].map((length) => subtree('ip', new Uint8Array(2 * length)));
+  const excluded = addresses.length > 0 ? [] : [der(EXCLUDED, ...everyAddress)];
+  const value = der(TAG.sequence, der(PERMITTED, ...permitted), ...excluded);
+  return { id: EXTENSION.nameConstraints, critical: true, value };
+}
 
 const listOf = (encoded: Uint8Array | undefined): readonly DerValue[] =>
   (encoded && readSequence(encoded, Number.POSITIVE_INFINITY)) ?? [];

@@ -84,7 +84,7 @@ export const commonName = (text: string): Uint8Array =>
   );
 
 /** Returns the 4 bytes of an IPv4 address or the 16 of an IPv6 address. */
-function addressBytes(ip: string): Uint8Array {
+export function addressBytes(ip: string): Uint8Array {
   if (!ip.includes(':')) return Uint8Array.from(ip.split('.').map(Number));
   // `URL` normalizes the address: no dotted part, and at most one `::`.
   const [head = '', tail] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');

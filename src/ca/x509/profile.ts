@@ -5,7 +5,7 @@
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { quote, truncate } from '../../formats/display-text.ts';
+import { formatList, quote, truncate } from '../../formats/display-text.ts';
 import { fullName } from '../../formats/full-name.ts';
 import { decode, readCertificate } from '../../formats/x509-cert.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
@@ -36,12 +36,13 @@ import {
   subjectText,
   type Validity,
 } from './fields.ts';
-import { complexityProblem } from './name-constraints.ts';
+import { complexityProblem, forbiddenName, type Named } from './name-constraints.ts';
 import { EMPTY_NAME } from './names.ts';
 import { hasCanonicalWrapper, readSignedCertificate } from './pem.ts';
 import {
   caKeyId,
   caPublicKey,
+  constraintsOf,
   crlUrlOf,
   LISTENER_LIFETIME_MS,
   listenerMessage,
@@ -123,6 +124,15 @@ function hasExactly({ extensions }: Certificate, id: string, expected?: Extensio
   return equalBytes(encodeExtensions(found), encodeExtensions(expected ? [expected] : []));
 }
 
+/** The rules can change and the root cannot, so they may allow names that clients would reject. */
+export function constraintProblem(key: X509Key, leaf: Named): string | undefined {
+  const extension = constraintsOf(key);
+  const name =
+    extension && forbiddenName({ subject: key.ca.subject, extensions: [extension] }, leaf, true);
+  if (name === undefined) return undefined;
+  return `its name constraints do not allow ${quote(name, 80)} (permitted: ${formatList(key.ca.nameConstraints ?? [])})`;
+}
+
 export function leafProblem(key: X509Key, message: Uint8Array): string | undefined {
   const certificate = decode({ ...signerOf(key), message });
   if (!certificate || !readLeaf(message)) return 'it is not a well-formed end-entity certificate';
@@ -138,7 +148,8 @@ export function leafProblem(key: X509Key, message: Uint8Array): string | undefin
     return url ? `the CRL URL must be ${url}` : 'it has a CRL URL, but the CA has no URL';
   return (
     certificateProblem(certificate, caPublicKey(key)) ??
-    reservedNameProblem(key, namesOf(certificate) ?? [])
+    reservedNameProblem(key, namesOf(certificate) ?? []) ??
+    constraintProblem(key, certificate)
   );
 }
 
@@ -184,6 +195,9 @@ function chainProblem(key: X509Key, path: Path, wallMs: number): string | undefi
     return `its subject key identifier is not ${toHex(caKeyId(key))}`;
   if (isRoot(own) !== (root === undefined))
     return root ? 'it is self-signed, but the CA is an intermediate' : 'it is not self-signed';
+  const constraints = constraintsOf(key);
+  if (constraints && !hasExactly(own, constraints.id, constraints))
+    return "it lacks the CA's name constraints";
   const top = path.at(-1) ?? own;
   if (root !== undefined && !equalBytes(sha256(top.publicKey), root))
     return "the chain does not end with the CA's root certificate";

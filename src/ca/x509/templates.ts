@@ -25,6 +25,7 @@ import {
   type Validity,
   validityFrom,
 } from './fields.ts';
+import { constraintsExtension } from './name-constraints.ts';
 import { EMPTY_NAME, hostAltName } from './names.ts';
 import { readSignedCertificate } from './pem.ts';
 
@@ -117,6 +118,10 @@ const caExtensions = (key: X509Key): readonly Extension[] => [
   subjectKeyId(caKeyId(key)),
 ];
 
+/** The name constraints that every root of the CA must have, if it was created with any. */
+export const constraintsOf = ({ ca }: Pick<X509Key, 'ca'>): Extension | undefined =>
+  ca.nameConstraints && constraintsExtension(ca.nameConstraints);
+
 /** The CA's own certificate signing request. */
 export const requestMessage = (key: X509Key): Uint8Array =>
   encodeRequest({
@@ -158,7 +163,8 @@ export function rootFields(key: X509Key, { from, until }: Validity, stored?: Sto
   const publicKey = caPublicKey(key);
   const hash = taggedHash('bzzz/ca/root', publicKey, encodeTime(from), encodeTime(until));
   const serial = Uint8Array.of(...ROOT_SERIAL_PREFIX, ...hash.subarray(0, 14));
-  const extensions = kept ?? caExtensions(key);
+  const constraints = constraintsOf(key);
+  const extensions = kept ?? [...caExtensions(key), ...(constraints ? [constraints] : [])];
   const { subject } = key.ca;
   return { serial, from, until, issuer: subject, subject, publicKey, extensions };
 }

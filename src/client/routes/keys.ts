@@ -18,7 +18,14 @@ export interface KeysRoutes {
       allow?: string[];
       ca?:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
       ephemeral?: boolean;
       meta?: string;
       timeoutMs?: number;
@@ -80,7 +87,14 @@ export interface KeysRoutes {
       allow?: string[];
       ca?:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
       ephemeral?: boolean;
       meta?: string;
       timeoutMs?: number;
@@ -164,7 +178,14 @@ export interface KeysRoutes {
       allow?: string[] | null;
       ca?:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
       guard?: { approvals?: number } | null;
       timeoutMs?: number;
     };

@@ -251,6 +251,7 @@ export interface NodeRoutes {
       wildcards?: boolean;
       subject?: string;
       url?: string;
+      nameConstraints?: boolean;
     };
     result: {
       name: string;
@@ -259,7 +260,14 @@ export interface NodeRoutes {
       publicKey: string;
       ca:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
       allow: string[];
       isAdopted: boolean;
       isRetired: boolean;
@@ -343,7 +351,14 @@ export interface NodeRoutes {
       timeoutMs?: number;
       ca:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
     };
     result: {
       name: string;
@@ -352,7 +367,14 @@ export interface NodeRoutes {
       publicKey: string;
       ca:
         | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
       allow: string[];
       isAdopted: boolean;
       isRetired: boolean;
@@ -621,6 +643,7 @@ export interface NodeRoutes {
       clusterId: string;
       clusterName: string;
       hardened?: boolean;
+      removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];
@@ -642,6 +665,7 @@ export interface NodeRoutes {
       clusterId: string;
       clusterName: string;
       hardened?: boolean;
+      removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
       providers: { issuer: string; client: string }[];

@@ -9,7 +9,14 @@ export type Authority = {
   publicKey: string;
   ca:
     | { kind: 'ssh' }
-    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+    | {
+        kind: 'x509';
+        subject: string;
+        url?: string;
+        root?: string;
+        keyIdentifier?: string;
+        nameConstraints?: string[];
+      };
   allow: string[];
   isAdopted: boolean;
   isRetired: boolean;
@@ -220,7 +227,14 @@ export type Key = {
   allow?: string[];
   ca?:
     | { kind: 'ssh' }
-    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+    | {
+        kind: 'x509';
+        subject: string;
+        url?: string;
+        root?: string;
+        keyIdentifier?: string;
+        nameConstraints?: string[];
+      };
   guard?: { approvals: number };
   guardWarnings?: string[];
   ruleWarnings?: string[];
@@ -238,7 +252,14 @@ export type KeyTerms = {
   guard?: { approvals: number };
   ca?:
     | { kind: 'ssh' }
-    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+    | {
+        kind: 'x509';
+        subject: string;
+        url?: string;
+        root?: string;
+        keyIdentifier?: string;
+        nameConstraints?: string[];
+      };
   allow?: { form: string; limits: [string, string][] }[];
 };
 

@@ -12,7 +12,7 @@ import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
-import { CA_BYTES } from '../key-config.ts';
+import { CA_BYTES, nameConstraints } from '../key-config.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
 import {
@@ -79,6 +79,9 @@ export const ca = z
       url: z.string().max(CA_BYTES.url).optional(),
       root: hexUpTo(32).min(64).optional(),
       keyIdentifier: hexUpTo(CA_BYTES.keyIdentifier).optional(),
+      nameConstraints: nameConstraints.optional().meta({
+        description: 'The domains, IP addresses, mailboxes and URI hosts that the root permits',
+      }),
     }),
   ])
   .meta({ description: 'Makes the key a managed CA. Afterwards, only `url` can change.' });

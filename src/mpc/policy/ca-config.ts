@@ -10,7 +10,8 @@ import { encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isHostName } from '../../formats/host-name.ts';
 import { readName } from '../../formats/x509-parts.ts';
-import type { CaConfig, FormatRule, KeyConfig, SuiteName } from '../types.ts';
+import { isPermitted, parseSubtree } from '../../formats/x509-subtrees.ts';
+import type { CaConfig, FormatRule, KeyConfig, SuiteName, X509CaConfig } from '../types.ts';
 import type { AuthorityPort } from './authority.ts';
 import { lifetimeOf, valuesOf } from './formats/limit.ts';
 import { ruleText } from './formats/rule-text.ts';
@@ -57,6 +58,26 @@ export function validateCa(suite: SuiteName, config: Config, before?: Config): v
     const hint = 'use https://NAME or https://NAME:PORT, with a lowercase DNS name and no path';
     throw invalid(`invalid CA URL ${JSON.stringify(ca.url)}`, hint);
   }
+  validateConstraints(ca, before);
+}
+
+function validateConstraints({ nameConstraints, root, url }: X509CaConfig, before?: Config): void {
+  if (nameConstraints === undefined) return;
+  if (root !== undefined || (before && before.ca === undefined))
+    throw invalid(
+      'only a new root CA can have name constraints',
+      'create one with `bzzz cert init`',
+    );
+  const wrong = nameConstraints.find((text) => parseSubtree(text) === undefined);
+  if (wrong !== undefined) {
+    const hint = 'specify a lowercase domain, an IP address, email:ADDRESS or uri:HOST';
+    throw invalid(`invalid name constraint ${JSON.stringify(wrong)}`, hint);
+  }
+  if (url === undefined || isPermitted(nameConstraints, new URL(url).hostname)) return;
+  throw invalid(
+    `the CA's name constraints do not allow its URL ${url}`,
+    `use a name within ${nameConstraints.join(', ')}`,
+  );
 }
 
 /** A CA whose state the hosts do not keep could never sign again. @throws TOO_LARGE. */

@@ -156,7 +156,7 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
 export function caLines(config: ConfigView['ca']): readonly string[] {
   if (config === undefined) return [];
   if (config.kind === 'ssh') return ['SSH CA (permanent)'];
-  const { subject, url, root, keyIdentifier } = config;
+  const { subject, url, root, keyIdentifier, nameConstraints } = config;
   const encoded = fromHex(subject);
   const name = encoded && readName(encoded, fullName);
   return [
@@ -164,6 +164,7 @@ export function caLines(config: ConfigView['ca']): readonly string[] {
     ...(url === undefined ? [] : [`URL ${url}`]),
     ...(root === undefined ? [] : [`root key SHA-256 ${root}`]),
     ...(keyIdentifier === undefined ? [] : [`key identifier ${keyIdentifier}`]),
+    ...(nameConstraints === undefined ? [] : [`name constraints ${nameConstraints.join(', ')}`]),
   ].map(escapeText);
 }
 

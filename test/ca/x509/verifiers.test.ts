@@ -14,8 +14,8 @@ import { testCa, testKey } from '../support.ts';
 const home = mkdtempSync(join(tmpdir(), 'bzzz-x509-'));
 afterAll(() => rmSync(home, { recursive: true }));
 
-function writeCa(suite: 'ed25519' | 'ecdsa-p256') {
-  const ca = testCa({ url: 'https://ca.lab:4750' }, { suite });
+function writeCa(suite: 'ed25519' | 'ecdsa-p256', config = {}) {
+  const ca = testCa({ url: 'https://ca.lab:4750', ...config }, { suite });
   const dir = mkdtempSync(join(home, suite));
   const write = (name: string, message: Uint8Array, kind: Kind = 'certificate') =>
     writeFileSync(join(dir, `${name}.pem`), pemText(kind, ca.signed(message)));
@@ -37,7 +37,11 @@ function writeCa(suite: 'ed25519' | 'ecdsa-p256') {
 }
 
 const p256 = writeCa('ecdsa-p256');
-const dirs = [p256.dir, writeCa('ed25519').dir];
+const dirs = [
+  p256.dir,
+  writeCa('ed25519').dir,
+  writeCa('ecdsa-p256', { nameConstraints: ['lab'] }).dir,
+];
 
 function run(cwd: string, line: string, ...more: string[]): string {
   const [program = '', ...args] = line.split(' ');
@@ -62,7 +66,9 @@ for (const [program, line] of [
     `${line} refuses only the revoked certificate`,
     { timeout: 120_000 },
     () => {
-      expect(run(import.meta.dirname, line, ...dirs)).toContain('OK\nOK\nREVOKED\n'.repeat(2));
+      expect(run(import.meta.dirname, line, ...dirs)).toContain(
+        'OK\nOK\nREVOKED\n'.repeat(dirs.length),
+      );
     },
   );
 }

@@ -692,6 +692,11 @@ export const payloads: Record<string, Samples> = {
         keyIdentifier: bytes(20),
       },
     }),
+    'keygen, name constraints': proposal({
+      ...creation,
+      v: 2,
+      ca: { kind: 'x509', subject: bytes(9), nameConstraints: ['10.0.0.5', 'lab'] },
+    }),
     'keygen, guarded': proposal({ ...creation, v: 2, guard: { approvals: 2 } }),
     'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),

@@ -6,7 +6,7 @@ import { shellQuote } from '../../../base/shell-quote.ts';
 import { type NewCa, planCa } from '../../../ca/key/setup.ts';
 import { trustedHosts } from '../../../client/checks/new-key.ts';
 import type { Context } from '../../terminal/context.ts';
-import { defaultGuard, warnIfUnguarded } from '../../terminal/default-guard.ts';
+import { defaultGuard, isHardened, warnIfUnguarded } from '../../terminal/default-guard.ts';
 import { whileEnrolling } from '../../terminal/enrollment.ts';
 import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
@@ -26,17 +26,18 @@ export async function init(context: Context, name: string, options: InitOptions)
       options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold),
     timeoutMs: times.server,
   };
-  const plan = planCa(json);
+  const plan = planCa({ ...json, nameConstraints: options.nameConstraints });
   const isSsh = plan.ca.kind === 'ssh';
   const out = options.out ?? `${name}.${isSsh ? 'pub' : 'crt'}`;
   const client = await context.client({ waitForStart: true });
   const guard = await defaultGuard(client, options);
+  const isConstrained = options.nameConstraints ?? (!isSsh && (await isHardened(client)));
   const existing = (await client.invoke('GET /v1/ca')).find((one) => one.name === name);
   let write = await openCaOutput(context, out, plan.ca.kind, existing);
 
   context.inform(`creating CA ${name} with the other holders...`);
   const request = client.invoke('POST /v1/ca', {
-    json: { ...json, ...guard },
+    json: { ...json, ...guard, ...(isConstrained && { nameConstraints: true }) },
     timeoutMs: times.client,
   });
   const created = await whileEnrolling(context, client, name, request);
@@ -52,11 +53,22 @@ export async function init(context: Context, name: string, options: InitOptions)
   const holders = key.parties.map(({ peerId }) => nameOf(peerId));
   await write(text, { ...summary, holders, threshold: key.threshold, warnings: created.warnings });
   await warnIfUnguarded(context, client, key, options);
+  if (!isSsh && !isConstrained && options.nameConstraints === undefined) {
+    context.warn([
+      `clients that trust CA ${name} accept its certificates for any name; only a new CA can have --name-constraints, and --no-name-constraints hides this warning`,
+    ]);
+  }
   if (out === '-') return;
   const file = shellQuote(out);
   await printNextStep(context, '', ({ bzzz }) => {
-    if (isSsh)
-      return `add ${file} to TrustedUserCAKeys on your servers, then run ${bzzz(`cert ssh ${name}`)}`;
+    if (isSsh) {
+      return [
+        `add ${file} to TrustedUserCAKeys on your servers, then run ${bzzz(`cert ssh ${name}`)}`,
+        'servers ignore revocations, including `bzzz user remove`, until they fetch the list:',
+        `have bzzz-ssh-revoked fetch http://HOST:PORT${summary.listPath} from each host,`,
+        'and once it succeeds, set RevokedKeys to /var/lib/bzzz-ssh-revoked/krl',
+      ].join('\n      ');
+    }
     const issue = summary.directoryUrl
       ? `\`REQUESTS_CA_BUNDLE=${file} certbot certonly --standalone --server ${summary.directoryUrl} -d NAME\``
       : bzzz(`cert issue --ca ${name} --csr FILE`);

@@ -28,6 +28,7 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .description('Create a CA that records its certificates and renews its revocation list')
     .examples(
       "bzzz cert init tls --names '*.lab' --url https://ca.lab:4750 --acme 7d",
+      "bzzz cert init db --names '*.db.lab' --name-constraints --guard",
       "bzzz cert init internal --names '*.lab,10.0.0.5' --max 90d",
       'bzzz cert init staff --principals deploy --max 8h',
     )
@@ -35,11 +36,17 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .option('--subject <name>', 'Name of an X.509 CA (default: "CN=NAME CA")')
     .option('--out <file>', 'File to write, or - for stdout (default: NAME.crt or NAME.pub)')
     .option('--suite <suite>', 'ecdsa-p256 (default for X.509) or ed25519 (default for SSH)')
+    .option(
+      '--name-constraints',
+      'Confine the root to the domains of --names and --url, permanently',
+    )
+    .option('--no-name-constraints', 'Let the root certify any name, even in a hardened cluster')
     .option(...THRESHOLD);
   addNewKeyOptions(init)
     .addHelpText(
       'after',
       '\nBy default, up to five persistent members hold the key, and a majority of them must sign.\n' +
+        'In a hardened cluster, --guard and --name-constraints are the default.\n' +
         'With --acme, `bzzz cert issue` works only if you also specify --max.\n' +
         'If the command is interrupted, run it again on the same host.',
     )

@@ -67,6 +67,7 @@ export function describeCa(view: AuthorityView): { text: string; summary: Summar
       fingerprint: new X509Certificate(path[0].encoded).fingerprint256,
       expires: timeText(Math.min(...path.map(({ until }) => until))),
       rules,
+      ...(key.ca.nameConstraints && { nameConstraints: key.ca.nameConstraints }),
       ...(servesAcme(rules) && { directoryUrl: `${key.ca.url}/acme/${name}/directory` }),
       ...(crlUrl && { crlUrl }),
       ...status,
