@@ -21,6 +21,8 @@ export interface HostReport {
   readonly from: string;
   readonly hosts: readonly HostAddress[];
   readonly members: readonly { readonly peerId: string }[];
+  /** The peer IDs of former members. It is absent unless the host says that it is hardened. */
+  readonly removed?: readonly string[];
 }
 
 const ENDPOINTS_PER_HOST = 64;
@@ -34,7 +36,11 @@ export const matches = (value: unknown, pattern: RegExp): value is string =>
 const isList = (value: unknown, max: number, isItem: (item: unknown) => boolean): boolean =>
   Array.isArray(value) && value.length <= max && value.every(isItem);
 
-const isMember = (value: unknown): boolean => matches(fieldsOf(value).peerId, /^\w{1,128}$/);
+const isPeerId = (value: unknown): value is string => matches(value, /^\w{1,128}$/);
+const isMember = (value: unknown): boolean => isPeerId(fieldsOf(value).peerId);
+
+export const validPeerIds = (value: unknown): readonly string[] =>
+  Array.isArray(value) ? value.filter(isPeerId) : [];
 
 function isHost(value: unknown): value is HostAddress {
   const { name, pin, endpoints } = fieldsOf(value);
@@ -51,9 +57,14 @@ export const validHosts = (value: unknown): readonly HostAddress[] =>
   Array.isArray(value) ? value.slice(0, LIMITS.rosterMembers).filter(isHost) : [];
 
 export function readReport(from: string, value: unknown): HostReport | undefined {
-  const { hosts, members } = fieldsOf(value);
+  const { hosts, members, hardened, removed } = fieldsOf(value);
   if (!isList(members, LIMITS.rosterMembers, isMember)) return undefined;
-  return { from, hosts: validHosts(hosts), members: members as HostReport['members'] };
+  return {
+    from,
+    hosts: validHosts(hosts),
+    members: members as HostReport['members'],
+    ...(hardened === true && { removed: validPeerIds(removed).slice(-LIMITS.rosterMembers) }),
+  };
 }
 
 export function isLink(value: unknown): value is Link {
@@ -173,6 +184,16 @@ export const selectableHosts = (
 /** No TLS key has this hash. */
 const NO_PIN = `${'A'.repeat(43)}=`;
 
+const withPlaceholders = (
+  hosts: readonly HostAddress[],
+  lost: readonly HostAddress[],
+): readonly HostAddress[] => [
+  ...hosts,
+  ...lost
+    .slice(0, Math.max(0, MIN_WITNESSES - hosts.length))
+    .map((host) => ({ ...host, pin: NO_PIN })),
+];
+
 /**
  * Returns the link for a login file or another user. Every host in a link becomes a witness, so it has
  * only this client's witnesses, under the names in its own link.
@@ -186,8 +207,55 @@ export function trustedLink({
 }: Pick<LoginHosts, 'linkedHosts'> & { readonly link: Link }): Link {
   const witnesses = selectableHosts(linkedHosts, link.hosts);
   const lost = linkedHosts.filter(({ peerId }) => !witnesses.some((one) => one.peerId === peerId));
-  const kept = lost.slice(0, Math.max(0, MIN_WITNESSES - witnesses.length));
-  return { ...link, hosts: [...witnesses, ...kept.map((host) => ({ ...host, pin: NO_PIN }))] };
+  return { ...link, hosts: withPlaceholders(witnesses, lost) };
+}
+
+/** What a login has learned since it got its link. */
+export interface LearnedHosts {
+  /** These stand in for the hosts of the link. */
+  readonly linked: readonly HostAddress[];
+  readonly known: readonly HostAddress[];
+  /** Tombstones. A lying and an outdated witness together must not bring a removed host back. */
+  readonly former: readonly string[];
+}
+
+/**
+ * Like {@link agreedHosts} for a hardened link, whose witnesses change too. One of any two witnesses
+ * is honest, and has verified that two hosts endorsed the change.
+ *
+ * Only the link can say that this is safe. One voter of an ordinary cluster can admit a host of its
+ * own and harden the cluster with it, and the honest hosts would report both truthfully.
+ *
+ * A removal counts only if it is reported as such, because an outdated host omits new members too.
+ * @param reports at most one from each known host.
+ */
+export function followedHosts(old: LearnedHosts, reports: readonly HostReport[]): LearnedHosts {
+  const voters = witnessesOf(old.linked, withoutObservers(old.known));
+  const ballots = reports.filter(
+    ({ from, removed }) => removed !== undefined && voters.some(({ peerId }) => peerId === from),
+  );
+  const twice = (ballot: (report: HostReport) => readonly string[]): ReadonlySet<string> =>
+    new Set(majority(2, ballots.map(ballot)));
+  const identityOf = ({ peerId, pin, name }: HostAddress): string => [peerId, pin, name].join();
+  const removed = twice((report) => report.removed ?? []);
+  const vouchedFor = twice(({ hosts }) => withoutObservers(hosts).map(identityOf));
+  const former = [...new Set([...old.former, ...removed])];
+  const isLeft = ({ peerId }: HostAddress): boolean => !removed.has(peerId);
+  const known = agreedHosts(old.linked, old.known, reports).filter(isLeft);
+  if (withoutObservers(known).length === 0) return old;
+
+  const linked = new Map(old.linked.filter(isLeft).map((host) => [host.peerId, host]));
+  for (const host of withoutObservers(known)) {
+    const { peerId } = host;
+    if (!vouchedFor.has(identityOf(host)) || former.includes(peerId)) continue;
+    // Hosts choose their own names. A witness keeps its first one, and cannot take another's.
+    const isTaken = [...linked.values()].some(({ name }) => name === host.name);
+    const { name = peerId } = linked.get(peerId) ?? {};
+    linked.set(peerId, { ...host, name: name !== peerId || isTaken ? name : host.name });
+  }
+  // A shorter link would be filled up by fewer votes, and would let one host suffice in an outage.
+  const lost = old.linked.filter((host) => !isLeft(host));
+  return { linked: withPlaceholders([...linked.values()], lost), known, former };
 }
 
 /**

@@ -31,6 +31,10 @@ export const whoami = z.strictObject({
   clusterId: hex,
   clusterName: z.string(),
   hardened: z.boolean().optional(),
+  removed: z
+    .array(peerId)
+    .optional()
+    .meta({ description: 'The latest former members of a hardened cluster' }),
   hosts,
   members: z.array(member),
   providers: z.array(z.strictObject({ issuer: z.string(), client: z.string() })),

@@ -14,6 +14,7 @@ import {
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
+import { readSavedLogin } from '../../src/auth/credentials/saved-login.ts';
 import { keyFingerprint } from '../../src/base/ssh-signature.ts';
 import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
 import { connectCluster } from '../../src/client/node/connect-cluster.ts';
@@ -65,6 +66,31 @@ async function setUp() {
 const BOB = { code: 0, stdout: 'bob\n', stderr: '' };
 
 describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () => {
+  it('keeps the successors of a hardened link, until a link replaces them', async () => {
+    const { a, b, c, link, home, bzzz, createKey } = await setUp();
+    createKey('.ssh/a', { owner: 'bob' });
+    const saved = () => readSavedLogin({ env: { HOME: home } });
+    const names = () => saved().linkedHosts.map(({ name }) => name);
+    const logIn = `login ${formatLink({ ...link, hardened: true })}`;
+    await bzzz(logIn);
+    const d = await FakeHost.start('d');
+    mesh(a, b, d);
+    a.removed = b.removed = [c.address.peerId];
+    await saved().refresh();
+    expect(names()).toEqual(['a', 'b', 'd']);
+    mesh(a, b, c);
+    a.removed = b.removed = [];
+    expect((await bzzz(logIn)).code).toBe(0);
+    expect([names(), saved().formerHosts]).toEqual([['a', 'b', 'c'], []]);
+
+    mesh(a, b, d);
+    a.removed = b.removed = [c.address.peerId];
+    await saved().refresh();
+    a.removed = b.removed = [];
+    expect(await bzzz('login -q')).toMatchObject(BOB);
+    expect([names(), saved().formerHosts]).toEqual([['a', 'b', 'd'], [c.address.peerId]]);
+  });
+
   it('finds the key without a prompt, saves the login privately, and logs out', async () => {
     const { bzzz, createKey, prompts, state, hosts } = await setUp();
     createKey('.ssh/a', { passphrase: 'secret' });

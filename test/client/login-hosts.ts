@@ -41,6 +41,8 @@ export class FakeHost {
   /** The hosts that this one reports. */
   view: readonly HostAddress[] = [];
   members: readonly HostAddress[] | undefined;
+  /** The former members. Only the hosts of a hardened cluster report them. */
+  removed: readonly string[] | undefined;
   delay = async (): Promise<void> => undefined;
   /** Serves the routes other than those of logins. It returns JSON, throws, or responds itself. */
   serve: (request: Received, response: ServerResponse) => unknown = () => this.address.name;
@@ -145,6 +147,7 @@ export class FakeHost {
       clusterName: 'lab',
       hosts: this.view,
       members: this.members ?? this.view,
+      ...(this.removed && { hardened: true, removed: this.removed }),
     };
   }
 }

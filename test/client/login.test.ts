@@ -407,6 +407,31 @@ describe('the known hosts', () => {
     expect(await use()).toBe('f');
   });
 
+  it.each([true, false])('become witnesses only with a hardened link (%s)', async (hardened) => {
+    const { hosts, link, env, login } = await setUp();
+    env.BZZZ_TOKEN = loginText({ ...link, hardened });
+    const removed: string[] = [];
+    for (const name of ['d', 'e', 'f']) {
+      removed.push(hosts.shift()!.address.peerId);
+      hosts.push(await FakeHost.start(name));
+      mesh(...hosts);
+      for (const host of hosts) host.removed = removed;
+      await login().refresh();
+    }
+    expect(login().witnessIds()).toEqual(hardened ? hosts[0].view.map(({ peerId }) => peerId) : []);
+  });
+
+  it('are followed although a host that conceals a removal responds first', async () => {
+    const { a, b, c, hosts, link, env, login } = await setUp();
+    env.BZZZ_TOKEN = loginText({ ...link, hardened: true });
+    mesh(a, b);
+    c.view = a.view;
+    for (const host of hosts) host.removed = host === a ? [] : [c.address.peerId];
+    c.delay = () => sleep(300);
+    await login().refresh();
+    expect(login().formerHosts).toEqual([c.address.peerId]);
+  });
+
   describe.each(['cli', 'library'] as const)('in the %s', (transport) => {
     /** Returns the hosts that served any of several requests. */
     async function servers(send: () => Promise<unknown>) {

@@ -4,6 +4,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { COMPAT_DIR } from '../../scripts/release/recordings.ts';
+import { parseLink } from '../../src/access/link.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testArchive } from '../support/archive-checks.ts';
@@ -177,6 +178,12 @@ describe('a cluster that is hardened from the start', () => {
     expect(parties.map(({ peerId }) => peerId).sort()).toEqual(
       [a, b, spare].map(({ peerId }) => peerId).sort(),
     );
+  });
+
+  it("makes the new host a witness of the administrator's old link", async () => {
+    const { link } = await users.admin.json<{ link: string }>(['access', 'link']);
+    const { hardened, hosts } = parseLink(link);
+    expect([hardened, hosts.map(({ name }) => name).sort()]).toEqual([true, ['n1', 'n2', 'n4']]);
   });
 
   it('lets a host leave, and the survivor of two continue alone', async () => {

@@ -8,6 +8,7 @@ import type { User } from '../../access/types.ts';
 import { type Grant, loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../schemas/access-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -38,23 +39,31 @@ export function hostsOf(node: Node): Link['hosts'] {
 }
 
 export function linkOf(node: Node): Link {
-  const { clusterId, clusterName } = node.roster.view;
+  const { clusterId, clusterName, hardenedAt } = node.roster.view;
   const { current } = node.accessLists;
   const providers = current ? providersOf(current.list) : [];
-  return { clusterId, clusterName, hosts: hostsOf(node), providers };
+  return {
+    clusterId,
+    clusterName,
+    hosts: hostsOf(node),
+    providers,
+    hardened: hardenedAt !== undefined,
+  };
 }
 
 function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
   const login = loginOf(grant);
   const user = login ? userView(login.user) : null;
-  const hardened = node.roster.view.hardenedAt !== undefined;
+  const link = linkOf(node);
   return {
     caller,
     user,
     host: node.roster.self,
-    ...linkOf(node),
-    hardened,
+    ...link,
     members: membersOf(node),
+    ...(link.hardened && {
+      removed: [...node.roster.view.formerMembers.keys()].slice(-LIMITS.rosterMembers),
+    }),
   };
 }
 

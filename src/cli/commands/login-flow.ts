@@ -16,7 +16,7 @@ import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-k
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { hasHost, isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
 import { hasSavedLogin } from '../../client/node/home.ts';
-import { Login } from '../../client/node/login.ts';
+import { Login, witnessEntry } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
 import type { CredentialSource } from '../../client/node/login-keys.ts';
 import { idOf, LoginStore } from '../../client/node/login-store.ts';
@@ -68,23 +68,28 @@ function previousLogin({ io: { env } }: Context): Login | undefined {
 }
 
 /** A link, and the hosts that an earlier login with it has learned of, which are not witnesses. */
-type Target = Link & { readonly known?: readonly HostAddress[] };
+type Target = Link & {
+  readonly known?: readonly HostAddress[];
+  readonly former?: readonly string[];
+};
 
-const savedTarget = ({ link, linkedHosts, knownHosts }: Login): Target => ({
+const savedTarget = ({ link, linkedHosts, knownHosts, formerHosts }: Login): Target => ({
   ...link,
   hosts: linkedHosts,
   known: knownHosts,
+  former: formerHosts,
 });
 
 async function authenticate(
   context: Context,
-  { known, ...link }: Target,
+  { known, former = [], ...link }: Target,
   credential: CredentialSource,
 ): Promise<Accepted> {
   const { io, signal } = context;
   const tell = (text: string): void => void io.err.write(`${visible(text)}\n`);
   const store = new LoginStore();
   if (known) await store.set('hosts', known);
+  if (link.hardened) await store.set('former', former);
   const login = new Login({ id: '', link, credential }, store, {
     prover: createProver({ env: io.env, signal, tell }),
     onWarning: ({ message }) => tell(`warning: ${message}`),
@@ -253,7 +258,7 @@ export async function logIn(
   const { env } = context.io;
   const previous = previousLogin(context);
   const link = given ?? savedTarget(readSavedLogin({ env }));
-  const { known: _, ...saved }: Target = link;
+  const { known: _, former: _former, ...saved }: Target = link;
   const isSameCluster = previous?.link.clusterId === link.clusterId;
   const chosen = await chosenCredential(context, link, options);
   const accepted = await (chosen
@@ -269,11 +274,12 @@ export async function logIn(
   // A new link overrides the hosts that an earlier login has learned.
   await store.set('hosts', login.knownHosts);
   // Those hosts do not become witnesses by logging in again.
-  const linked = link.hosts;
+  const linked = login.linkedHosts;
   const hosts =
     linked.length < MIN_WITNESSES
       ? trustedLink({ linkedHosts: linked, link: login.link }).hosts
       : linked;
+  if (link.hardened) await store.set(witnessEntry(hosts), hosts);
   await saveLogin(env, { id, link: { ...saved, hosts }, credential }, store);
 
   const warnings: string[] = [];

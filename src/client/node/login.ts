@@ -22,11 +22,14 @@ import { MAX_NOTICE_MS, OPERATION_HEADER, parseBearer } from '../../base/token-t
 import {
   agreedHosts,
   fieldsOf,
+  followedHosts,
   type HostReport,
+  MIN_WITNESSES,
   matches,
   readReport,
   selectableHosts,
   validHosts,
+  validPeerIds,
   withoutObservers,
   witnessesOf,
 } from '../known-hosts.ts';
@@ -87,11 +90,13 @@ const nonces = new WeakMap<object, Uint8Array>();
 /** A token belongs to one TLS key, so it is not sent to a host that was repinned. */
 const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf([peerId, pin].join())}`;
 
+/** The entry with the hosts that have succeeded those of a hardened link. */
+export const witnessEntry = (linked: readonly HostAddress[]): string =>
+  `witnesses-${idOf(hostsDigest(linked))}`;
+
 export class Login implements Authenticator {
   readonly id: string;
   readonly credential: CredentialSource;
-  /** The hosts in the link that the user supplied, without the changes that hosts have reported. */
-  readonly linkedHosts: readonly HostAddress[];
   /** Notified when the known hosts have changed. */
   readonly changes = new Listeners<void>();
   readonly #store: LoginStore;
@@ -101,6 +106,9 @@ export class Login implements Authenticator {
   readonly #warn: (warning: TokenWarning) => void;
   readonly #tokens = new Map<string, HostToken>();
   readonly #loggingIn = new Map<string, Promise<HostToken>>();
+  /** The hosts in the link that the user supplied. */
+  readonly #supplied: readonly HostAddress[];
+  #linked: readonly HostAddress[];
   #link: Link;
   /** The known hosts, including observers. */
   #known: readonly HostAddress[];
@@ -126,11 +134,12 @@ export class Login implements Authenticator {
       now: this.#now,
       warn: (message, expiresAt) => this.#warnOfExpiry(this.#user() ?? '', expiresAt, message),
     });
-    this.linkedHosts = validHosts(link.hosts);
-    this.#link = { ...link, hosts: this.linkedHosts };
-    this.#known = this.linkedHosts;
+    this.#supplied = validHosts(link.hosts);
+    this.#linked = this.#supplied;
+    this.#link = { ...link, hosts: this.#supplied };
+    this.#known = this.#supplied;
     this.#digest = hostsDigest(this.#known);
-    this.#setHosts(validHosts(store.get('hosts')));
+    this.#loadHosts();
     const { at, repeats, digest } = fieldsOf(store.get('polled'));
     if (typeof at === 'number') this.#polled = { at, repeats: Number(repeats) || 0, digest };
   }
@@ -138,6 +147,16 @@ export class Login implements Authenticator {
   /** The link, with the hosts that serve users now. */
   get link(): Link {
     return this.#link;
+  }
+
+  /** The hosts in the user's link. They change only if the link is hardened. */
+  get linkedHosts(): readonly HostAddress[] {
+    return this.#linked;
+  }
+
+  /** The peer IDs that two witnesses of a hardened link have reported as removed. */
+  get formerHosts(): readonly string[] {
+    return validPeerIds(this.#store.get('former'));
   }
 
   get selectableHosts(): readonly HostAddress[] {
@@ -167,7 +186,7 @@ export class Login implements Authenticator {
     const askedAt = this.#store.get('asked');
     if (isRecent(askedAt)) {
       this.#askedAt = Number(askedAt);
-      return void this.#setHosts(validHosts(this.#store.get('hosts')));
+      return void this.#loadHosts();
     }
     this.#updating ??= Promise.allSettled([this.refresh(POLL_TIMEOUT_MS, signal)]).finally(() => {
       this.#updating = undefined;
@@ -214,7 +233,7 @@ export class Login implements Authenticator {
 
   /** A new link starts afresh, because its user may no longer trust the earlier witnesses. */
   #factEntry(subject: string): string {
-    return `confirmed-${idOf(`${hostsDigest(this.linkedHosts)} ${subject}`)}`;
+    return `confirmed-${idOf(`${hostsDigest(this.#supplied)} ${subject}`)}`;
   }
 
   /** Makes later commands start with this host, which saves them the wait for one that is down. */
@@ -266,7 +285,7 @@ export class Login implements Authenticator {
    */
   async refresh(timeoutMs?: number, signal?: AbortSignal): Promise<string> {
     await this.loginKey();
-    this.#setHosts(validHosts(this.#store.get('hosts')));
+    this.#loadHosts();
     const { hosts } = this.#link;
     const witnesses = witnessesOf(this.linkedHosts, hosts).map(({ peerId }): string => peerId);
     const reports: HostReport[] = [];
@@ -295,8 +314,7 @@ export class Login implements Authenticator {
     this.#askedAt = this.#now();
     const user = this.#user();
     if (reports.length === 0 || user === undefined) throw mostTelling(errors);
-    const agreed = agreedHosts(this.linkedHosts, this.#known, reports);
-    if (this.#setHosts(agreed)) await this.#store.set('hosts', agreed);
+    await this.#learn(reports);
     await this.#store.set('asked', this.#askedAt);
     return user;
   }
@@ -447,6 +465,32 @@ export class Login implements Authenticator {
     });
   }
 
+  async #learn(reports: readonly HostReport[]): Promise<void> {
+    const old = { linked: this.#linked, known: this.#known, former: this.formerHosts };
+    const { linked, known, former } =
+      this.#link.hardened === true
+        ? followedHosts(old, reports)
+        : { ...old, known: agreedHosts(old.linked, old.known, reports) };
+    this.#linked = linked;
+    const isMoved = this.#setHosts(known);
+    // All entries change before anything else can load them.
+    await Promise.all([
+      former.length > old.former.length && this.#store.set('former', former),
+      hostsDigest(linked) !== hostsDigest(old.linked) &&
+        this.#store.set(witnessEntry(this.#supplied), linked),
+      isMoved && this.#store.set('hosts', known),
+    ]);
+  }
+
+  /** Takes over what other programs with the same login have learned. */
+  #loadHosts(): void {
+    if (this.#link.hardened === true) {
+      const linked = validHosts(this.#store.get(witnessEntry(this.#supplied)));
+      if (linked.length >= Math.min(MIN_WITNESSES, this.#supplied.length)) this.#linked = linked;
+    }
+    this.#setHosts(validHosts(this.#store.get('hosts')));
+  }
+
   /** @returns whether the hosts have changed. */
   #setHosts(hosts: readonly HostAddress[]): boolean {
     const [digest, serving] = [hostsDigest(hosts), withoutObservers(hosts)];
@@ -465,11 +509,12 @@ interface Limits {
   readonly timeoutMs?: number | undefined;
 }
 
-const viewOf = ({ hosts, members }: HostReport): string =>
+const viewOf = ({ hosts, members, removed }: HostReport): string =>
   [
     hostsDigest(hosts),
     hostsDigest(withoutObservers(hosts)),
     ...members.map(({ peerId }) => peerId).sort(),
+    JSON.stringify(removed ?? null),
   ].join();
 
 const timeOf = (text: unknown): number | null =>
