@@ -42,7 +42,7 @@ async function defaultSize(
   client: ControlClient,
   { parties, participants, composition }: ReturnType<typeof optionalKeyFields>,
 ) {
-  const { defaultHolders, majorityOf } = await import('../../client/key-defaults.ts');
+  const { defaultHolders, majorityOf } = await import('../../client/checks/key-defaults.ts');
   const given =
     parties ??
     participants?.length ??

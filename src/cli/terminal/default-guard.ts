@@ -9,7 +9,7 @@ import type { Context } from './context.ts';
 import type { GuardOptions } from './key-options.ts';
 
 export async function isHardened(client: ControlClient): Promise<boolean> {
-  return (await import('../../client/key-defaults.ts')).isHardened(client);
+  return (await import('../../client/checks/key-defaults.ts')).isHardened(client);
 }
 
 const isChosen = ({ guard, approvals }: GuardOptions): boolean =>

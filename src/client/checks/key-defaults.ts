@@ -1,14 +1,14 @@
 /**
  * The facts about a cluster from which commands derive the defaults of a new key or CA. The client
- * applies the defaults itself, so that it can confirm the result (checks/new-key.ts). With a login,
+ * applies the defaults itself, so that it can confirm the result (new-key.ts). With a login,
  * the facts come from its link or from two witnesses.
  * @module
  */
-import { counted } from '../base/counted.ts';
-import { BzzzError } from '../base/errors.ts';
-import { trustedHosts } from './checks/new-key.ts';
-import type { HostClient } from './host-client.ts';
-import { quorumRead } from './quorum-read.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { HostClient } from '../host-client.ts';
+import { quorumRead } from '../quorum-read.ts';
+import { trustedHosts } from './new-key.ts';
 
 const MIN_HOLDERS = 3;
 const MAX_HOLDERS = 5;
