@@ -33,13 +33,14 @@ const BUILT = /^restore\.[0-9a-f]{16}$/;
 const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
 
 /** The files that make a directory a host, in the order in which they are moved aside. */
-const hostFiles = ({ identityKey, invitation, shareKey, db, genesis }: DataDirPaths): string[] => [
-  identityKey,
-  invitation,
-  shareKey,
-  db,
-  formatFile(db),
-  genesis,
+const hostFiles = (paths: DataDirPaths): string[] => [
+  paths.identityKey,
+  paths.invitation,
+  paths.setup,
+  paths.shareKey,
+  paths.db,
+  formatFile(paths.db),
+  paths.genesis,
 ];
 
 async function existing(paths: readonly string[]): Promise<string[]> {

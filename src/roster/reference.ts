@@ -26,6 +26,9 @@ const MAX_LISTED = 8;
 /** An abbreviated id as printed in tables: `12D3KooW..vQb2x1` or `..vQb2x1`. */
 const ABBREVIATED_ID = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]{4,})$/;
 
+/** Whether a reference has the form of a full peer id. */
+export const isPeerId = (reference: string): boolean => PEER_ID.test(reference);
+
 /**
  * Finds a member by id, current or former name, id prefix or abbreviated id. Names must match
  * exactly, so that `node-1` never means `node-10`.

@@ -27,6 +27,7 @@ import { DATA_KINDS, REFUSAL_REASONS } from '../dht/refusal.ts';
 import { jobField } from '../election/jobs/types.ts';
 import { LEVELS, REACHES } from '../net/diagnostics/types.ts';
 import { ROLES } from '../roster/types.ts';
+import { recoveryListRequest } from './recovery-schemas.ts';
 
 const role = z.enum(ROLES);
 const ack = z.enum(['local', 'one', 'quorum']);
@@ -149,9 +150,19 @@ export const diagnosis = z.strictObject({
 });
 export type DiagnosisResponse = ViewOf<typeof diagnosis>;
 
+/** Only for the daemon's owner. A line takes effect when the host with that name is a member. */
+const setupRecovery = recoveryListRequest.shape.hosts.min(1).optional();
+
 export const initRequest = z.strictObject({
   cluster: text(LIMITS.nameBytes).optional(),
   nodeName: text(LIMITS.nameBytes).optional(),
+  /** Only for the daemon's owner. Creates a hardened cluster. `sshKeys` has fingerprints. */
+  admins: z
+    .array(z.strictObject({ name: text(256), sshKeys: z.array(text(256)).min(1).max(256) }))
+    .min(1)
+    .max(256)
+    .optional(),
+  recovery: setupRecovery,
 });
 export type InitRequest = z.output<typeof initRequest>;
 export const initResponse = z.strictObject({
@@ -164,7 +175,10 @@ export const initResponse = z.strictObject({
 });
 export type InitResponse = ViewOf<typeof initResponse>;
 
-export const joinRequest = z.strictObject({ invitation: z.string().max(65_536) });
+export const joinRequest = z.strictObject({
+  invitation: z.string().max(65_536),
+  recovery: setupRecovery,
+});
 export const joinResponse = z.strictObject({
   peerId,
   cluster: z.string(),
@@ -373,6 +387,8 @@ export const inviteResponse = z.strictObject({
   invitation: z.string(),
   expiresAt: time,
   id: z.string().optional(),
+  /** Present if this host has a recovery list, which the new hosts need too. */
+  hasRecoveryList: z.literal(true).optional(),
 });
 export const invitation = z.strictObject({
   id: z.string(),

@@ -47,6 +47,7 @@ export async function createNode<T>(
     // Remove the leftovers of an interrupted creation, whose identity was never saved.
     await removePrivateFile(paths.genesis);
     await removePrivateFile(paths.invitation);
+    await removePrivateFile(paths.setup);
     const key = await newIdentity();
     const peerId = peerIdOf(key);
     const written = await writeCluster(peerId);

@@ -5,15 +5,32 @@
  */
 
 import { parseDocument, stringify } from 'yaml';
-import { toBzzzError } from '../base/errors.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { fileBytes, fileText } from '../base/file-text.ts';
 import { parseInvitation } from '../roster/invitation.ts';
 import type { Role } from '../roster/types.ts';
 import { UserFile } from '../system/user-file.ts';
 import { acceptInvitation, createCluster } from './cluster.ts';
 import { createNode } from './creation.ts';
-import { prepareDataDir } from './datadir.ts';
+import { dataDirPaths, exists, prepareDataDir } from './datadir.ts';
 import { loadPeerId } from './identity.ts';
+import {
+  checkRepeated,
+  type PendingSetup,
+  planSetup,
+  type SetupChoices,
+  savePendingSetup,
+} from './pending-setup.ts';
+
+/** Writes nothing, so that invalid choices leave no partial node behind. */
+async function plan(
+  dir: string,
+  name: string,
+  choices: SetupChoices,
+): Promise<PendingSetup | undefined> {
+  const peerId = choices.recovery && (await loadPeerId(dataDirPaths(dir)));
+  return planSetup(choices, { name, peerId });
+}
 
 /** Creates or completes the data directory of a cluster's first member. */
 export async function initNode(
@@ -21,6 +38,7 @@ export async function initNode(
   cluster: string,
   nodeName: string,
   passphraseFile?: string,
+  choices: SetupChoices = {},
 ): Promise<{
   readonly peerId: string;
   readonly cluster: string;
@@ -28,10 +46,21 @@ export async function initNode(
   readonly dataDir: string;
   readonly created: boolean;
 }> {
+  if (choices.recovery !== undefined && choices.admins === undefined) {
+    throw new BzzzError('BAD_USAGE', '--recovery requires --admin', {
+      why: 'the list names hosts before they join, and only a hardened cluster vouches for their names',
+      hint: 'add --admin NAME=FILE, or run `bzzz recovery set FILE` once all hosts have joined',
+    });
+  }
+  const setup = await plan(dir, nodeName, choices);
   const paths = await prepareDataDir(dir);
   const { peerId, written } = await createNode(
     paths,
-    (founder) => createCluster(paths, { cluster, founder, founderName: nodeName }),
+    async (founder) => {
+      const made = await createCluster(paths, { cluster, founder, founderName: nodeName });
+      if (setup) await (made.created ? savePendingSetup : checkRepeated)(paths, setup);
+      return made;
+    },
     passphraseFile,
   );
   const { genesis, created } = written;
@@ -39,11 +68,15 @@ export async function initNode(
   return { peerId, cluster: name, clusterId, dataDir: dir, created };
 }
 
-/** Creates the data directory of an invited host. */
+/**
+ * Creates the data directory of an invited host.
+ * @param list the recovery list, and the name that this host must have in it.
+ */
 export async function joinNode(
   dir: string,
   text: string,
   passphraseFile?: string,
+  list?: { readonly recovery: SetupChoices['recovery']; readonly nodeName: string },
 ): Promise<{
   readonly peerId: string;
   readonly cluster: string;
@@ -56,9 +89,17 @@ export async function joinNode(
 }> {
   // Parse first, so that an invalid invitation leaves no partial node behind.
   const { genesis, token } = parseInvitation(text);
+  const setup = list && (await plan(dir, list.nodeName, { recovery: list.recovery }));
   const paths = await prepareDataDir(dir);
   const existed = (await loadPeerId(paths)) !== undefined;
-  const { peerId } = await createNode(paths, () => acceptInvitation(paths, text), passphraseFile);
+  const writeCluster = async (): Promise<void> => {
+    // The list can be corrected until the host is admitted, which deletes the invitation.
+    const wasAdmitted = (await exists(paths.genesis)) && !(await exists(paths.invitation));
+    if (setup && wasAdmitted) await checkRepeated(paths, setup);
+    await acceptInvitation(paths, text);
+    if (setup && !wasAdmitted) await savePendingSetup(paths, setup);
+  };
+  const { peerId } = await createNode(paths, writeCluster, passphraseFile);
   // Write the cluster's name last. If it were left behind by a failed creation, it would block
   // joining another cluster.
   await nameCluster(paths.config, genesis.name);

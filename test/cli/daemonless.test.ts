@@ -1,10 +1,11 @@
 /** Commands that need no daemon, and how the other commands fail without one. */
-import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { loadInvitation } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
+import { loadPendingSetup } from '../../src/storage/pending-setup.ts';
 import { bzzz, inProcess, type Ran } from './harness.ts';
 import { invitationTo } from './invitation.ts';
 
@@ -68,6 +69,101 @@ describe('init', () => {
     await chmod(dir, 0o755);
     const ran = await run(['init', '--cluster', 'lab', '--data-dir', dir]);
     expectFailure(ran, 2, /set the mode to 700 if only bzzz uses this path/, 'LOOSE_PERMISSIONS');
+  });
+});
+
+describe('the choices for a new cluster', () => {
+  const FINGERPRINT = `SHA256:${'A'.repeat(43)}`;
+  const at = (name: string): string => join(home, 'choices', name);
+  const as = (name: string, dir: string, ...args: readonly string[]): Promise<Ran> =>
+    run(args, { BZZZ_NODE_NAME: name, BZZZ_DATA_DIR: at(dir) });
+  const keygen = (...args: readonly string[]) => run(['recovery', 'keygen', ...args]);
+  const pending = (dir: string) => loadPendingSetup(dataDirPaths(at(dir)));
+  const INIT = ['init', '--cluster', 'lab'];
+  const ADMIN = ['--admin', `ada=${FINGERPRINT}`];
+  const list = (name = 'hosts.txt') => ['--recovery', at(name)];
+
+  beforeAll(async () => {
+    const { stdout } = await keygen('attic', 'cellar', 'office', '--out-dir', at('keys'));
+    await writeFile(at('hosts.txt'), stdout);
+    await writeFile(at('two.txt'), stdout.replace(/^office.*\n/m, ''));
+    await writeFile(at('cut.txt'), stdout.slice(0, -9));
+  });
+
+  it('keygen writes a private file for each host, with the line that it prints', async () => {
+    const lines = (await readFile(at('hosts.txt'), 'utf8')).trim().split('\n');
+    for (const [i, host] of ['attic', 'cellar', 'office'].entries()) {
+      expect(lines[i]).toMatch(new RegExp(`^${host} age1\\w+ bzzzpass1\\w+$`));
+      expect(await readFile(at(`keys/${host}.key`), 'utf8')).toContain(lines[i]);
+      expect((await stat(at(`keys/${host}.key`))).mode & 0o777).toBe(0o600);
+    }
+  });
+
+  it('keygen creates no key unless it can create all', async () => {
+    const dir = ['--out-dir', at('keys')];
+    expectFailure(await keygen('shed', 'office', ...dir), 8, /office.key already/, 'CONFLICT');
+    expectFailure(await keygen('shed', 'shed', ...dir), 2, /twice/, 'BAD_USAGE');
+    expectFailure(await keygen('shed', '../loft', ...dir), 2, /invalid host/, 'BAD_USAGE');
+    const one = ['--out', at('keys/shed.key')];
+    expectFailure(await keygen('shed', 'loft', ...one), 2, /own file/, 'BAD_USAGE');
+    expectFailure(await keygen('shed'), 2, /own file/, 'BAD_USAGE');
+    expect(await readdir(at('keys'))).toHaveLength(3);
+  });
+
+  it('a bad key file or list changes nothing', async () => {
+    const JOIN = ['join', await invitationTo('lab')];
+    for (const [name, args, message] of [
+      ['attic', [...INIT, '--admin', 'ada.pub'], /NAME=FILE/],
+      ['attic', [...INIT, '--admin', `ada=${at('missing.pub')}`], /missing.pub/],
+      ['attic', [...INIT, '--admin', `ada=${at('hosts.txt')}`], /hosts.txt/],
+      ['attic', [...INIT, '--admin', `Ada!=${FINGERPRINT}`], /Ada!/],
+      ['attic', [...INIT, ...ADMIN, '--admin', `max=${FINGERPRINT}`], /ada|max/],
+      ['attic', [...INIT, ...list()], /requires --admin/],
+      ['attic', [...INIT, ...ADMIN, ...list('cut.txt')], /line 3/],
+      ['attic', [...INIT, ...ADMIN, ...list('keys/attic.key')], /private key/],
+      ['shed', [...INIT, ...ADMIN, ...list()], /no line for this host, shed/],
+      ['shed', [...JOIN, ...list()], /no line for this host, shed/],
+      ['cellar', [...JOIN, ...list('cut.txt')], /line 3/],
+    ] as const) {
+      const { code, stderr } = await as(name, 'bad', ...args);
+      expect([code === 0, stderr]).toEqual([false, expect.stringMatching(message)]);
+      await expect(stat(at('bad'))).rejects.toThrow('ENOENT');
+    }
+  });
+
+  it('init can be repeated, but not with other choices', async () => {
+    const first = await as('attic', 'attic', ...INIT, ...ADMIN, ...list());
+    expect(first.stdout).toMatch(/^administrators +ada$.*`bzzz invite --hosts 2`/ms);
+    const stored = await pending('attic');
+    expect(stored?.admins).toEqual([{ name: 'ada', sshKeys: [FINGERPRINT] }]);
+    expect((await as('attic', 'attic', ...INIT, ...ADMIN, ...list())).code).toBe(0);
+    const other = await as('attic', 'attic', ...INIT, ...ADMIN, ...list('two.txt'));
+    expectFailure(other, 8, /other options/, 'ALREADY_INITIALISED');
+    expect(await pending('attic')).toEqual(stored);
+  });
+
+  it('init does not pretend to harden an ordinary cluster', async () => {
+    await as('attic', 'plain', ...INIT);
+    const ran = await as('attic', 'plain', ...INIT, ...ADMIN);
+    expectFailure(ran, 8, /bzzz harden/, 'ALREADY_INITIALISED');
+  });
+
+  it('the choices of an interrupted init do not apply to the next one', async () => {
+    await as('attic', 'crashed', ...INIT, ...ADMIN);
+    await rm(at('crashed/identity.key'));
+    expect((await as('attic', 'crashed', ...INIT)).code).toBe(0);
+    expect(await pending('crashed')).toBeUndefined();
+  });
+
+  it('join can correct its list until the host is admitted', async () => {
+    const JOIN = ['join', await invitationTo('lab')];
+    await as('cellar', 'cellar', ...JOIN, ...list('two.txt'));
+    await as('cellar', 'cellar', ...JOIN, ...list());
+    await rm(at('cellar/invitation'));
+    const late = await as('cellar', 'cellar', ...JOIN, ...list('two.txt'));
+    expectFailure(late, 8, /recovery set/, 'ALREADY_INITIALISED');
+    expect((await as('cellar', 'cellar', ...JOIN, ...list())).code).toBe(0);
+    expect((await pending('cellar'))?.recovery).toHaveLength(3);
   });
 });
 
@@ -279,7 +375,6 @@ describe('usage', () => {
   it.each([
     [['stauts'], /unknown command 'stauts'[\s\S]*status/],
     [['status', '--wtach'], /unknown option '--wtach'[\s\S]*--watch/],
-    [['key', 'create', 'k'], /--threshold/],
     [['key', 'create', 'k', '--threshold', 'two'], /--threshold must be an integer, got "two"/],
     [
       ['key', 'create', 'k', '--threshold', '2', '--role', 'king'],

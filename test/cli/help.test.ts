@@ -206,6 +206,24 @@ describe('the next step', () => {
     expect(lastLine(ran)).toMatch(/^next: run `bzzz members`/);
   });
 
+  it('after keygen and invite has the recovery list', async () => {
+    const onTerminal = async (...args: readonly string[]): Promise<string> => {
+      const env = { BZZZ_CONTROL_SOCKET: h.path };
+      return (await inProcess(args, { home: h.dir, env, terminal: true })).stderr;
+    };
+    expect(await onTerminal('recovery', 'keygen', 'a', 'b', '--out-dir', h.dir)).toMatch(
+      /^next: .*bzzz init .*--recovery LIST/m,
+    );
+    expect(await onTerminal('invite')).toContain('`bzzz join INVITATION`');
+    const { invite } = h.node;
+    h.node.set('invite', async (request) => ({
+      ...(await invite(request)),
+      hasRecoveryList: true,
+    }));
+    onTestFinished(() => h.node.set('invite', invite));
+    expect(await onTerminal('invite')).toContain('`sudo bzzz join INVITATION --recovery LIST`');
+  });
+
   it('repeats --data-dir', async () => {
     const dir = join(h.dir, 'my data');
     const ran = await offline('unused', ...INIT, '--data-dir', dir);

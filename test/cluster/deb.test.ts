@@ -139,8 +139,8 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(await host.sh('find /home/member -name identity.key')).toBe('');
     await host.start();
     await until('the service answers', status);
-    // Run the README's commands as a member of the socket's group.
-    expect(await host.as('member', steps('package:founder'))).toMatch(/^bzzz1/m);
+    // A member of the socket's group can create an ordinary cluster.
+    expect(await host.as('member', 'bzzz init --cluster lab; bzzz invite')).toMatch(/^bzzz1/m);
     await isReady();
     const { peerId } = await status();
     expect(await host.as('root', 'bzzz status')).toContain(peerId);

@@ -1,10 +1,13 @@
 /** `bzzz daemon --wait` on a host that has no cluster yet, with real daemons and system users. */
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
+import { parseInvitation } from '../../src/roster/invitation.ts';
+import type { RecoveryListView } from '../../src/schemas/recovery-schemas.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
@@ -119,6 +122,65 @@ describe('a daemon without a cluster', () => {
     const again = await node.cli(['join', invitation]);
     expect([again.code, again.stdout]).toEqual([0, expect.stringContaining('already a member')]);
   });
+});
+
+it('creates a hardened cluster, whose recovery list takes effect as its hosts join', async () => {
+  const list = join(home, 'hosts.txt');
+  const keygen = ['recovery', 'keygen', 'fresh', 'cellar', 'office', '--out-dir', home];
+  writeFileSync(list, (await node.cli(keygen)).stdout);
+  const fingerprint = `SHA256:${'A'.repeat(43)}`;
+  const init = ['init', '--cluster', 'lab', '--admin', `ada=${fingerprint}`, '--recovery', list];
+  const group = new ControlClient({ socketPath: groupSocket, timeoutMs: 30_000 });
+  const admins = [{ name: 'ada', sshKeys: [fingerprint] }];
+  const recovery = [{ host: 'fresh', recipient: 'age1', passKey: 'bzzzpass1' }];
+  for (const [path, json] of [
+    ['/v1/setup/init', { cluster: 'lab', admins }],
+    ['/v1/setup/join', { invitation: '', recovery }],
+  ] as const) {
+    await expect(group.call('POST', path, { json })).rejects.toThrow('restricted to the user');
+  }
+
+  await node.json(init);
+  expect(await status()).toMatchObject({ hardened: true });
+  const sameList = ['access', 'init', 'ada', '--ssh-key', fingerprint];
+  expect(await node.json(sameList)).toMatchObject({ status: 'unchanged' });
+  const listOf = async (host: TestNode) => {
+    const { hosts, warnings } = await host.get<RecoveryListView>('/v1/recovery');
+    return [hosts.map(({ name }) => name).join(), warnings.length];
+  };
+  expect(await listOf(node)).toEqual(['fresh', 2]);
+  await node.kill();
+  await node.start();
+  expect(await node.json(init)).toMatchObject({ created: false });
+
+  const invited = await node.json<{ invitation: string }>(['invite']);
+  expect(invited).toMatchObject({ hasRecoveryList: true });
+  const cellar = new TestNode('cellar', join(home, 'cellar'), await freePort(), {});
+  others.push(cellar);
+  await cellar.json(['join', invited.invitation, '--recovery', list]);
+  await cellar.start();
+  for (const host of [node, cellar])
+    await expect.poll(() => listOf(host)).toEqual(['fresh,cellar', 1]);
+  await expect
+    .poll(() => globSync('snapshots/*.snap', { cwd: node.dataDir }), { timeout: 90_000 })
+    .not.toEqual([]);
+
+  await cellar.json(['recovery', 'clear', '--yes', 'lab']);
+  await cellar.kill();
+  await cellar.start();
+  expect(await listOf(cellar)).toEqual(['', 0]);
+}, 240_000);
+
+it('hardens a cluster that was created without a daemon before its first invitation', async () => {
+  const founder = new TestNode('founder', join(home, 'founder'), await freePort(), {});
+  others.push(founder);
+  await founder.json(['init', '--cluster', 'lab', '--admin', `ada=SHA256:${'A'.repeat(43)}`]);
+  founder.spawn();
+  const { invitation } = await until('an invitation', () =>
+    founder.post<{ invitation: string }>('/v1/invitations'),
+  );
+  const { checkpoint, accessList } = parseInvitation(invitation);
+  expect([checkpoint.epoch, typeof accessList]).toEqual([1, 'string']);
 });
 
 it('joins again without a restart after it was refused or removed', async () => {

@@ -1,68 +1,183 @@
-/** Runs the README's commands on three hosts, from the Debian package to the first signature. */
-import { mkdtempSync, rmSync } from 'node:fs';
+/**
+ * Runs "Set up a production cluster" from the Debian package on three hosts that find each other by
+ * mDNS, and from the client package on a laptop.
+ */
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { invitationIn } from '../support/lan-hosts.ts';
+import { run } from '../support/cluster.ts';
+import { Host, invitationIn } from '../support/lan-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
-import { steps } from '../support/pages.ts';
+import { blocksOf, steps } from '../support/pages.ts';
 import { noScratchSystem } from '../support/scratch-system.ts';
 import { buildPackages, hasDpkg, ServiceHost, SUDO } from '../support/service-host.ts';
+import { lacksSsh } from '../support/sshd.ts';
 
 const missing = hasDpkg ? (lanMissing() ?? noScratchSystem()) : 'there is no dpkg-deb';
 if (missing !== undefined) console.warn(`skipped: the package on three hosts: ${missing}`);
 
 const HERE = process.arch === 'arm64' ? 'arm64' : 'amd64';
+const NAMES = ['attic', 'cellar', 'office'];
+const WAIT = { timeout: 60_000, interval: 1_000 };
 
-describe.skipIf(missing !== undefined)('the package steps of the README', () => {
+/** The commands up to the first signature. */
+const commands = (): readonly string[] =>
+  [
+    steps('production:keygen'),
+    steps('production:init'),
+    steps('production:join'),
+    steps('production:approve'),
+    steps('production:login'),
+    steps('production:sign'),
+  ].flatMap((typed) => typed.trim().split('\n'));
+
+/** The machine and command in each line of a page's blocks. */
+const prompted = (page: string, prefix: string) =>
+  blocksOf(page)
+    .filter(({ name }) => name?.startsWith(prefix))
+    .flatMap(({ text }) => [...text.matchAll(/^(\w+)\$ +(.*)$/gm)])
+    .map(([, machine = '', command = '']) => ({ machine, command }));
+
+const script = prompted('docs/how-to/production.md', 'production:').slice(0, commands().length);
+
+it('the page has at most twelve commands up to the first signature, and the README repeats them', () => {
+  expect(script.map(({ command }) => command)).toEqual(commands());
+  expect(script.length).toBeLessThanOrEqual(12);
+  expect(script.at(-1)?.command).toMatch(/^bzzz sign /);
+  expect(steps('package:setup').trim().split('\n')).toEqual(commands());
+  expect(prompted('README.md', 'package:setup')).toEqual(script);
+});
+
+describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () => {
   let directory: string;
   let lan: Lan;
-  let hosts: readonly ServiceHost[];
+  let laptop: Host;
+  const hosts = new Map<string, ServiceHost>();
+  /** The later tests would otherwise wait in vain. */
+  let hasSigned = false;
+
+  function host(name: string): ServiceHost {
+    const found = hosts.get(name);
+    if (found === undefined) throw new Error(`the page uses an unknown machine, ${name}`);
+    return found;
+  }
+
+  /** Runs a command as a member of the group `bzzz`, or as root. @returns all its output. */
+  async function type(machine: string, command: string): Promise<string> {
+    if (machine !== 'laptop') {
+      const user = command.startsWith('sudo ') ? '' : 'sudo -u member env HOME=/home/member';
+      return host(machine).sh(`${SUDO}\ncd /mnt; ${user} ${command} 2>&1`);
+    }
+    const printed = await laptop.type(`{\n${command}\n} </dev/null 2>&1`);
+    const [, output = '', code] = /^(.*?)(\d+) $/s.exec(printed) ?? [];
+    if (code !== '0') throw new Error(`${command} -> ${code}\n${output}`);
+    return output;
+  }
+
+  const json = async (machine: string, command: string) =>
+    JSON.parse(await type(machine, `${command} --json`));
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'bzzz-package-'));
     buildPackages(join(directory, 'build'), HERE);
-    lan = new Lan(3);
-    const opened = [0, 1, 2].map((i) => ServiceHost.open(directory, '', lan.place(i).prefix));
-    hosts = await Promise.all(opened);
-  });
+    lan = new Lan(NAMES.length + 1);
+    laptop = new Host(directory, lan.namespace(NAMES.length), 'laptop');
+    const packed = await run('npm', ['run', 'pack:client', '--', '--out', laptop.home]);
+    expect(packed.code, packed.stderr).toBe(0);
+    await type(
+      'laptop',
+      `export npm_config_prefix=$HOME/.local npm_config_offline=true
+      PATH=$HOME/.local/bin:${dirname(process.execPath)}:$PATH
+      ${steps('laptop:install')}
+      mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`,
+    );
+    await run('chmod', ['755', directory]);
+    copyFileSync(join(laptop.home, '.ssh/id_ed25519.pub'), join(directory, 'ada.pub'));
+    const install = `${SUDO}\ncd /mnt; USER=member; useradd --create-home $USER`;
+    await Promise.all(
+      NAMES.map(async (name, i) => {
+        const one = await ServiceHost.open(
+          directory,
+          `BZZZ_NODE_NAME=${name} BZZZ_LOG_LEVEL=warn`,
+          lan.place(i).prefix,
+        );
+        hosts.set(name, one);
+        await one.sh(`${install}\n${steps('package:install')}`);
+        expect(await one.told()).toMatch(/ start bzzz\.service/);
+      }),
+    );
+  }, 600_000);
+
   afterAll(async () => {
-    await Promise.all((hosts ?? []).map((host) => host.close()));
+    laptop?.kill();
+    await Promise.all([...hosts.values()].map((one) => one.close()));
     lan?.remove();
     rmSync(directory, { recursive: true, force: true });
   });
 
-  it('produce a signature', async () => {
-    const [first, ...others] = hosts;
-    if (first === undefined) throw new Error('no host');
-    const times: Record<string, number> = {};
-    let since = performance.now();
-    const lap = (name: string): void => {
-      times[name] = Math.round((performance.now() - since) / 100) / 10;
-      since = performance.now();
-    };
-    const typed = `${SUDO}\ncd /mnt; USER=member; useradd --create-home $USER`;
-    await Promise.all(hosts.map((host) => host.sh(`${typed}\n${steps('package:install')}`)));
-    lap('install');
-    for (const host of hosts) {
-      expect(await host.told()).toMatch(/ start bzzz\.service/);
-      await host.start();
+  it('produces a signature', async () => {
+    // Do not wait for the services here. The first commands must wait for them.
+    for (const one of hosts.values()) await one.start();
+    const values = new Map<string, string>();
+    for (const { machine, command } of script) {
+      const filled = command.replace(/\b[A-Z][A-Z-]+\b/, (word) => values.get(word) ?? word);
+      const output = await type(machine, filled);
+      const [, peerId] = /bzzz roster approve (\w{40,})/.exec(output) ?? [];
+      if (peerId !== undefined) values.set('PEER-ID', peerId);
+      if (command.includes('> hosts.txt'))
+        copyFileSync(join(laptop.home, 'hosts.txt'), join(directory, 'hosts.txt'));
+      if (command.includes(' init ')) expect(output).toContain('`bzzz invite --hosts 2`');
+      if (command.includes(' invite ')) values.set('INVITATION', invitationIn(output));
+      if (command.includes(' access link')) {
+        expect(output).toMatch(/^bzzz-link\S+\n$/);
+        values.set('LINK', output.trim());
+      }
     }
-    // Do not wait for the service here. The first commands must wait for it themselves.
-    const invited = [await first.as('member', steps('package:founder'))];
-    while (invited.length < others.length) invited.push(await first.as('member', 'bzzz invite'));
-    lap('init');
-    for (const [i, host] of others.entries()) {
-      const INVITATION = invitationIn(invited[i] ?? '');
-      await host.as('member', `INVITATION=${INVITATION}\n${steps('package:member')}`);
-    }
-    lap('join');
-    const printed = await hosts[2]?.as('member', `cd\n${steps('package:use')}`);
-    lap('key and signature');
-    expect(printed).toMatch(/^valid: key release/m);
-    console.log(JSON.stringify({ bench: 'package-to-signature', seconds: times }));
+    const verify = 'bzzz verify release --message hello --signature-file hello.sig';
+    expect(await type('laptop', verify)).toMatch(/^valid: key release/m);
+    hasSigned = true;
+  }, 600_000);
 
+  it('gives a hardened cluster with a guarded, protected key', async () => {
+    expect(hasSigned).toBe(true);
+    const keyFiles = readFileSync(join(directory, 'hosts.txt'), 'utf8').trim().split('\n');
+    for (const name of NAMES) {
+      expect(await json(name, 'bzzz status')).toMatchObject({ hardened: true });
+      const list = await json(name, 'bzzz recovery show');
+      const lines = list.hosts.map(
+        (one: Record<string, string>) => `${one.name} ${one.recipient} ${one.passKey}`,
+      );
+      expect([lines, list.warnings]).toEqual([keyFiles, []]);
+    }
+    const sources = async () =>
+      (await json('office', 'bzzz peers')).flatMap((peer: { sources: string[] }) => peer.sources);
+    await expect.poll(sources, WAIT).toContain('mdns');
+    await expect
+      .poll(() => type('laptop', 'bzzz key show release'), WAIT)
+      .toMatch(/^protected +yes/m);
+    await expect(type('attic', 'sudo bzzz sign release --message hello')).rejects.toThrow(/guard/);
+  }, 600_000);
+
+  it('saves snapshots that a recovery key opens', async () => {
+    expect(hasSigned).toBe(true);
+    const verify = `sudo bzzz snapshot verify $(ls /var/lib/bzzz/snapshots/*.snap | tail -1) -i laptop/keys/attic.key`;
+    await expect.poll(() => type('attic', verify), WAIT).toMatch(/^release /m);
+  }, 600_000);
+
+  it('leaves only the notes that the page lists', async () => {
+    expect(hasSigned).toBe(true);
+    const ids = async () => {
+      const { findings, notes } = await json('laptop', steps('production:check').trim());
+      const all = [...findings, ...notes].map(({ id }: { id: string }) => id);
+      // That note is about the machine that runs the test.
+      return all.filter((id) => id !== 'overloaded').sort();
+    };
+    await expect.poll(ids, WAIT).toEqual(['no-passphrase', 'single-admin', 'snapshots-on-site']);
+  }, 600_000);
+
+  it('is upgraded by the documented steps', async () => {
     const again = steps('service:upgrade');
-    expect(await first.sh(`${SUDO}\ncd /mnt\n${again}`)).toMatch(/^ready +yes/m);
+    expect(await host('attic').sh(`${SUDO}\ncd /mnt\n${again}`)).toMatch(/^ready +yes/m);
   });
 });

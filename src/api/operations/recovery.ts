@@ -10,7 +10,6 @@ import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { expiryOf } from '../../mpc/protection/pass.ts';
 import { sealSetCodec } from '../../mpc/redundancy/seal-set.ts';
 import { Secret } from '../../mpc/secret.ts';
-import { recoveryListView, setRecoveryList } from '../../node/recovery-list.ts';
 import * as s from '../../schemas/recovery-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -24,7 +23,7 @@ const showList = operation({
   retry: 'always',
   trust: { oneHost: 'ownState' },
   response: s.recoveryListResponse,
-  run: ({ node }) => recoveryListView(node),
+  run: ({ node }) => node.initialSetup.recoveryList(),
 });
 
 const setList = operation({
@@ -41,7 +40,7 @@ const setList = operation({
   },
   body: s.recoveryListRequest,
   response: s.recoveryListResponse,
-  run: ({ node }, { body }) => setRecoveryList(node, body.hosts),
+  run: ({ node }, { body }) => node.initialSetup.setRecoveryList(body.hosts),
 });
 
 const unlock = operation({

@@ -162,6 +162,8 @@ const createInvitation = operation({
     }
     // The API starts before libp2p listens, and an invitation must contain this host's addresses.
     await node.listening;
+    // A cluster from `init --admin` must be hardened before it has a second host.
+    await node.initialSetup.started;
     const addresses = node.network.addresses();
     const accessList = listToInherit(node.accessLists);
     const login = loginOf(grant);
@@ -176,7 +178,12 @@ const createInvitation = operation({
       // A user who was removed in the meantime must not get the secret.
       signal.throwIfAborted();
     }
-    return { invitation: text, expiresAt: new Date(expiresAt).toISOString(), id };
+    return {
+      invitation: text,
+      expiresAt: new Date(expiresAt).toISOString(),
+      id,
+      ...(node.party.protection.list.length > 0 && { hasRecoveryList: true as const }),
+    };
   },
 });
 

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { checkScope } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import * as s from '../../schemas/schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -18,7 +19,11 @@ const initCluster = operation({
   audit: 'setup.init',
   body: s.initRequest,
   response: s.initResponse,
-  run: ({ setup }, { body }) => setup.init(body),
+  run: ({ setup }, { body, grant }) => {
+    if (body.admins ?? body.recovery)
+      checkScope('owner', grant, 'choosing administrators or recovery keys');
+    return setup.init(body);
+  },
 });
 
 const joinCluster = operation({
@@ -31,7 +36,10 @@ const joinCluster = operation({
   audit: 'setup.join',
   body: s.joinRequest,
   response: s.joinResponse,
-  run: ({ setup }, { body }) => setup.join(body.invitation),
+  run: ({ setup }, { body, grant }) => {
+    if (body.recovery) checkScope('owner', grant, 'choosing recovery keys');
+    return setup.join(body.invitation, body.recovery);
+  },
 });
 
 export const setupRoutes = {

@@ -43,6 +43,7 @@ interface Accepted {
   readonly login: Login;
   readonly store: LoginStore;
   readonly user: string;
+  readonly isAdmin: boolean;
 }
 
 /** Hosts limit failed logins. */
@@ -100,8 +101,9 @@ async function authenticate(
   if (selected.length === 0) await login.refresh(timeoutMs);
   await login.select(selected);
   const failover = loginFailover(login, selected);
-  await new ControlClient({ socketPath: '', failover, timeoutMs, signal }).invoke('GET /v1/whoami');
-  return { login, store, user: (await login.signer()).user };
+  const client = new ControlClient({ socketPath: '', failover, timeoutMs, signal });
+  const isAdmin = (await client.invoke('GET /v1/whoami')).user?.admin === true;
+  return { login, store, user: (await login.signer()).user, isAdmin };
 }
 
 /**
@@ -299,6 +301,10 @@ export async function logIn(
     );
   }
   printLogin(context, accepted, warnings);
+  if (accepted.isAdmin && !isSameCluster)
+    context.inform(
+      'next: create a key with `bzzz key create NAME`, or add users with `bzzz user add`',
+    );
 }
 
 export async function logOut(context: Context): Promise<void> {

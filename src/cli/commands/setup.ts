@@ -7,11 +7,12 @@
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
 import { joinerRemedy } from '../../roster/pending-change.ts';
-import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
+import type { InitRequest, InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
 import { allHosts, askAll } from '../terminal/all-hosts.ts';
@@ -22,7 +23,7 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
-import { parseInteger } from '../terminal/input.ts';
+import { checkOneStdin, parseInteger, repeated } from '../terminal/input.ts';
 import { printNextStep } from '../terminal/next-step.ts';
 import { confirmOverwrite, type ExistingFile, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
@@ -30,8 +31,14 @@ import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
 import { leavePrompt } from './prompts.ts';
+import type { ChoiceOptions } from './setup-choices.ts';
 
-async function init(context: Context): Promise<void> {
+/** Loaded on demand, because it would slow down the start of `invite` and `daemon`. */
+const setupChoices = () => import('./setup-choices.ts');
+
+async function init(context: Context, options: ChoiceOptions): Promise<void> {
+  const { readChoices, waitUntilHardened } = await setupChoices();
+  const choices = await readChoices(context, options);
   const effective = await context.settings();
   const { config } = effective;
   const daemon = await daemonToSetUp(context);
@@ -39,8 +46,9 @@ async function init(context: Context): Promise<void> {
   if (daemon !== undefined) {
     // Send only what was given explicitly. The daemon uses its own settings for the rest.
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
-    const json = { cluster: config.cluster, nodeName };
+    const json = { cluster: config.cluster, nodeName, ...choices };
     made = await daemon.invoke('POST /v1/setup/init', { json });
+    if (choices.admins && made.created) await waitUntilHardened(daemon, context.signal);
   } else {
     if (config.cluster === undefined) {
       throw new BzzzError('BAD_USAGE', 'a cluster name is required', {
@@ -53,6 +61,7 @@ async function init(context: Context): Promise<void> {
       config.cluster,
       config.nodeName,
       await usablePassphrase(context),
+      choices,
     );
   }
   context.result(
@@ -62,6 +71,9 @@ async function init(context: Context): Promise<void> {
         ['peer id', m.peerId],
         ['cluster', m.cluster],
         ['cluster id', m.clusterId],
+        ...(choices.admins && m.created
+          ? [['administrators', choices.admins.map(({ name }) => name).join(', ')] as const]
+          : []),
       ]),
     (m) => [m.peerId],
   );
@@ -70,7 +82,11 @@ async function init(context: Context): Promise<void> {
     const isRunning =
       daemon !== undefined ||
       (!made.created && (await runningAs(context, made.peerId)) !== undefined);
-    const invite = `run ${bzzz('invite')} to add another host`;
+    const others = Math.min((choices.recovery?.length ?? 0) - 1, LIMITS.invitationHosts);
+    const invite =
+      others > 1
+        ? `run ${bzzz(`invite --hosts ${others}`)} to add the other hosts`
+        : `run ${bzzz('invite')} to add another host`;
     return isRunning ? invite : `start the daemon with ${start}, then ${invite}`;
   });
 }
@@ -98,7 +114,9 @@ async function usablePassphrase(context: Context): Promise<string | undefined> {
 /** The maximum length of an invitation string. */
 const MAX_TEXT = 65_536;
 
-async function join(context: Context, given: string): Promise<void> {
+async function join(context: Context, given: string, options: ChoiceOptions): Promise<void> {
+  checkOneStdin([given, options.recovery]);
+  const { recovery } = await (await setupChoices()).readChoices(context, options);
   const text =
     given === '-'
       ? await readSecretText(given, {
@@ -112,9 +130,9 @@ async function join(context: Context, given: string): Promise<void> {
   const daemon = text.length > MAX_TEXT ? undefined : await daemonToSetUp(context);
   const { running, ...joined } =
     daemon === undefined
-      ? await joinOffline(context, text)
+      ? await joinOffline(context, text, recovery)
       : await daemon.invoke('POST /v1/setup/join', {
-          json: { invitation: text },
+          json: { invitation: text, recovery },
         });
   const isMember = running === 'member';
   context.result(
@@ -136,7 +154,8 @@ async function join(context: Context, given: string): Promise<void> {
     );
   }
   const { parseInvitation } = await import('../../roster/invitation.ts');
-  if (!isMember && parseInvitation(text).accessList !== undefined) {
+  const hasUsers = parseInvitation(text).accessList !== undefined;
+  if (!isMember && hasUsers) {
     context.io.err.write(
       'note: the invitation includes an access list, whose users can log in to this host; review them with `bzzz user ls`\n',
     );
@@ -154,7 +173,11 @@ async function join(context: Context, given: string): Promise<void> {
   } else if (running === 'guest') {
     context.inform('the daemon is requesting admission with the new invitation');
   }
+  if (isAdmitted && daemon !== undefined && recovery !== undefined)
+    context.warn((await daemon.invoke('GET /v1/recovery')).warnings);
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
+    if (isAdmitted && hasUsers)
+      return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
     if (isAdmitted) return `run ${bzzz('members')} to list the hosts in the cluster`;
     if (needsApproval) return joinerRemedy(joined.peerId);
     return daemon === undefined && running === null
@@ -166,7 +189,11 @@ async function join(context: Context, given: string): Promise<void> {
 /**
  * Joins without a daemon, by writing the identity and the invitation to this user's data directory.
  */
-async function joinOffline(context: Context, text: string): Promise<JoinResponse> {
+async function joinOffline(
+  context: Context,
+  text: string,
+  recovery: InitRequest['recovery'],
+): Promise<JoinResponse> {
   const { config } = await context.settings();
   const [{ joinNode }, { dropInvitation }] = await Promise.all([
     import('../../storage/setup.ts'),
@@ -176,6 +203,7 @@ async function joinOffline(context: Context, text: string): Promise<JoinResponse
     config.dataDir,
     text,
     await usablePassphrase(context),
+    { recovery, nodeName: config.nodeName },
   );
   const running = existed ? await runningAs(context, joined.peerId) : undefined;
   if (running === 'member') await dropInvitation(dataDirPaths(config.dataDir));
@@ -277,8 +305,11 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   }
   const lifetime = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
   const admitted = counted(Number(hosts ?? 1), 'host');
+  const command = invited.hasRecoveryList
+    ? 'sudo bzzz join INVITATION --recovery LIST'
+    : 'bzzz join INVITATION';
   context.inform(
-    `the invitation is valid for ${admitted} and expires in ${lifetime}; use it with \`bzzz join INVITATION\``,
+    `the invitation is valid for ${admitted} and expires in ${lifetime}; use it with \`${command}\``,
   );
   // An older daemon that is still running after an upgrade returns no id.
   if (id !== undefined)
@@ -323,21 +354,40 @@ async function daemon(context: Context, wait: boolean): Promise<void> {
   await runDaemon(effective, (fileText) => context.settings(undefined, fileText), wait);
 }
 
+const RECOVERY = [
+  '--recovery <file>',
+  'Recovery list from `bzzz recovery keygen`, which may name hosts that join later',
+] as const;
+
 export function addSetup(program: Command, act: Act): void {
   const initCommand = program
     .command('init')
     .description('Create a cluster')
-    .examples('bzzz init --cluster lab');
+    .examples(
+      'bzzz init --cluster lab --admin ada=ada.pub --recovery hosts.txt',
+      'bzzz init --cluster lab',
+    )
+    .option(
+      '--admin <name=file>',
+      'Create a hardened cluster, with this administrator and SSH public key (can be repeated)',
+      repeated,
+    )
+    .option(...RECOVERY);
   settingOptions(initCommand, ['cluster', 'nodeName']).action(
-    act((context) => init(context.withoutTokenVariables())),
+    act<ChoiceOptions>((context, options) => init(context.withoutTokenVariables(), options)),
   );
 
   program
     .command('join')
     .description('Join a cluster with an invitation')
-    .examples('bzzz join bzzz1abc', 'bzzz join -')
+    .examples('bzzz join bzzz1abc', 'bzzz join bzzz1abc --recovery hosts.txt', 'bzzz join -')
     .argument('<invitation>', 'Invitation printed by `bzzz invite`, or - to read it from stdin')
-    .action(act((context, _options, [text = '']) => join(context.withoutTokenVariables(), text)));
+    .option(...RECOVERY)
+    .action(
+      act<ChoiceOptions>((context, options, [text = '']) =>
+        join(context.withoutTokenVariables(), text, options),
+      ),
+    );
 
   const inviteCommand = program
     .command('invite')

@@ -30,7 +30,12 @@ export interface ClusterRoutes {
     }[];
   };
   'POST /v1/setup/init': {
-    body: { cluster?: string; nodeName?: string };
+    body: {
+      cluster?: string;
+      nodeName?: string;
+      admins?: { name: string; sshKeys: string[] }[];
+      recovery?: { host: string; recipient: string; passKey: string }[];
+    };
     result: {
       peerId: string;
       cluster: string;
@@ -40,7 +45,7 @@ export interface ClusterRoutes {
     };
   };
   'POST /v1/setup/join': {
-    body: { invitation: string };
+    body: { invitation: string; recovery?: { host: string; recipient: string; passKey: string }[] };
     result: {
       peerId: string;
       cluster: string;
@@ -167,7 +172,7 @@ export interface ClusterRoutes {
   'POST /v1/leave': { result: { epoch: number } };
   'POST /v1/invitations': {
     body: { role?: Role; noVoter?: boolean; ttlMs?: number; hosts?: number };
-    result: { invitation: string; expiresAt: string; id?: string };
+    result: { invitation: string; expiresAt: string; id?: string; hasRecoveryList?: true };
   };
   'GET /v1/invitations': {
     result: {

@@ -145,7 +145,7 @@ export function waitingHost(daemon: DaemonParts, effective: EffectiveConfig): Wa
     startedAt,
     setup: {
       init: (request) => host.enqueue(() => handlers.init(request)),
-      join: (invitation) => host.enqueue(() => handlers.join(invitation)),
+      join: (...request) => host.enqueue(() => handlers.join(...request)),
     },
   }));
 }

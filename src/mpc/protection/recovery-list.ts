@@ -64,8 +64,11 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
  * Validates a list whose names have been resolved.
  * @throws BAD_REQUEST.
  */
-export function checkRecoveryList(entries: readonly RecoveryEntry[]): void {
-  const lines = entries.map((entry) => ({ ...entry, host: entry.peerId }));
+export const checkRecoveryList = (entries: readonly RecoveryEntry[]): void =>
+  checkRecoveryLines(entries.map((entry) => ({ ...entry, host: entry.peerId })));
+
+/** @throws BAD_REQUEST. */
+export function checkRecoveryLines(lines: readonly RecoveryLine[]): void {
   for (const [i, line] of lines.entries()) {
     const problem = problemWith(line, lines.slice(0, i));
     if (problem !== undefined) throw invalid('recovery list', problem);

@@ -32,19 +32,22 @@ export function setupHandlers(
     if (status() === null) checkAgainstRoster(effective, { clusterName, role });
   };
   return {
-    async init({ cluster = configured, nodeName = ownName }) {
+    async init({ cluster = configured, nodeName = ownName, ...choices }) {
       if (cluster === undefined) {
         throw new BzzzError('BAD_USAGE', 'no cluster name specified', {
           hint: 'run `bzzz init --cluster NAME`',
         });
       }
       checkSettings(cluster, undefined);
-      return initNode(dataDir, cluster, nodeName, keyPassphraseFile);
+      return initNode(dataDir, cluster, nodeName, keyPassphraseFile, choices);
     },
-    async join(invitation) {
+    async join(invitation, recovery) {
       const { genesis, token } = parseInvitation(invitation);
       checkSettings(genesis.name, token.role);
-      const { existed: _, ...joined } = await joinNode(dataDir, invitation, keyPassphraseFile);
+      const { existed: _, ...joined } = await joinNode(dataDir, invitation, keyPassphraseFile, {
+        recovery,
+        nodeName: ownName,
+      });
       const running = status();
       if (running === 'member') await dropInvitation(dataDirPaths(dataDir));
       return { ...joined, running };

@@ -3,6 +3,7 @@
  * login they compare all hosts. A host's owner sees that host's own list.
  * @module
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHistory } from '../../../access/history-file.ts';
 import { formatLink } from '../../../access/link.ts';
 import { credentialText } from '../../../access/list-rules.ts';
@@ -126,6 +127,25 @@ export function omittedHosts({ members, hosts }: AccessResponse): readonly strin
   ];
 }
 
+const LINK_WAIT = { ms: 15_000, pollMs: 250 } as const;
+
+/**
+ * A host accepts logins a moment after its admission. In a hardened cluster, wait for that, because a
+ * user whose link lacks a host cannot give it a share of a new key.
+ */
+async function accessWithAllHosts(context: Context): Promise<AccessResponse> {
+  let { client, access } = await connectOne(context);
+  const isIncomplete = (): boolean => access.list !== null && omittedHosts(access).length > 0;
+  if (!isIncomplete() || !(await client.invoke('GET /v1/roster')).hardened) return access;
+  context.inform('waiting for all hosts to accept logins...');
+  const end = performance.now() + LINK_WAIT.ms;
+  while (isIncomplete() && performance.now() < end) {
+    await sleep(LINK_WAIT.pollMs, undefined, { signal: context.signal });
+    access = await client.invoke('GET /v1/access');
+  }
+  return access;
+}
+
 export async function printLink(context: Context): Promise<void> {
   const login = await context.login();
   const print = (link: string, warnings: readonly string[]): void =>
@@ -138,7 +158,7 @@ export async function printLink(context: Context): Promise<void> {
     const { base, warnings } = await read(context);
     return print(formatLink(linkOf(login, base)), warnings);
   }
-  const { access } = await connectOne(context);
+  const access = await accessWithAllHosts(context);
   if (access.list === null) throw noList();
   if (access.link === null) {
     throw new BzzzError('NOT_FOUND', 'no host has an address for logins', {
@@ -149,4 +169,5 @@ export async function printLink(context: Context): Promise<void> {
   const warnings = [...access.warnings, ...omittedHosts(access)];
   context.warn(warnings);
   print(access.link, warnings);
+  context.inform('next: on your own machine, run `bzzz login LINK` with this link');
 }

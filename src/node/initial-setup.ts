@@ -1,0 +1,131 @@
+/**
+ * Applies the options `--admin` and `--recovery` of `bzzz init` and `bzzz join`. Each step is
+ * idempotent, and leaves the pending setup only once it is durable, so a restart completes it.
+ * @module
+ */
+import type { SignedList } from '../access/list.ts';
+import { toBzzzError } from '../base/errors.ts';
+import type { Cancel } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
+import type { RecoveryLine } from '../mpc/protection/recovery-list.ts';
+import type { RecoveryListView } from '../schemas/recovery-schemas.ts';
+import { type DataDirPaths, dataDirPaths } from '../storage/datadir.ts';
+import {
+  type Administrator,
+  firstAccessList,
+  loadPendingSetup,
+  savePendingSetup,
+} from '../storage/pending-setup.ts';
+import { OWNER, runAs } from '../system/limits/sender.ts';
+import type { NodeComponents } from './assembly.ts';
+import {
+  extendRecoveryList,
+  type ListOwner,
+  recoveryListView,
+  setRecoveryList,
+} from './recovery-list.ts';
+import { bindNames } from './recovery-names.ts';
+
+interface Host extends ListOwner, Pick<NodeComponents, 'accessLists' | 'endorsements'> {
+  installAccessList(list: SignedList): Promise<void>;
+}
+
+export class InitialSetup {
+  /** Names the lines of the recovery list that are not in use yet. */
+  #warnings: readonly string[] = [];
+  readonly #node: Host;
+  /** Serializes all changes of the recovery list. */
+  readonly #queue = new SerialQueue();
+  readonly #started = Promise.withResolvers<void>();
+  #unsubscribe: Cancel | undefined;
+
+  constructor(node: Host) {
+    this.#node = node;
+  }
+
+  get #paths(): DataDirPaths {
+    return dataDirPaths(this.#node.deps.effective.config.dataDir);
+  }
+
+  /** Resolves once a new cluster has its administrators and is hardened, if `init` asked for that. */
+  get started(): Promise<void> {
+    return this.#started.promise;
+  }
+
+  /** @throws if the cluster cannot be set up as requested. The node must not run then. */
+  async start(): Promise<void> {
+    this.#unsubscribe = this.#node.roster.onChange(() => void this.#bindOrWarn());
+    await this.#bindOrWarn();
+    await this.#queue.run(async () => {
+      const pending = await loadPendingSetup(this.#paths);
+      if (pending === undefined || pending.admins.length === 0) return;
+      await this.#found(pending.admins);
+      await savePendingSetup(this.#paths, { ...pending, admins: [] });
+    });
+    this.#started.resolve();
+  }
+
+  stop(): Promise<void> {
+    this.#unsubscribe?.();
+    return this.#queue.idle();
+  }
+
+  /** The recovery list, once it reflects the current roster. */
+  recoveryList(): Promise<RecoveryListView> {
+    return this.#queue.run(() => {
+      const view = recoveryListView(this.#node);
+      return { ...view, warnings: [...this.#warnings, ...view.warnings] };
+    });
+  }
+
+  /** Replaces the recovery list, including the lines that are not in use yet. */
+  setRecoveryList(lines: readonly RecoveryLine[]): Promise<RecoveryListView> {
+    // Drop those lines first. After a crash, they must not be added to the new list.
+    const dropUnbound = async (): Promise<void> => {
+      const pending = await loadPendingSetup(this.#paths);
+      if (pending?.recovery.length)
+        await savePendingSetup(this.#paths, { ...pending, recovery: [] });
+      this.#warnings = [];
+    };
+    return this.#queue.run(() => setRecoveryList(this.#node, lines, dropUnbound));
+  }
+
+  async #found(admins: readonly Administrator[]): Promise<void> {
+    const node = this.#node;
+    if (node.accessLists.current === undefined)
+      await node.installAccessList(firstAccessList(admins, node.roster.view.clusterId));
+    if (node.roster.view.hardenedAt === undefined)
+      await node.endorsements.approve({ kind: 'harden' });
+  }
+
+  async #bindOrWarn(): Promise<void> {
+    try {
+      await this.#queue.run(() => this.#bind());
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      const hint = 'run `bzzz recovery set FILE` on this host';
+      const warning = `cannot apply the recovery list from --recovery: ${message}`;
+      this.#warnings = [`${warning}; ${hint}`];
+      this.#node.deps.log.warn({ code, hint }, warning);
+    }
+  }
+
+  async #bind(): Promise<void> {
+    const { roster, party, deps } = this.#node;
+    if (roster.status !== 'member' || !roster.checkpointReached) return;
+    // Read the file only now, because `join` can replace it until the host is admitted.
+    const pending = await loadPendingSetup(this.#paths);
+    if (!pending?.recovery.length) return this.#unsubscribe?.();
+    const { list } = party.protection;
+    const { added, unbound } = bindNames(pending.recovery, list, roster.view, roster.self);
+    if (added.length > 0) {
+      await extendRecoveryList(this.#node, added);
+      const hosts = party.protection.list.map((one) => `${one.peerId} ${one.recipient}`);
+      const event = { action: 'recovery.set', outcome: 'ok', details: { hosts } } as const;
+      runAs(OWNER, () => deps.recorder.record({ actor: 'self', ...event }));
+    }
+    this.#warnings = unbound.map(({ warning }) => warning);
+    if (unbound.length === pending.recovery.length) return;
+    await savePendingSetup(this.#paths, { ...pending, recovery: unbound.map(({ line }) => line) });
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * The options `--admin` and `--recovery` of `bzzz init` and `bzzz join`. The commands store them
+ * before the identity, so a host never exists without them, and the daemon applies them
+ * (src/node/initial-setup.ts). A digest remains, to tell a repeated command from a different one.
+ * @module
+ */
+import { z } from 'zod';
+import { createList, type SignedList } from '../access/list.ts';
+import type { ClusterId } from '../base/brands.ts';
+import { compareText, taggedHashHex } from '../base/bytes.ts';
+import { decode, encode } from '../base/codec.ts';
+import { BzzzError } from '../base/errors.ts';
+import { checkRecoveryLines, type RecoveryLine } from '../mpc/protection/recovery-list.ts';
+import { corruptData } from './corrupt-data.ts';
+import { type DataDirPaths, readPrivateFile, writePrivateFile } from './datadir.ts';
+
+export interface Administrator {
+  readonly name: string;
+  /** The fingerprints of SSH keys. */
+  readonly sshKeys: readonly string[];
+}
+
+export interface SetupChoices {
+  /** With administrators, the founder installs an access list and hardens the cluster. */
+  readonly admins?: readonly Administrator[] | undefined;
+  readonly recovery?: readonly RecoveryLine[] | undefined;
+}
+
+/** The choices that the daemon has not applied yet. */
+export interface PendingSetup {
+  readonly digest: string;
+  readonly admins: readonly Administrator[];
+  readonly recovery: readonly RecoveryLine[];
+}
+
+/** More than the largest access list and recovery list together. */
+const MAX_BYTES = 262_144;
+
+const fileSchema = z.object({
+  digest: z.string(),
+  admins: z.array(z.object({ name: z.string(), sshKeys: z.array(z.string()) })),
+  recovery: z.array(z.object({ host: z.string(), recipient: z.string(), passKey: z.string() })),
+});
+
+/**
+ * For one administrator, this is the list that `bzzz access init` would install.
+ * @throws BAD_REQUEST, TOO_LARGE.
+ */
+export function firstAccessList(
+  admins: readonly Administrator[],
+  clusterId: ClusterId,
+): SignedList {
+  const users = admins.map(({ name, sshKeys }) => ({
+    name,
+    admin: true,
+    credentials: [...new Set(sshKeys)]
+      .sort()
+      .map((fingerprint) => ({ type: 'ssh', fingerprint }) as const),
+    may: [],
+    allow: [],
+  }));
+  return createList({ clusterId, serial: 1, parents: [], quorum: 1, keys: [], users });
+}
+
+/**
+ * Validates the choices, so that the daemon cannot fail on them later.
+ * @param self the name of this host, and its peer ID if it has one.
+ * @returns undefined if there are none.
+ * @throws BAD_REQUEST, TOO_LARGE.
+ */
+export function planSetup(
+  { admins = [], recovery = [] }: SetupChoices,
+  self: { readonly name: string; readonly peerId: string | undefined },
+): PendingSetup | undefined {
+  if (admins.length + recovery.length === 0) return undefined;
+  const list = admins.length === 0 ? null : firstAccessList(admins, '0'.repeat(64) as ClusterId);
+  checkRecoveryLines(recovery);
+  const hosts = recovery.map(({ host }) => host);
+  if (hosts.length > 0 && !hosts.some((host) => host === self.name || host === self.peerId)) {
+    throw new BzzzError(
+      'BAD_REQUEST',
+      `the recovery list has no line for this host, ${self.name}`,
+      {
+        why: `it lists ${hosts.join(', ')}`,
+        hint: "correct the name in the list, or this host's name in the setting node.name",
+      },
+    );
+  }
+  const lines = recovery.toSorted((a, b) => compareText(a.host, b.host));
+  const digest = taggedHashHex('bzzz/setup/1', encode([list?.hash ?? null, lines]));
+  return { digest, admins, recovery };
+}
+
+/** @throws BAD_MESSAGE if the file is corrupt; DISK_FAILED. */
+export async function loadPendingSetup(paths: DataDirPaths): Promise<PendingSetup | undefined> {
+  const bytes = await readPrivateFile(paths.setup, MAX_BYTES);
+  try {
+    return bytes && decode('pending setup', fileSchema, bytes, MAX_BYTES);
+  } catch (thrown) {
+    throw corruptData(paths.setup, thrown);
+  }
+}
+
+export const savePendingSetup = (paths: DataDirPaths, setup: PendingSetup): Promise<void> =>
+  writePrivateFile(paths.setup, encode(setup), 'replace');
+
+/** @throws ALREADY_INITIALISED unless the host was set up with the same choices. */
+export async function checkRepeated(paths: DataDirPaths, setup: PendingSetup): Promise<void> {
+  if ((await loadPendingSetup(paths))?.digest === setup.digest) return;
+  const isInit = setup.admins.length > 0;
+  throw new BzzzError('ALREADY_INITIALISED', 'this host was already set up with other options', {
+    why: `${isInit ? '--admin and --recovery apply' : '--recovery applies'} only to a new host, so nothing was changed`,
+    hint: isInit
+      ? 'use `bzzz access init` or `bzzz user add` for administrators, `bzzz harden`, and `bzzz recovery set FILE`'
+      : 'omit --recovery, and run `bzzz recovery set FILE` on this host',
+  });
+}
