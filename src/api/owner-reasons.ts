@@ -29,6 +29,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^recovery\b/, 'recovery keys decide who can rebuild the shares of a lost host'],
   [/^replacements\b/, 'replacing a host moves its key shares to another host'],
   [/^resume\b/, 'resuming reactivates API tokens that may have been revoked since the backup'],
+  [/^roster\/harden/, 'hardening cannot be undone'],
   [/^roster\/(?:recover|rollback)/, 'the operation replaces the voters without their quorum'],
   [/^(?:roster\/remove|leave)/, 'a removed host can no longer use its key shares'],
   [/^shutdown/, "stopping the daemon takes this host's key shares offline"],

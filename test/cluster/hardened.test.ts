@@ -110,7 +110,7 @@ describe('a cluster that is hardened from the start', () => {
     );
     expect(await a.json(['roster', 'approve', m.peerId])).toMatchObject({ state: 'waiting' });
     expect((await b.cli(['roster', 'approve', 'n3'])).stderr).toContain('not a full peer ID');
-    await type(b, steps('hosts:approve', { PEER_ID: m.peerId }));
+    await type(b, `PEER_ID=${m.peerId}\n${steps('hosts:approve')}`);
     await hasVoters(a, 'n1,n2,n3');
     await cluster.meshed();
   });

@@ -57,6 +57,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   'comes from an identity provider': ['src/auth/oidc/'],
   'stays on the disk of its host': [
     'src/access/replication/store.ts',
+    'src/roster/endorsements.ts approvalsCodec',
     'src/dht/blocks/store.ts',
     'src/election/evidence.ts',
     'src/election/term-fence.ts',
