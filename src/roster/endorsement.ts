@@ -14,6 +14,7 @@
  * An endorsement covers the hash of the previous entry, so it cannot be replayed.
  * @module
  */
+
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { equalBytes, taggedHash } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
@@ -22,6 +23,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Signer } from '../base/ports.ts';
 import { type Change, ENDORSEMENTS_NEEDED } from './entry.ts';
 import type { Membership } from './membership.ts';
+import type { Member } from './types.ts';
 
 /** The part of an entry that an endorsement covers. */
 export interface Proposal {
@@ -43,6 +45,21 @@ export const endorsersOf = ({ members }: Pick<Roster, 'members'>): readonly Peer
         role === 'persistent' && !isPlaceholder && !wasLeftOut,
     )
     .map(({ peerId }) => peerId);
+
+/**
+ * Names each member as it was admitted. Of two namesakes, the later goes by its peer ID.
+ * @param members in the order of their admission.
+ */
+export function admittedNames(
+  members: Iterable<Pick<Member, 'peerId' | 'name'>>,
+): { peerId: PeerId; name: string }[] {
+  const taken = new Set<string>();
+  return [...members].map(({ peerId, name = peerId }) => {
+    const isFree = !taken.has(name);
+    taken.add(name);
+    return { peerId, name: isFree ? name : peerId };
+  });
+}
 
 /** Returns the hosts that may endorse a change, and how many of them must. */
 export function quorumFor(

@@ -390,8 +390,9 @@ export class Endorsements {
     if (first === undefined || need === 1) return;
     const at = clock.now();
     const others = this.pending().filter((one) => !isSameSubject(one.change, change));
-    this.#pending = others;
     if (endorsedBy.length < need) {
+      // A host must not pass off the request for its removal as its own.
+      if (first === peerOf(change) && others.length < this.pending().length) return;
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
       this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];

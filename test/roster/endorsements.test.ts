@@ -4,7 +4,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { type Chain, extendChain, withRollback } from '../../src/roster/chain.ts';
-import { endorsersOf, signEndorsement } from '../../src/roster/endorsement.ts';
+import { admittedNames, endorsersOf, signEndorsement } from '../../src/roster/endorsement.ts';
 import { APPROVAL_MS, mayEndorse } from '../../src/roster/endorsement-rules.ts';
 import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
@@ -86,6 +86,19 @@ describe('a roster entry', () => {
     const promoted = append(append(recovered, remove(ada), [ben]), promote(cyd), [ben]);
     expect(endorsersOf(promoted.view)).toEqual([ben.peerId, cyd.peerId]);
   });
+});
+
+it('names the later of two namesakes by its peer ID, until the earlier is removed', () => {
+  const both = append(
+    append(HARDENED, admit(eve, { name: 'shed' }), [ada, ben]),
+    admit(fay, { name: 'shed' }),
+    [ada, ben],
+  );
+  const lastName = ({ view }: Chain) => admittedNames(view.members.values()).at(-1)?.name;
+  expect([lastName(both), lastName(append(both, remove(eve), [ada, ben]))]).toEqual([
+    fay.peerId,
+    'shed',
+  ]);
 });
 
 async function setUp(chain = HARDENED) {

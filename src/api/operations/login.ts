@@ -2,14 +2,17 @@
  * Operations with which users log in and out, and learn who they are and which hosts exist.
  * @module
  */
+
 import { z } from 'zod';
 import { type Link, providersOf } from '../../access/link.ts';
 import type { User } from '../../access/types.ts';
 import { type Grant, loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
+import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Node } from '../../node/node.ts';
+import { admittedNames } from '../../roster/endorsement.ts';
 import * as s from '../../schemas/access-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -21,11 +24,20 @@ export const userView = ({ name, admin, may, allow, expires }: User): s.UserView
   expiresAt: expires === undefined ? null : new Date(expires).toISOString(),
 });
 
-export const membersOf = ({ roster, network }: Node) =>
-  [...roster.view.members.keys()].map((peerId) => ({
+/**
+ * Clients trust a name that two hosts of a hardened cluster report. There it must therefore be the
+ * endorsed one, since a host can announce any other.
+ */
+export function membersOf({
+  roster: { view },
+  network,
+}: Node): readonly { peerId: PeerId; name: string }[] {
+  if (view.hardenedAt !== undefined) return admittedNames(view.members.values());
+  return [...view.members.keys()].map((peerId) => ({
     peerId,
     name: network.names.reference(peerId),
   }));
+}
 
 export function hostsOf(node: Node): Link['hosts'] {
   const { roster, accessLists: lists } = node;

@@ -93,6 +93,7 @@ async function changeForService(context: Context, config: Config, options: Optio
   // Print it before the change, which takes effect even if this command is interrupted.
   if (generated !== null && !context.json)
     context.data(context.quiet ? `${generated}\n` : fields([['passphrase', generated]]));
+  else if (generated !== null) context.io.err.write(fields([['passphrase', generated]]));
   context.inform('restarting the service, which encrypts its keys...');
   await changeServicePassphrase(systemd.systemService(context), next);
 

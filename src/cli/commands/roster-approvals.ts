@@ -30,8 +30,8 @@ async function approveOnAll(
   );
   const results = responses.map(({ value }) => value);
   const done = results.filter(({ state }) => state === 'done');
-  // Of two hosts, one may be the host that was removed.
-  const need = clients.length > 2 ? 2 : 1;
+  // Of two hosts, the one that was removed may no longer respond.
+  const need = clients.length > 2 ? 2 : results.length;
   return (
     (done.length >= need ? done[0] : results.find(({ state }) => state === 'waiting')) ?? {
       state: 'waiting',
