@@ -41,42 +41,42 @@ const HARDENED_MUTANTS: readonly Mutant[] = [
     snippet: 'if (!needsEndorsements(roster, proposal.change)) {',
     replacement: 'return; {',
   }),
-  hardened('repeated endorsements and those of other hosts count', 'M1', 1, {
+  hardened('repeated endorsements and those of other hosts count', 'M1', 2, {
     file: ENDORSEMENT,
     snippet: 'endorsers.filter((peer) => signers.includes(peer)).length',
     replacement: 'signers.length',
   }),
-  hardened('an observer is an endorser', 'M1', 1, {
+  hardened('an observer is an endorser', 'M1', 17, {
     file: ENDORSEMENT,
     snippet: "role === 'persistent' && !isPlaceholder",
     replacement: '!isPlaceholder',
   }),
-  hardened('an endorsement does not cover the previous entry', 'M1', 1, {
+  hardened('an endorsement does not cover the previous entry', 'M1', 231, {
     file: ENDORSEMENT,
     snippet: '[prev, change, invitationId ?? null]',
     replacement: '[change, invitationId ?? null]',
   }),
-  hardened('an inviter endorses a host that did not present its invitation', 'M1', 1, {
+  hardened('an inviter endorses a host that did not present its invitation', 'M1', 40, {
     file: ENDORSEMENT_RULES,
     snippet: '(isInviter || isApproved) && isRequested(proposal, facts)',
     replacement: 'isInviter || isApproved',
   }),
-  hardened('an approval outlasts its change', 'M1', 1, {
+  hardened('an approval outlasts its change', 'M1', 27, {
     file: ENDORSEMENT_RULES,
     snippet: 'return peerOf(change) !== peerOf(subject);',
     replacement: 'return true;',
   }),
-  hardened('a leader inherits an invalid entry', 'M2', 1, {
+  hardened('a leader inherits an invalid entry', 'M2', 14, {
     file: 'src/election/machine/candidate.ts',
     snippet: 'if (brokenRule(roster, accepted.body) !== undefined) return null;',
     replacement: '',
   }),
-  hardened("voters accept an entry whose term is below the roster's", 'M2', 1, {
+  hardened("voters accept an entry whose term is below the roster's", 'M2', 28, {
     file: 'src/election/machine/rules.ts',
     snippet: 'body.term < roster.term',
     replacement: 'false',
   }),
-  hardened('a host that a recovery left out is promoted automatically', 'M2', 1, {
+  hardened('a host that a recovery left out is promoted automatically', 'M2', 16, {
     file: 'src/election/machine/voters.ts',
     snippet: ' && !wasLeftOut',
     replacement: '',

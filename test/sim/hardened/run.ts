@@ -73,7 +73,7 @@ export class HardenedRun implements Variant {
     ];
     const ordinary = changes.reduce((head, change) => toy.grow(head, change), toy.genesis);
     const proposal = { prev: ordinary.hash, change: { kind: 'harden' } } as const;
-    const owners = peers.slice(0, Math.min(members, 2));
+    const owners = endorsersOf(ordinary.membership).slice(0, 2);
     const head = toy.grow(
       ordinary,
       proposal.change,
