@@ -18,6 +18,7 @@ import type {
 } from '../../src/election/machine/types.ts';
 import type { CrashPoint } from './plan.ts';
 import { ancestor, type Link } from './toy.ts';
+import { Violation } from './violation.ts';
 import type { World } from './world.ts';
 
 const TICK: ElectionInput = { type: 'tick' };
@@ -318,6 +319,7 @@ export class SimNode {
       this.#grow(head);
       this.#announce();
     } catch (thrown) {
+      if (thrown instanceof Violation) throw thrown;
       this.#inbox.unshift({ type: 'append-failed', error: toBzzzError(thrown) });
     }
   }

@@ -203,7 +203,11 @@ export class HardenedRun implements Variant {
 
   /** Returns the newest roster of the honest hosts. If it has forked, the owners first roll back. */
   #agreedRoster(): Link {
-    const heads = this.#alive.map(({ head }) => head).sort((a, b) => b.epoch - a.epoch);
+    // The roster of a host that no honest host lists as a member does not matter.
+    const heads = this.#alive
+      .filter(({ id }) => this.#alive.some(({ head }) => head.facts.members.has(id)))
+      .map(({ head }) => head)
+      .sort((a, b) => b.epoch - a.epoch);
     const newest = heads[0]!;
     if (heads.every((head) => contains(newest, head))) return newest;
     let common = newest;
