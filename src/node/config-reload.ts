@@ -121,7 +121,7 @@ export class ConfigReloader {
             : `set \`${yaml}: ${shown}\` in the file`;
         const hint =
           file === SYSTEM.config
-            ? 'run the command with sudo on that host, without options that select a daemon'
+            ? 'run `sudo bzzz config set` on that host, without options that select a daemon'
             : `${what} as root and reload the daemon, or use --temporary`;
         // The first plan has located the file. The one that is written is made under its lock.
         planned = await editConfigFile(file, plan, hint);

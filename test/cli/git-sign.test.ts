@@ -45,7 +45,7 @@ it.each([
   const written: string[] = [];
   const error = new BzzzError(code, 'no keys', { why: 'a reason', hint: 'a remedy' });
   const context = {
-    client: async () => ({ invoke: () => Promise.reject(error) }),
+    client: async () => ({ unchecked: () => Promise.reject(error) }),
     isRemote: async () => isRemote,
     io: { env: {}, err: { write: (text: string) => written.push(text) } },
   };

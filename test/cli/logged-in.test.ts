@@ -29,6 +29,7 @@ it.each(['audit', 'audit --cluster'])('%s reports a user without entries', async
 
 it.each(['remove b', 'replace b c'])('roster %s refuses before it prints a plan', async (words) => {
   const { bzzz } = await setUp({
+    '/v1/roster': { hardened: false },
     '/v1/replacements/plan': { requested: false, hosts: [], keys: [] },
   });
   expect(await bzzz(`roster ${words} --yes b`)).toMatchObject({

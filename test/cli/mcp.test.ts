@@ -16,6 +16,7 @@ import { systemClock } from '../../src/system/system.ts';
 const calls: unknown[] = [];
 const client = {
   invoke: ControlClient.prototype.invoke,
+  unchecked: ControlClient.prototype.unchecked,
   async call(method: string, path: string, more: unknown) {
     calls.push([method, path, more]);
     if (path.endsWith('/lost/verify')) throw new BzzzError('NOT_FOUND', 'no key lost');

@@ -102,7 +102,8 @@ describe('reconnection', () => {
     const attempt = async (): Promise<string> => {
       if (now >= 3_600_000) return 'resumed';
       const cause = Object.assign(new Error(system), { code: system });
-      throw new BzzzError('DAEMON_UNREACHABLE', 'no', { cause, why: `connect ${system}` });
+      const details = { connectionRefused: system === 'ECONNREFUSED' };
+      throw new BzzzError('DAEMON_UNREACHABLE', 'no', { cause, details });
     };
     const options = { isRemote, clock, signal: undefined, onOutage() {} };
     const result = await reconnect(attempt, options).catch(({ code }) => code);

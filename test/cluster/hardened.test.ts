@@ -81,8 +81,10 @@ describe('a cluster that is hardened from the start', () => {
   beforeAll(async () => {
     receiver = await startReceiver();
     const patched = await patchedLaunchOptions();
-    cluster = await Cluster.start(1, { BZZZ_NOTIFY_URL: receiver.url }, (i) =>
-      i === 2 ? patched : undefined,
+    cluster = await Cluster.start(
+      1,
+      { BZZZ_NOTIFY_URL: receiver.url, BZZZ_LOG_LEVEL: 'debug' },
+      (i) => (i === 2 ? patched : undefined),
     );
     a = cluster.founder;
     trigger = join(cluster.home, 'compromised');

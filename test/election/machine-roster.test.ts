@@ -81,6 +81,15 @@ describe('a requested change', () => {
     expect(pendingBody(cluster)).toMatchObject({ invitationId, time: 5, term: 1, epoch: 5 });
   });
 
+  it('contains the endorsements that came with it', () => {
+    const cluster = three();
+    const endorsements = [new Uint8Array(100).fill(7)];
+    const { facts } = cluster.host('A').chain;
+    cluster.host('A').override = { roster: { ...facts, check() {} } };
+    cluster.input('A', { type: 'propose', id: 'w', change: admit('D'), endorsements, time: 5 });
+    expect(pendingBody(cluster)).toMatchObject({ endorsements });
+  });
+
   it('stops the machine if checking it throws an unexpected error', () => {
     const cluster = three();
     const bug = new TypeError('out of order');

@@ -75,6 +75,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/roster/invitation-store.ts',
     'src/roster/store.ts',
     'src/storage/host-keys.ts',
+    'src/storage/pending-setup.ts',
     'src/ucxl/versions/admission.ts',
     'src/ucxl/versions/content-store.ts',
     'src/ucxl/versions/purges.ts',

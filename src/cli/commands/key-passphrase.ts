@@ -213,7 +213,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     .option('--no-identity', 'Store those two keys unencrypted, as bzzz 0.3 requires')
     .addHelpText(
       'after',
-      '\nFor the system service, run it with sudo and --generate or --file. It seals the passphrase\n' +
+      '\nFor the system service, run it as root with --generate or --file. It seals the passphrase\n' +
         'to the TPM if there is one, and restarts the service, which encrypts its shares and identity.\n' +
         '\nFor your own daemon, stop it first. The current passphrase is read from the file that\n' +
         'BZZZ_KEY_PASSPHRASE_FILE specifies. Point that setting to the new file afterward.\n' +

@@ -154,9 +154,7 @@ async function diff(context: Context, all: boolean): Promise<void> {
 export function addSettings(config: Command, act: Act): void {
   config
     .command('set')
-    .description(
-      'Change a setting and save it to the configuration file (with sudo for the service)',
-    )
+    .description('Change a setting and save it to the configuration file (as root for the service)')
     .examples(
       'bzzz config set log.level debug',
       'bzzz config set dht.replication 3 --after-restart',
