@@ -4,6 +4,7 @@
  * @module
  */
 import { stat, statfs } from 'node:fs/promises';
+import { systemCode } from '../base/errors.ts';
 import type { Config } from '../config/config.ts';
 import type { HostGap } from '../net/diagnostics/types.ts';
 import { dataDirPaths } from '../storage/datadir.ts';
@@ -29,10 +30,10 @@ export async function hostGaps(files: Files, snapshots: Snapshots): Promise<read
 
 async function passphraseGaps({ keyPassphraseFile, dataDir }: Files): Promise<readonly HostGap[]> {
   if (keyPassphraseFile === undefined) return ['no-passphrase'];
-  // A passphrase file may be deleted after the start, and an unreadable file must not hide the
-  // other findings.
   const [isStored, plainKeys] = await Promise.all([
-    isOnDisk(keyPassphraseFile, dataDir).catch(() => false),
+    // The file may be deleted after the start. One that cannot be examined may still be there.
+    isOnDisk(keyPassphraseFile, dataDir).catch((thrown) => systemCode(thrown) !== 'ENOENT'),
+    // An unreadable key file must not hide the other findings.
     plainHostKeys(dataDirPaths(dataDir)).catch(() => []),
   ]);
   return [

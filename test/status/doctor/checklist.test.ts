@@ -1,6 +1,6 @@
 /** The production checklist of `bzzz doctor`, and the checks that each host contributes. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -8,6 +8,9 @@ import type { User } from '../../../src/access/types.ts';
 import { NOTE_IDS } from '../../../src/config/settings-host.ts';
 import type { HostGap } from '../../../src/net/diagnostics/types.ts';
 import { hostGaps } from '../../../src/node/host-gaps.ts';
+import { type Chain, extendChain } from '../../../src/roster/chain.ts';
+import { signEndorsement } from '../../../src/roster/endorsement.ts';
+import { chainAt, planRollback } from '../../../src/roster/rollback.ts';
 import {
   type ChecklistFacts,
   type ChecklistKey,
@@ -15,6 +18,7 @@ import {
 } from '../../../src/status/doctor/checklist.ts';
 import { notesOf } from '../../../src/status/doctor/notes.ts';
 import { admin, firstList, user } from '../../access/support.ts';
+import { ada, chainWith, entryAfter, recoveryAfter } from '../../roster/support.ts';
 import { running } from './facts.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];
@@ -93,6 +97,26 @@ it.each<[string, Partial<ChecklistFacts>, RegExp]>([
   expect(lines(changes)[0]).toMatch(text);
 });
 
+it('reports not-hardened again after a roster rollback to before the hardening', () => {
+  const ordinary = chainWith([]);
+  const change = { kind: 'harden' } as const;
+  const { clusterId, head: prev } = ordinary.view;
+  const body = { endorsements: [signEndorsement(clusterId, ada, { prev, change })] };
+  const hardened = extendChain(ordinary, [entryAfter(ordinary, change, { body })]).chain;
+  const ids = ({ view }: Chain) =>
+    lines({ isHardened: view.hardenedAt !== undefined }).map((line) => line.split(' | ')[0]);
+  /** The notes while the rollback is pending, and once it is complete. */
+  function afterRollback(fromEpoch: number) {
+    const request = { fromEpoch, voters: [ada.peerId], without: [], readmit: [] };
+    const pending = planRollback(hardened, ada.peerId, request).chain;
+    const recovery = recoveryAfter(chainAt(hardened, fromEpoch), [ada]);
+    return [pending, extendChain(pending, [recovery]).chain].map(ids);
+  }
+  expect(ids(hardened)).toEqual([]);
+  expect(afterRollback(ordinary.view.epoch)).toEqual([['not-hardened'], ['not-hardened']]);
+  expect(afterRollback(hardened.view.epoch)).toEqual([[], []]);
+});
+
 it('is content with two hosts that save snapshots, or with the only host', () => {
   expect(lines(hosts({ shed: ['snapshots-manual'] }))).toEqual([]);
   expect(lines(hosts({}, ['attic']))).toEqual([]);
@@ -152,6 +176,12 @@ describe("a host's own gaps", () => {
     expect(await gapsWith(dir, join(dir, 'file'))).toEqual(['passphrase-on-disk']);
     expect(await gapsWith(dir, join(dir, 'pipe'))).toEqual([]);
     expect(await gapsWith(dir, join(dir, 'deleted'))).toEqual([]);
+  });
+
+  it('include a passphrase file that cannot be examined', async () => {
+    const dir = directory(tmpdir());
+    symlinkSync('loop', join(dir, 'loop'));
+    expect(await gapsWith(dir, join(dir, 'loop'))).toEqual(['passphrase-on-disk']);
   });
 
   it('include a systemd credential only if no TPM protects it', async () => {
