@@ -1,6 +1,9 @@
 /**
  * Applies the options `--admin` and `--recovery` of `bzzz init` and `bzzz join`. Each step is
  * idempotent, and leaves the pending setup only once it is durable, so a restart completes it.
+ *
+ * A line of the recovery list takes effect when its host joins, which can be much later. The API
+ * therefore also reads and replaces the list through this class.
  * @module
  */
 import type { SignedList } from '../access/list.ts';

@@ -4,6 +4,8 @@
  * leader, and this task transfers leadership to a voter that has clearly outscored the leader for
  * long enough. It runs when the roster, a connection or an announcement changes, and rarely
  * otherwise.
+ *
+ * In a hardened cluster, every endorser checks the leader's plan with {@link wouldPlan}.
  * @module
  */
 
