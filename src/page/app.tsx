@@ -229,7 +229,11 @@ function View(props: {
           {overview.replacements.map((one) => (
             <ReplacementCard key={one.id} of={one} announce={announce} />
           ))}
-          <Warnings warnings={overview.warnings} />
+          <Warnings
+            title="Pending changes of the members"
+            warnings={overview.memberChanges ?? []}
+          />
+          <Warnings title="Warnings" warnings={overview.warnings} />
           <div class="columns">
             <div>
               {keys}

@@ -16,12 +16,16 @@ interface Props {
   readonly nameOf: NameLookup;
 }
 
+interface WarningsProps extends Pick<Overview, 'warnings'> {
+  readonly title: string;
+}
+
 /** Lists the warnings, with the commands that resolve them. A command appears only once. */
-export function Warnings({ warnings }: Pick<Overview, 'warnings'>): JSX.Element | null {
+export function Warnings({ title, warnings }: WarningsProps): JSX.Element | null {
   const { shown, button } = useTruncatedList(warnings, 4);
   if (warnings.length === 0) return null;
   return (
-    <Card title="Warnings" isUrgent>
+    <Card title={title} isUrgent>
       <ul>
         {shown.map(({ text, command }, i) => (
           <li key={text}>

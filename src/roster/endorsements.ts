@@ -12,7 +12,7 @@ import { z } from 'zod';
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes } from '../base/bytes.ts';
 import { field, wireObject } from '../base/codec.ts';
-import { BzzzError, errorText } from '../base/errors.ts';
+import { BzzzError, type ErrorCode, errorText, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import type { Cancel, Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import { messageCodec, rpc } from '../base/rpc.ts';
@@ -101,6 +101,8 @@ const approvalsCodec = messageCodec<readonly Approval[]>(
 const ASK_MS = 3_000;
 /** How often an approved change is proposed. */
 const PROPOSE_MS = 10_000;
+/** The errors of a change that only waits for another host, or for a leader. */
+const WAITING: readonly ErrorCode[] = ['APPROVAL_REQUIRED', 'NO_LEADER', 'BUSY', 'TIMEOUT'];
 /** A waiting change is forgotten unless its proposer repeats it within this time. */
 const PENDING_MS = 45_000;
 /** The most waiting changes that one endorser can cause. An invitation has up to 32 tickets. */
@@ -285,10 +287,11 @@ export class Endorsements {
     for (const subject of subjects) {
       if (signal.aborted) break;
       await roster.propose(changeOf(subject)).catch((thrown: unknown) => {
-        log.debug(
-          { ...subject, error: errorText(thrown) },
-          'an approved membership change is still waiting',
-        );
+        const { code, message: error, hint } = toBzzzError(thrown);
+        const fields = { ...subject, code, error, hint };
+        if (WAITING.includes(code))
+          log.debug(fields, 'an approved membership change is still waiting');
+        else log.warn(fields, 'failed to make an approved membership change; retrying');
       });
     }
     return subjects.length > 0;

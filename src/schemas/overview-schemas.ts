@@ -103,6 +103,8 @@ const signatureRow = z.strictObject({
 
 const change = z.strictObject({ time, component: z.string(), from: z.string(), to: z.string() });
 
+const warning = z.strictObject({ text: z.string(), command: z.string().nullable() });
+
 export const overview = z.strictObject({
   at: time,
   cluster: z.string(),
@@ -133,7 +135,11 @@ export const overview = z.strictObject({
   /** Former members, which keys and signatures may still mention. */
   removedHosts: z.array(z.strictObject({ peerId, name: z.string() })).optional(),
   leader: z.strictObject({ peerId, term: count, since: time }).nullable(),
-  warnings: z.array(z.strictObject({ text: z.string(), command: z.string().nullable() })),
+  warnings: z.array(warning),
+  memberChanges: z
+    .array(warning)
+    .optional()
+    .meta({ description: 'Changes of the members that wait for approval in a hardened cluster' }),
   signatures: z.array(signatureRow),
   components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),
   changes: z.array(change),

@@ -16,7 +16,7 @@ import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { limitedOverview, type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentAuditEvents } from './overview/recent-events.ts';
-import { warningsOf } from './warnings.ts';
+import { memberChangeWarnings, warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
 export function overviewProvider(
@@ -58,6 +58,7 @@ export function overviewProvider(
       keys: party.keySummaries(),
       sessions,
       warnings,
+      memberChanges: memberChangeWarnings(node),
       auditEvents: await events.newest(),
       health: healthOf(node),
       metrics: backends.metrics(),

@@ -153,6 +153,7 @@ export interface NodeRoutes {
       removedHosts?: { peerId: string; name: string }[];
       leader: { peerId: string; term: number; since: string } | null;
       warnings: { text: string; command: string | null }[];
+      memberChanges?: { text: string; command: string | null }[];
       signatures: {
         time: string;
         key: string;

@@ -209,7 +209,10 @@ describe('the cluster overview', () => {
     const change = { kind: 'remove', peer: cellar, reason: 'removed' } as const;
     const pending = { change, endorsedBy: [attic], waitingFor: [cellar] };
     const { text, remedy } = pendingText(pending, attic);
-    expect(look({ warnings: [`${text}: ${remedy}`] }).warnings).toEqual([
+    const memberChanges = [`${text}: ${remedy}`];
+    const overview = look({ warnings: ['sad', ...memberChanges], memberChanges });
+    expect(overview.warnings).toEqual([{ text: 'sad', command: null }]);
+    expect(overview.memberChanges).toEqual([
       {
         text: expect.stringMatching(/waiting for approval.* on cellar;.*roster recover/),
         command: 'sudo bzzz roster remove cellar',

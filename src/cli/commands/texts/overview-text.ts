@@ -174,7 +174,7 @@ function sectionsOf(
     ]);
   return {
     header: `${cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}`,
-    warnings: warnings.map(({ text, command }) => {
+    warnings: [...warnings, ...(overview.memberChanges ?? [])].map(({ text, command }) => {
       const advice = command === null || text.includes(command) ? '' : `: ${command}`;
       return `! ${visible(text + advice)}`;
     }),
