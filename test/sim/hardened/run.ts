@@ -150,6 +150,9 @@ export class HardenedRun implements Variant {
   checkLiveness(): void {
     const [hosts, { faulty }] = [this.#hosts, this.#cast];
     hosts.withdrawAll();
+    // A faulty founder can hide the first admission. The cluster then has no honest owner.
+    if (!this.#alive.some(({ id }) => this.#alive.some(({ head }) => head.facts.members.has(id))))
+      return;
     const isReplaced = ({ facts: { members } }: Link): boolean =>
       !members.has(faulty) && members.has(NEWCOMER);
     const { timeoutMs } = this.#world.plan.timing;
