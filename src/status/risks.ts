@@ -76,7 +76,7 @@ export function refreshRisks(facts: RiskFacts): readonly Risk[] {
       text: 'automatic refresh is on without recovery keys, and backups made before and after a refresh cannot be combined',
       remedy:
         'set up recovery keys (`bzzz recovery --help`) and use snapshots, ' +
-        'remove the setting sessions.key_refresh on every host, or automate the backups of ' +
+        'set sessions.key_refresh to off on every host, or automate the backups of ' +
         `all holders and ${ignoreAdvice(facts, 'refresh-backups')}`,
     },
   ];

@@ -82,7 +82,7 @@ export function planSetup(
       `the recovery list has no line for this host, ${self.name}`,
       {
         why: `it lists ${hosts.join(', ')}`,
-        hint: "correct the name in the list, or this host's name in the setting node.name",
+        hint: `add the line that \`bzzz recovery keygen ${self.name} --out FILE\` prints on a trusted machine, or correct the name in the list or in the setting node.name`,
       },
     );
   }

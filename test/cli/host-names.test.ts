@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
-import { replaceIds, streamNames } from '../../src/cli/terminal/host-names.ts';
+import { replaceIds, streamNames, withNames } from '../../src/cli/terminal/host-names.ts';
 import { ENROLLMENT, PEER_A, PEER_B, SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -48,6 +48,7 @@ const COMMANDS: readonly (readonly [string, RegExp])[] = [
   ['leader', /^votes +attic shelf$/m],
   ['leader --history', /^6 +shelf .*\n7 +attic /m],
   ['leader transfer', new RegExp(`^leader +${PEER_B} \\(shelf\\)$`, 'm')],
+  [`roster approve ${PEER_B}`, new RegExp(`^approved +${PEER_B} \\(shelf\\)$`, 'm')],
   ['job ls', /assigned +shelf /],
   ['job submit refresh release', new RegExp(`^owner +${PEER_B} \\(shelf\\)$`, 'm')],
   ['invite ls', /shelf \(\.\.\w{6}\)$/m],
@@ -102,6 +103,18 @@ it('tells hosts with the same name apart, and prints whole IDs with --full', asy
 it('replaces peer IDs in a message, but not in an address', () => {
   const text = `${PEER_A} is unreachable at /ip4/10.0.0.2/tcp/4750/p2p/${PEER_A}`;
   expect(replaceIds(text, () => '$&')).toBe(text.replace(PEER_A, '$$&'));
+});
+
+it('names the hosts on which a hint says to run a command, but keeps the command', async () => {
+  serveNames('attic', 'shelf');
+  const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
+  const context = new Context({}, new Map(), new AbortController().signal, io);
+  const client = new ControlClient({ socketPath: h.path, timeoutMs: 10_000 });
+  vi.spyOn(context, 'client').mockResolvedValue(client);
+  const command = `run \`bzzz roster remove ${PEER_B}\``;
+  const hint = `${command} on ${PEER_A} or ${PEER_B}`;
+  const named = await withNames(context, new BzzzError('APPROVAL_REQUIRED', 'waiting', { hint }));
+  expect(named).toMatchObject({ hint: `${command} on attic or shelf` });
 });
 
 it('a stream learns the name of a host that joins later', async () => {

@@ -187,8 +187,10 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
 
   it('runs commands with the login, and asks for one if there is none', async () => {
     expect(await sh(steps('laptop:other'))).toMatch(/ada.*valid/s);
-    const { output } = await attempt('XDG_STATE_HOME=~/empty bzzz key ls');
-    expect(output).toContain('try: run `bzzz login LINK`, pass API tokens with --token-file');
+    for (const command of ['key ls', 'doctor']) {
+      const { output } = await attempt(`XDG_STATE_HOME=~/empty bzzz ${command}`);
+      expect(output).toContain('try: run `bzzz login LINK`, pass API tokens with --token-file');
+    }
   });
 
   it.skipIf(lacks('age'))('includes the age plugin, which decrypts with a token', async () => {

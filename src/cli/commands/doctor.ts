@@ -71,6 +71,9 @@ async function diagnose(context: Context): Promise<Diagnosis> {
         .login()
         .then(Boolean, () => false);
   if (isRemote) return examineHosts();
+  // Without a local daemon, this asks the user to log in, as every other command does.
+  if (isClientPackage())
+    await (await context.client({ waitForStart: false })).invoke('GET /v1/status');
   const local = await (await import('../doctor/examine.ts')).examine(context);
   const isHost = !local.findings.some(({ id }) => NOT_A_HOST.includes(id));
   return isHost || !(await context.usesSavedLogin()) ? local : examineHosts();

@@ -7,6 +7,7 @@ import type { PendingChangeView, RosterApprovalResponse } from '../../schemas/sc
 import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import { idWithName, membersToShow } from '../terminal/host-names.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { refuseLogin } from './replace.ts';
 
@@ -60,17 +61,29 @@ export async function changeAsAdministrator(
 export async function approve(context: Context, peer: string): Promise<void> {
   const result = await approveOnAll(context, 'admit', peer);
   const { epoch, pending } = result;
+  const client = await context.client({ waitForStart: true });
+  // The name reveals a mistake, such as the peer ID of a host that was a member already.
+  const host = idWithName(await membersToShow(context, client), peer);
   context.result(result, () =>
-    fields([epoch === undefined ? ['approved', peer] : ['admitted at epoch', epoch]]),
+    fields([
+      ['approved', host],
+      ...(epoch === undefined ? [] : [['admitted at epoch', epoch] as const]),
+    ]),
   );
-  if (epoch !== undefined)
-    context.inform('next: run `bzzz access link` to print the link with which users log in');
-  else if (pending)
+  if (epoch !== undefined) {
+    context.inform(
+      'next: if the recovery list lacks this host, add its line and run `sudo bzzz recovery set LIST` on every host',
+    );
+    if (!client.login)
+      context.inform('      run `bzzz access link` to print the link with which users log in');
+  } else if (pending)
     context.warn([
       'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
     ]);
   else
-    context.warn(['no host with this peer ID has asked to join; the approval is valid for a day']);
+    context.warn([
+      `no host with this peer ID has asked to join; the approval is valid for a day, so if the ID is wrong, run \`bzzz roster deny ${visible(peer)}\``,
+    ]);
 }
 
 /** @param peer undefined withdraws the approval of hardening. */
@@ -85,12 +98,12 @@ export async function deny(context: Context, peer: string | undefined): Promise<
   context.result({ withdrawn }, () => fields([['withdrawn', withdrawn.join(', ') || 'nothing']]));
   if (withdrawn.length > 0)
     context.inform(
-      'a compromised host that has already received the approval can use it until the members next change',
+      'other hosts may list the change for another minute; a compromised host that has already received the approval can use it until the members next change',
     );
   else
-    context.inform(
-      'there was no approval to withdraw; to stop an invited host, run `bzzz invite revoke ID` on the inviting host',
-    );
+    context.warn([
+      'there was no approval to withdraw, and this command does not block a change that another host wants; run it on that host, or stop an invited host with `bzzz invite revoke ID` on the inviting host',
+    ]);
 }
 
 const EFFECTS = `Once the cluster is hardened:

@@ -143,21 +143,32 @@ export function streamNames(
 const fetchMembersQuickly = async (context: Context): Promise<readonly Named[]> =>
   fetchMembers(context, await context.client({ waitForStart: false, timeoutMs: NAMES_MS }));
 
+/** Matches the hosts on which a hint says to run a command, as in `on ID or ID`. */
+const PLACES = new RegExp(
+  `\\bon (?:one of )?${PEER_ID.source}(?:(?:,| or) ${PEER_ID.source})*`,
+  'g',
+);
+
 /**
- * Replaces peer ids with host names in an error's message and reason. The hint is unchanged,
- * because it may contain a command to copy.
+ * Replaces peer ids with host names in an error's message and reason. In the hint, it replaces only
+ * the hosts on which to run a command, because other ids are there to be copied.
  */
 export async function withNames(context: Context, thrown: unknown): Promise<unknown> {
   const error = toBzzzError(thrown);
   const { code, message, why = '', hint, details } = error;
-  const isPlain = `${message} ${why}`.match(PEER_ID) === null;
+  const isPlain = `${message} ${why}`.match(PEER_ID) === null && hint.match(PLACES) === null;
   if (context.json || context.full || isPlain) return thrown;
   try {
     const members = FETCHED.get(context) ?? (await fetchMembersQuickly(context));
     if (members.length === 0) return thrown;
     const named = (text: string): string => replaceIds(text, nameLookup(members));
     const reason = why === '' ? {} : { why: named(why) };
-    return new BzzzError(code, named(message), { ...reason, hint, details, cause: error.cause });
+    return new BzzzError(code, named(message), {
+      ...reason,
+      hint: hint.replaceAll(PLACES, named),
+      details,
+      cause: error.cause,
+    });
   } catch {
     // Report the original error with its ids.
     return thrown;

@@ -60,10 +60,17 @@ export async function init(context: Context, name: string, options: InitOptions)
   }
   if (out === '-') return;
   const file = shellQuote(out);
-  await printNextStep(context, '', ({ bzzz }) => {
+  await printNextStep(context, '', async ({ bzzz }) => {
+    // No user has a permission for a new CA, not even the administrator who created it.
+    const login = await context.login();
+    const user = login ? (await login.signer()).user : key.guard && 'USER';
+    const permit = user
+      ? [`a user first needs the permission: \`bzzz user edit ${user} --add sign:${name}\``]
+      : [];
     if (isSsh) {
       return [
         `add ${file} to TrustedUserCAKeys on your servers, then run ${bzzz(`cert ssh ${name}`)}`,
+        ...permit,
         'servers ignore revocations, including `bzzz user remove`, until they fetch the list:',
         `have bzzz-ssh-revoked fetch http://HOST:PORT${summary.listPath} from each host,`,
         'and once it succeeds, set RevokedKeys to /var/lib/bzzz-ssh-revoked/krl',
@@ -72,6 +79,9 @@ export async function init(context: Context, name: string, options: InitOptions)
     const issue = summary.directoryUrl
       ? `\`REQUESTS_CA_BUNDLE=${file} certbot certonly --standalone --server ${summary.directoryUrl} -d NAME\``
       : bzzz(`cert issue --ca ${name} --csr FILE`);
-    return `make your clients trust ${file}, then run ${issue}`;
+    return [
+      `make your clients trust ${file}, then run ${issue}`,
+      ...(summary.directoryUrl ? [] : permit),
+    ].join('\n      ');
   });
 }
