@@ -61,6 +61,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faulty-member',
   'cluster/greedy-writer',
   'cluster/hardened',
+  'cluster/replace-hardened',
   'cluster/health',
   'cluster/host-keys',
   'cluster/key-conflicts',

@@ -10,7 +10,7 @@ import type { SignedList } from '../access/list.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { RecoveryLine } from '../mpc/protection/recovery-list.ts';
+import type { RecoveryEntry, RecoveryLine } from '../mpc/protection/recovery-list.ts';
 import type { RecoveryListView } from '../schemas/recovery-schemas.ts';
 import { type DataDirPaths, dataDirPaths } from '../storage/datadir.ts';
 import {
@@ -93,6 +93,26 @@ export class InitialSetup {
     return this.#queue.run(() => setRecoveryList(this.#node, lines, dropUnbound));
   }
 
+  /**
+   * Adds the lines of new hosts. A host that has a line keeps it.
+   * @throws BAD_REQUEST, CONFLICT, DISK_FAILED.
+   */
+  addRecoveryKeys(entries: readonly RecoveryEntry[]): Promise<void> {
+    const { protection } = this.#node.party;
+    return this.#queue.run(() =>
+      this.#extend(entries.filter(({ peerId }) => protection.recipientOf(peerId) === undefined)),
+    );
+  }
+
+  async #extend(added: readonly RecoveryEntry[]): Promise<void> {
+    if (added.length === 0) return;
+    const { party, deps } = this.#node;
+    await extendRecoveryList(this.#node, added);
+    const hosts = party.protection.list.map((one) => `${one.peerId} ${one.recipient}`);
+    const event = { action: 'recovery.set', outcome: 'ok', details: { hosts } } as const;
+    runAs(OWNER, () => deps.recorder.record({ actor: 'self', ...event }));
+  }
+
   async #found(admins: readonly Administrator[]): Promise<void> {
     const node = this.#node;
     if (node.accessLists.current === undefined)
@@ -114,19 +134,14 @@ export class InitialSetup {
   }
 
   async #bind(): Promise<void> {
-    const { roster, party, deps } = this.#node;
+    const { roster, party } = this.#node;
     if (roster.status !== 'member' || !roster.checkpointReached) return;
     // Read the file only now, because `join` can replace it until the host is admitted.
     const pending = await loadPendingSetup(this.#paths);
     if (!pending?.recovery.length) return this.#unsubscribe?.();
     const { list } = party.protection;
     const { added, unbound } = bindNames(pending.recovery, list, roster.view, roster.self);
-    if (added.length > 0) {
-      await extendRecoveryList(this.#node, added);
-      const hosts = party.protection.list.map((one) => `${one.peerId} ${one.recipient}`);
-      const event = { action: 'recovery.set', outcome: 'ok', details: { hosts } } as const;
-      runAs(OWNER, () => deps.recorder.record({ actor: 'self', ...event }));
-    }
+    await this.#extend(added);
     this.#warnings = unbound.map(({ warning }) => warning);
     if (unbound.length === pending.recovery.length) return;
     await savePendingSetup(this.#paths, { ...pending, recovery: unbound.map(({ line }) => line) });

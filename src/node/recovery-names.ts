@@ -4,7 +4,7 @@
  * Only the name in the roster counts, because a host can announce any other. A name is bound once,
  * and only if exactly one host has ever had it, so a host never inherits the line of a namesake. A
  * host that joined after this one must have been admitted by a hardened cluster, since otherwise one
- * voter could have chosen it.
+ * voter could have chosen it. The line with this host's own name is always its own.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -25,6 +25,7 @@ export interface Binding {
 function resolve(host: string, view: View, self: PeerId): { peerId: PeerId } | string {
   if (isPeerId(host)) return { peerId: host as PeerId };
   const { members, formerMembers, hardenedAt } = view;
+  if (members.get(self)?.name === host) return { peerId: self };
   const everyone = new Map([...formerMembers, ...members]);
   const [found, namesake] = [...everyone.values()].filter(({ name }) => name === host);
   const remedy = 'run `bzzz recovery set FILE` on this host';

@@ -45,7 +45,7 @@ import {
 } from './entry.ts';
 import { rosterField } from './fields.ts';
 import type { InvitationStore } from './invitation-store.ts';
-import { decodeMembershipRequest, type JoinRequest } from './join-wire.ts';
+import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from './join-wire.ts';
 import { checkChange } from './membership.ts';
 import { approvalRequired, type PendingChange } from './pending-change.ts';
 import type { Evidence, RosterService } from './service.ts';
@@ -126,6 +126,15 @@ export interface EndorsementsDeps extends Pick<Env, 'clock' | 'log'> {
 /** A waiting change, with the roster's head and the time when this host last heard of it. */
 type Noted = PendingChange & { readonly prev: Uint8Array; readonly at: number };
 
+interface Applicant {
+  readonly peerId: PeerId;
+  readonly name: string | undefined;
+  readonly role: string;
+  /** The recovery key in the host's signed request. */
+  readonly recovery: RecoveryKeyText | undefined;
+  readonly at: number;
+}
+
 export class Endorsements {
   readonly #deps: EndorsementsDeps;
   readonly #writes = new SerialQueue();
@@ -133,6 +142,7 @@ export class Endorsements {
   readonly #oustTimer: Timer;
   #approvals: readonly Approval[] = [];
   #pending: readonly Noted[] = [];
+  #applicants: readonly Applicant[] = [];
   #ousted: { readonly peer: PeerId; readonly prev: Uint8Array; readonly at: number } | undefined;
   #unsubscribe: Cancel | undefined;
 
@@ -176,6 +186,14 @@ export class Endorsements {
     const { roster, clock } = this.#deps;
     return this.#pending.filter(
       ({ prev, at }) => equalBytes(prev, roster.view.head) && clock.now() - at < PENDING_MS,
+    );
+  }
+
+  /** The hosts that wait for their admission. Unlike {@link pending}, it outlasts other changes. */
+  applicants(): readonly Applicant[] {
+    const { roster, clock } = this.#deps;
+    return this.#applicants.filter(
+      ({ peerId, at }) => !roster.view.members.has(peerId) && clock.now() - at < PENDING_MS,
     );
   }
 
@@ -226,6 +244,10 @@ export class Endorsements {
     } finally {
       this.#task.wake();
     }
+  }
+
+  isApproved(subject: Subject): boolean {
+    return this.#inForce().some((one) => isSameSubject(one.subject, subject));
   }
 
   /**
@@ -358,7 +380,7 @@ export class Endorsements {
       return undefined;
     const nowMs = clock.wallMs();
     if (request.change.kind !== 'admit' || isRequested(request, { chain, join, nowMs }))
-      this.#note(request);
+      this.#note(request, join);
     const canHarden = (): boolean => this.unreadyToHarden().length === 0;
     const facts = {
       self,
@@ -381,7 +403,7 @@ export class Endorsements {
     return request?.kind === 'join' ? request : undefined;
   }
 
-  #note(request: Request): void {
+  #note(request: Request, join: JoinRequest | undefined): void {
     const { roster, clock, wakeElection } = this.#deps;
     const { membership, view } = roster.chain;
     const { change, prev, endorsements = [] } = request;
@@ -399,6 +421,12 @@ export class Endorsements {
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
       this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];
+      if (change.kind !== 'admit') return;
+      const { peer: peerId, name, role } = change;
+      this.#applicants = [
+        ...this.applicants().filter((one) => one.peerId !== peerId),
+        { peerId, name, role, recovery: join?.recovery, at },
+      ];
     } else if (dismisses(change)) {
       const old = this.#ousted;
       if (old && equalBytes(old.prev, prev) && at - old.at < OUST_MS.until) return;

@@ -7,7 +7,7 @@
  * | message  | fields                                            | signed by                     |
  * | -------- | ------------------------------------------------- | ----------------------------- |
  * | request  | {v, clusterId, sealed}, wrapping a join or leave  |                               |
- * | join     | {kind, token, proof, have, hardened?}             | the requesting host           |
+ * | join     | {kind, token, proof, have, hardened?, recovery?}  | the requesting host           |
  * | leave    | {kind, since, have, endorsement?}                 | the requesting host           |
  * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
  * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
@@ -38,6 +38,12 @@ import {
 import type { Ticket } from './tickets.ts';
 import { errorForWire, wireErrorSchema } from './wire-error.ts';
 
+const bech32 = z.string().regex(/^[a-z0-9]{1,128}$/);
+
+/** The public half of a recovery key. Only the syntax is checked here. */
+export const recoveryKeyText = wireObject({ recipient: bech32, passKey: bech32 });
+export type RecoveryKeyText = z.infer<typeof recoveryKeyText>;
+
 /** A join request whose signatures are verified. A voter has yet to decide on it. */
 export interface JoinRequest extends OpenedToken {
   readonly kind: 'join';
@@ -50,6 +56,8 @@ export interface JoinRequest extends OpenedToken {
   readonly have: Epoch;
   /** Whether the invitation says that the cluster is hardened. Release 0.4 refuses such invitations. */
   readonly hardened?: boolean;
+  /** The peer's line of the recovery list, for an owner who approves a host replacement. */
+  readonly recovery?: RecoveryKeyText;
 }
 
 /** A member's request to be removed. */
@@ -88,6 +96,7 @@ const requestSchema = z.discriminatedUnion('kind', [
     proof: field.bytesUpTo(SIGNED_BYTES),
     have: field.epoch,
     hardened: z.boolean().exactOptional(),
+    recovery: recoveryKeyText.exactOptional(),
   }),
   wireObject({
     kind: z.literal('leave'),
@@ -132,10 +141,11 @@ export function encodeJoin(
     readonly name?: string;
     readonly have: Epoch;
     readonly hardened?: boolean | undefined;
+    readonly recovery?: RecoveryKeyText | undefined;
   },
 ): Uint8Array {
   const { clusterId } = token;
-  const { have, name, hardened } = options;
+  const { have, name, hardened, recovery } = options;
   assertMemberName(name);
   const proof = { v: 1, id: token.id, peer: signer.peerId };
   const signedProof = signerOfSecret(secret).seal(
@@ -148,6 +158,7 @@ export function encodeJoin(
     proof: signedProof,
     have,
     ...(hardened && { hardened }),
+    ...(hardened && recovery && { recovery }),
   };
   return encodeRequest(clusterId, signer, join);
 }
@@ -189,7 +200,7 @@ export function decodeMembershipRequest(
 function openJoin(
   clusterId: ClusterId,
   peer: PeerId,
-  join: { token: Uint8Array; proof: Uint8Array; have: Epoch; hardened?: boolean },
+  join: Extract<z.infer<typeof requestSchema>, { kind: 'join' }>,
 ): JoinRequest {
   const opened = orInvalid('token', () => openToken(clusterId, join.token));
   const { by, proof } = orInvalid('proof', () => {
@@ -202,9 +213,9 @@ function openJoin(
   if (!equalBytes(proof.id, opened.token.id))
     throw invalid('the proof is for a different invitation');
   if (proof.peer !== peer) throw invalid(`the proof is for ${proof.peer} but was sent by ${peer}`);
-  const { have, hardened = false } = join;
-  const request = { ...opened, kind: 'join', peer, have, hardened } as const;
-  return proof.name === undefined ? request : { ...request, name: proof.name };
+  const { have, hardened = false, recovery } = join;
+  const name = proof.name === undefined ? {} : { name: proof.name };
+  return { ...opened, kind: 'join', peer, have, hardened, ...name, ...(recovery && { recovery }) };
 }
 
 /** Errors are sanitized with {@link errorForWire}. */

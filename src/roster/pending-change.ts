@@ -2,6 +2,7 @@
  * Describes a change of the roster that waits for an operator's approval in a hardened cluster. Pure.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Change } from './entry.ts';
@@ -28,11 +29,15 @@ function approvalCommand(change: Change): string {
   return `sudo bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
 }
 
-/** Returns the problem and its remedy, each as a sentence without a period. */
+/**
+ * Returns the problem and its remedy, each as a sentence without a period.
+ * @param replacement the command that approves the change as part of a host replacement.
+ */
 export function pendingText(
   { change, endorsedBy, waitingFor }: PendingChange,
   self: PeerId,
   nameOf: NameLookup = String,
+  replacement?: string,
 ): { readonly text: string; readonly remedy: string } {
   const subject = 'peer' in change ? change.peer : undefined;
   const what =
@@ -42,10 +47,10 @@ export function pendingText(
   const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
   const others = waitingFor.filter((peer) => peer !== subject);
   const hosts = (others.length > 0 ? others : waitingFor).map(nameOf).sort();
-  const run = `run \`${approvalCommand(change)}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
+  const run = `run \`${replacement ?? approvalCommand(change)}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
   // A compromised host can ask for anything, and can give a host of its own any name.
   const condition =
-    change.kind === 'admit'
+    change.kind === 'admit' || replacement !== undefined
       ? 'if `bzzz join` printed this peer ID on your new host'
       : 'if you agree';
   // Never suggest a recovery in favor of another host, which would then be in sole control.

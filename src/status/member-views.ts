@@ -4,12 +4,16 @@
  * @module
  */
 
+import type { PeerId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { decodeLeaderCertificate } from '../election/record/certificate.ts';
+import { replaceCommandWithIds } from '../mpc/replacement/underway.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
+import { peerOf } from '../roster/endorsement-rules.ts';
+import type { Change } from '../roster/entry.ts';
 import { pendingText } from '../roster/pending-change.ts';
 import type {
   LeaderResponse,
@@ -93,8 +97,18 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
 export function pendingChangesOf({
   endorsements,
   network,
+  party,
   roster,
 }: Node): readonly PendingChangeView[] {
+  const nameOf = (peer: string): string => network.names.reference(peer as PeerId);
+  // One approval of a replacement covers both the admission and the removal.
+  const replacementOf = (change: Change): string | undefined => {
+    const side = change.kind === 'admit' ? 'new' : change.kind === 'remove' ? 'old' : undefined;
+    const found = party.replacements
+      .upcoming()
+      .find(({ hosts }) => side && hosts.some((pair) => pair[side] === peerOf(change)));
+    return found && `sudo ${replaceCommandWithIds(found, nameOf)}`;
+  };
   return endorsements.pending().flatMap((pending) => {
     const { change, endorsedBy, waitingFor } = pending;
     if (change.kind === 'recover') return [];
@@ -104,7 +118,7 @@ export function pendingChangesOf({
       ...('peer' in change && { host: { ...network.names.of(change.peer), ...name } }),
       approvedBy: endorsedBy,
       waitingFor,
-      ...pendingText(pending, roster.self, (peer) => network.names.reference(peer)),
+      ...pendingText(pending, roster.self, nameOf, replacementOf(change)),
     };
   });
 }

@@ -4,12 +4,14 @@
  * (src/node/initial-setup.ts). A digest remains, to tell a repeated command from a different one.
  * @module
  */
+
 import { z } from 'zod';
 import { createList, type SignedList } from '../access/list.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { compareText, taggedHashHex } from '../base/bytes.ts';
 import { decode, encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { RecoveryPublicKey } from '../mpc/protection/recovery-key.ts';
 import { checkRecoveryLines, type RecoveryLine } from '../mpc/protection/recovery-list.ts';
 import { corruptData } from './corrupt-data.ts';
 import { type DataDirPaths, readPrivateFile, writePrivateFile } from './datadir.ts';
@@ -99,6 +101,17 @@ export async function loadPendingSetup(paths: DataDirPaths): Promise<PendingSetu
   } catch (thrown) {
     throw corruptData(paths.setup, thrown);
   }
+}
+
+/** Returns this host's own recovery key from the list in `--recovery`. */
+export async function ownPendingKey(
+  paths: DataDirPaths,
+  name: string,
+  peerId: string,
+): Promise<RecoveryPublicKey | undefined> {
+  const lines = (await loadPendingSetup(paths))?.recovery ?? [];
+  const own = lines.find(({ host }) => host === peerId) ?? lines.find(({ host }) => host === name);
+  return own && { recipient: own.recipient, passKey: own.passKey };
 }
 
 export const savePendingSetup = (paths: DataDirPaths, setup: PendingSetup): Promise<void> =>

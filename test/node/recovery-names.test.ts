@@ -73,3 +73,10 @@ it('never gives a host a second key', () => {
   expect(bind(['attic'], { ...world, list })).toEqual({ added: [], ...expected });
   expect(bind([id(0), 'attic'], world)).toEqual({ added: [expect.anything()], ...expected });
 });
+
+it('gives a host the line with its own name, although the host that it replaces had that name', () => {
+  expect(bind(['office'], { hosts: '-office office', hardenedAt: 0 })).toEqual({
+    added: [{ peerId: id(1), ...keyOf('office') }],
+    warnings: '',
+  });
+});

@@ -9,21 +9,47 @@
  */
 
 import { z } from 'zod';
+import { checkScope } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import * as s from '../../mpc/api/replacements.ts';
 import type { HostPair } from '../../mpc/replacement/plan.ts';
 import { checkMember } from '../../mpc/selection.ts';
+import { additionsOf, applyAdditions } from '../../node/new-hosts.ts';
 import type { Node } from '../../node/node.ts';
 import { endorsersOf } from '../../roster/endorsement.ts';
-import { resolvePreferring } from '../../roster/reference.ts';
+import { matchesMember, resolvePreferring } from '../../roster/reference.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
 import { tryApprove } from './roster-approvals.ts';
 
 const badHosts = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, { hint });
+
+/** A host that is not a member yet must be waiting for its admission, and be named by peer ID. */
+function resolveNewHost(node: Node, reference: string): PeerId {
+  const { roster, network, endorsements } = node;
+  const applicants = endorsements.applicants();
+  if (!matchesMember(network.names.list(), reference) && matchesMember(applicants, reference)) {
+    throw badHosts(
+      `${reference} has not been admitted yet, so its full peer ID is required`,
+      'copy the peer ID that `bzzz join` printed on the new host',
+    );
+  }
+  const peer = resolvePeer(node, reference);
+  const role = applicants.find(({ peerId }) => peerId === peer)?.role;
+  if (role !== undefined && role !== 'persistent') {
+    throw badHosts(
+      `${peer} was invited with role ${role}, and cannot replace a host`,
+      'join it with an invitation for a persistent host',
+    );
+  }
+  // An approved replacement can still be shown and denied after its new host has gone away.
+  const isKnown = role !== undefined || endorsements.isApproved({ kind: 'admit', peer });
+  checkMember('new host', peer, () => isKnown || roster.view.members.has(peer));
+  return peer;
+}
 
 /** @throws BAD_REQUEST, NOT_FOUND, NOT_A_MEMBER; CONFLICT for an ambiguous name. */
 function resolveHosts(node: Node, names: { old: string; new: string }): readonly HostPair[] {
@@ -35,7 +61,7 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
       `specify one new host for each old host, up to ${s.MAX_REPLACED_HOSTS}`,
     );
   }
-  const newPeers = news.map((name) => resolvePeer(node, name.trim()));
+  const newPeers = news.map((name) => resolveNewHost(node, name.trim()));
   const all = [...network.names.list(), ...network.names.removed()];
   // A new host often takes the name of the host that it replaces.
   const others = all.filter(({ peerId }) => !newPeers.includes(peerId));
@@ -48,7 +74,6 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
     throw badHosts('a host is specified twice', 'specify different old and new hosts');
   }
   for (const pair of hosts) {
-    checkMember('new host', pair.new, (peer) => roster.view.members.has(peer as PeerId));
     checkMember('host', pair.old, () => roster.view.statusOf(pair.old) !== 'stranger');
     if (pair.old === roster.self)
       throw badHosts('a host cannot replace itself', 'run the command on another host');
@@ -92,7 +117,12 @@ const planReplacement = operation({
   trust: { oneHost: 'ownState' },
   query: s.replacementHosts,
   response: s.replacement,
-  run: ({ node }, { query }) => node.party.replacements.review(resolveHosts(node, query)),
+  run: async ({ node }, { query, grant }) => {
+    const hosts = resolveHosts(node, query);
+    const view = await node.party.replacements.review(hosts);
+    const additions = grant === 'owner' ? additionsOf(node, hosts) : [];
+    return { ...view, ...(additions.length > 0 && { additions }) };
+  },
 });
 
 const startReplacement = operation({
@@ -107,6 +137,7 @@ const startReplacement = operation({
   run: async ({ node }, { body, caller }) => {
     const { replacements } = memberParty(node);
     const hosts = resolveHosts(node, body);
+    await applyAdditions(node, hosts, body.additions ?? []);
     if (node.roster.view.hardenedAt !== undefined) await approveRemovals(node, hosts);
     else for (const { old } of hosts) await node.roster.ensureRemoved(old);
     return replacements.approve(hosts, body.changes, { by: caller, reason: body.reason });
@@ -122,9 +153,12 @@ const approveReplacement = operation({
   audit: { action: 'replacement.approve', describe },
   body: s.approveReplacementRequest,
   response: s.replacement,
-  run: async ({ node }, { params: { id = '' }, body: { changes, reason }, caller, grant }) => {
+  run: async ({ node }, { params: { id = '' }, body, caller, grant }) => {
+    const { changes, additions = [], reason } = body;
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
+    if (additions.length > 0) checkScope('owner', grant, 'admitting or listing a new host');
+    await applyAdditions(node, hosts, additions);
     const { view, self } = node.roster;
     if (grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self))
       await approveRemovals(node, hosts);
@@ -145,7 +179,10 @@ const denyReplacement = operation({
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
     if (node.roster.view.hardenedAt !== undefined)
-      for (const { old } of hosts) await node.endorsements.withdraw(old);
+      for (const { old, new: added } of hosts) {
+        await node.endorsements.withdraw(old);
+        if (!node.roster.view.members.has(added)) await node.endorsements.withdraw(added);
+      }
     return replacements.deny(hosts, { by: caller, reason });
   },
 });

@@ -47,8 +47,23 @@ const hostsOf = ({ hosts }: ReplacementView): Hosts => ({
   new: hosts.map((pair) => pair.new).join(),
 });
 
-const needsApproval = ({ requested, keys }: ReplacementView): boolean =>
-  !requested || keys.some(({ answer }) => answer === 'waiting');
+const needsApproval = ({ requested, keys, additions }: ReplacementView): boolean =>
+  !requested || additions !== undefined || keys.some(({ answer }) => answer === 'waiting');
+
+/**
+ * Fetches the plan for review. With `--yes`, nobody checks a new host's recovery key, so the
+ * approval covers it only if the host was named by peer ID.
+ */
+async function fetchReview(
+  client: ControlClient,
+  hosts: Hosts,
+  { yes }: ReplaceOptions,
+): Promise<ReplacementView> {
+  const { additions = [], ...plan } = await fetchPlan(client, hosts);
+  const typed = hosts.new.split(',').map((name) => name.trim());
+  const covered = additions.filter(({ peerId }) => yes === undefined || typed.includes(peerId));
+  return { ...plan, ...(covered.length > 0 && { additions: covered }) };
+}
 
 /** @returns the exit code. */
 export async function replace(
@@ -57,7 +72,9 @@ export async function replace(
   options: ReplaceOptions,
 ): Promise<number> {
   if (options.deny && !options.dryRun) return deny(context, hosts, options.reason ?? '');
-  const plans = await askAll(context, await allHosts(context), (one) => fetchPlan(one, hosts));
+  const plans = await askAll(context, await allHosts(context), (one) =>
+    fetchReview(one, hosts, options),
+  );
   // An approval goes to only one host, because each approval counts toward a key's threshold.
   const { client, value: plan } = plans.find(({ value }) => needsApproval(value)) ?? plans[0];
   if (options.dryRun) {
@@ -164,7 +181,8 @@ async function approve(
     });
   }
   await requireName(context, yes, { text: '', subject: 'old host', names: [typed.old] });
-  const json = { changes: plan.keys.flatMap(({ changes }) => changes), reason };
+  const { keys, additions } = plan;
+  const json = { changes: keys.flatMap(({ changes }) => changes), additions, reason };
   const view = plan.requested
     ? await client.invoke('POST /v1/replacements/:id/approve', { params: { id: plan.id }, json })
     : await client.invoke('POST /v1/replacements', { json: { ...json, ...hostsOf(plan) } });

@@ -190,13 +190,33 @@ export interface ClusterRoutes {
   };
   'GET /v1/replacements': { result: Replacement[] };
   'POST /v1/replacements': {
-    body: { changes: string[]; reason?: string; old: string; new: string };
+    body: {
+      changes: string[];
+      additions?: {
+        peerId: string;
+        name?: string;
+        admit: boolean;
+        recoveryKey?: { recipient: string; passKey: string };
+      }[];
+      reason?: string;
+      old: string;
+      new: string;
+    };
     result: Replacement;
   };
   'GET /v1/replacements/plan': { query: { old: string; new: string }; result: Replacement };
   'POST /v1/replacements/{id}/approve': {
     path: { id: string };
-    body: { changes: string[]; reason?: string };
+    body: {
+      changes: string[];
+      additions?: {
+        peerId: string;
+        name?: string;
+        admit: boolean;
+        recoveryKey?: { recipient: string; passKey: string };
+      }[];
+      reason?: string;
+    };
     result: Replacement;
   };
   'POST /v1/replacements/{id}/deny': {

@@ -315,7 +315,17 @@ export type Replacement = {
     unconfirmedBy?: string[];
     losesHolder: boolean;
   }[];
-  preparations?: { peerId: string; command: 'recovery set' | 'recovery unlock' }[];
+  preparations?: {
+    peerId: string;
+    command: 'recovery set' | 'recovery unlock';
+    byApproval?: boolean;
+  }[];
+  additions?: {
+    peerId: string;
+    name?: string;
+    admit: boolean;
+    recoveryKey?: { recipient: string; passKey: string };
+  }[];
 };
 
 export type Role = 'persistent' | 'delegate' | 'temporary' | 'observer';

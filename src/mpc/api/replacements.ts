@@ -17,11 +17,27 @@ const hostList = text(128 * MAX_REPLACED_HOSTS).meta({
 
 export const replacementHosts = z.strictObject({ old: hostList, new: hostList });
 
+const addition = z.strictObject({
+  peerId,
+  name: text(256).exactOptional(),
+  admit: z.boolean().meta({ description: 'The new host is waiting for its admission' }),
+  recoveryKey: z
+    .strictObject({ recipient: text(256), passKey: text(256) })
+    .exactOptional()
+    .meta({ description: "The new host's line, which this host's recovery list lacks" }),
+});
+export type Addition = ViewOf<typeof addition>;
+
 export const approveReplacementRequest = z.strictObject({
   changes: z
     .array(z.string().regex(/^[0-9a-f]{64}$/))
     .max(MAX_REPLACEMENT_CHANGES)
     .meta({ description: 'The `changes` of all keys that the operator reviewed' }),
+  additions: z
+    .array(addition)
+    .max(MAX_REPLACED_HOSTS)
+    .optional()
+    .meta({ description: "The `additions` that the host's owner reviewed" }),
   reason: reasonSchema.default(''),
 });
 
@@ -54,6 +70,10 @@ export type ReplacementKeyView = ViewOf<typeof key>;
 const preparation = z.strictObject({
   peerId,
   command: z.enum(['recovery set', 'recovery unlock']),
+  byApproval: z
+    .boolean()
+    .exactOptional()
+    .meta({ description: "The owner's approval of the replacement makes the command unnecessary" }),
 });
 export type Preparation = ViewOf<typeof preparation>;
 
@@ -76,6 +96,9 @@ export const replacement = z.strictObject({
   keys: z.array(key),
   preparations: z.array(preparation).exactOptional().meta({
     description: 'Commands that must run on hosts before the protected keys can move',
+  }),
+  additions: z.array(addition).exactOptional().meta({
+    description: "In a plan for the host's owner: what an approval covers besides the keys",
   }),
 });
 export type ReplacementView = ViewOf<typeof replacement>;

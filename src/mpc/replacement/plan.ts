@@ -88,9 +88,13 @@ export function planKey(
   const holders = key.parties.map(({ peerId }) => peerId);
   if (holders.some(isOld) || added.length > 0) {
     const next = substitute([...holders, ...added]);
-    const unfit = next.find((peer) => members.get(peer)?.role !== 'persistent');
+    // Operators approve a new host's keys together with its admission.
+    const roleOf = (peer: PeerId): string | undefined =>
+      members.get(peer)?.role ??
+      (hosts.some((pair) => pair.new === peer) ? 'persistent' : undefined);
+    const unfit = next.find((peer) => roleOf(peer) !== 'persistent');
     if (unfit !== undefined) {
-      const role = members.get(unfit)?.role;
+      const role = roleOf(unfit);
       const reason =
         role === undefined
           ? `holder ${unfit} was also removed; replace both hosts in one command`

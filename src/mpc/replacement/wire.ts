@@ -4,11 +4,13 @@
  * host reports whether it can receive protected keys.
  * @module
  */
+
 import { z } from 'zod';
 import type { ChangeId } from '../../base/brands.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
+import { recoveryKeyText } from '../../roster/join-wire.ts';
 import { MAX_REPLACED_HOSTS, MAX_REPLACEMENT_CHANGES } from '../api/replacements.ts';
 import { callerSchema, reasonSchema } from '../sessions/approver.ts';
 
@@ -37,6 +39,8 @@ const protectionReport = wireObject({
   /** The hosts on the sender's recovery list. */
   listed: z.array(field.peerId).max(LIMITS.rosterMembers),
   isUnlocked: z.boolean(),
+  /** The sender's own line of that list. */
+  recoveryKey: recoveryKeyText.exactOptional(),
 });
 export type ProtectionReport = z.infer<typeof protectionReport>;
 

@@ -10,7 +10,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
 import type { Invitation } from '../../roster/invitation.ts';
 import { acceptJoinResponse, type MembershipRequests } from '../../roster/join.ts';
-import { encodeJoin } from '../../roster/join-wire.ts';
+import { encodeJoin, type RecoveryKeyText } from '../../roster/join-wire.ts';
 import { runExchange } from '../../roster/run-exchange.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { firstTicketIndex } from '../../roster/tickets.ts';
@@ -96,6 +96,7 @@ export function joinPort(
   invitation: Invitation,
   signer: Signer,
   name?: string,
+  recovery?: RecoveryKeyText,
 ): JoinPort {
   if (invitation.genesis.clusterId !== roster.view.clusterId) {
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for a different cluster');
@@ -116,6 +117,7 @@ export function joinPort(
       encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
         have: roster.view.epoch,
         hardened: invitation.hardened,
+        recovery,
         ...(name === undefined ? {} : { name }),
       }),
     accept: (response) => acceptJoinResponse(roster, response),

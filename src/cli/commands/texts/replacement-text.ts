@@ -4,17 +4,30 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { ReplacementKeyView, ReplacementView } from '../../../mpc/api/replacements.ts';
-import { isUnderway, replaceCommand } from '../../../mpc/replacement/underway.ts';
+import type {
+  Addition,
+  ReplacementKeyView,
+  ReplacementView,
+} from '../../../mpc/api/replacements.ts';
+import {
+  isUnderway,
+  preparationCommand,
+  replaceCommand,
+  replaceCommandWithIds,
+} from '../../../mpc/replacement/underway.ts';
 import { type Named, shortNameOf } from '../../../roster/reference.ts';
 import { type NameLookup, nameWithId, replaceIds } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 
 const NAMES_WIDTH = 76;
 
-/** {@link replaceCommand} with the names of the known hosts. */
-export const commandText = (view: ReplacementView, known: readonly Named[]): string =>
-  replaceCommand(view, (peerId) => shortNameOf(known, peerId));
+/** The command with which other operators approve. It needs the owner if it adds the new host. */
+export function commandText(view: ReplacementView, known: readonly Named[]): string {
+  const nameOf = (peerId: string): string => shortNameOf(known, peerId);
+  return !view.requested || view.preparations?.some(({ byApproval }) => byApproval)
+    ? `sudo ${replaceCommandWithIds(view, nameOf)}`
+    : replaceCommand(view, nameOf);
+}
 
 /** Lists the names of the keys under the heading that `headingOf` gives each of them. */
 function groups(
@@ -71,17 +84,29 @@ const decisionsText = ({ decisions }: ReplacementView, nameOf: NameLookup): stri
     })
     .join('');
 
-const PREPARATIONS = [
-  ['recovery set', "FILE, with the new host's line from `bzzz recovery keygen` in the file"],
-  ['recovery unlock', '-i FILE'],
-] as const;
-
-function preparationsText({ preparations = [] }: ReplacementView, nameOf: NameLookup): string {
-  const lines = PREPARATIONS.flatMap(([command, rest]) => {
-    const hosts = preparations.flatMap((one) => (one.command === command ? one.peerId : []));
-    return hosts.length === 0 ? [] : `  on ${hostList(hosts, nameOf)}: bzzz ${command} ${rest}\n`;
-  });
+/** Omits the commands that the approval itself makes unnecessary. */
+function preparationsText(view: ReplacementView, nameOf: NameLookup): string {
+  const needed = (view.preparations ?? []).filter(({ byApproval }) => !byApproval);
+  const lines = [...Map.groupBy(needed, (one) => preparationCommand(one, view, nameOf))].map(
+    ([command, all]) =>
+      `  on ${hostList(
+        all.map(({ peerId }) => peerId),
+        nameOf,
+      )}: ${command}\n`,
+  );
+  if (needed.some(({ command }) => command === 'recovery set'))
+    lines.push("LIST is the recovery list with the new host's line from `bzzz recovery keygen`.\n");
   return lines.length === 0 ? '' : `Protected keys will move once you have run\n${lines.join('')}`;
+}
+
+function additionText({ peerId, name, admit, recoveryKey }: Addition, nameOf: NameLookup): string {
+  const host = visible(name ?? nameOf(peerId));
+  const admission = `${host} will be admitted. Check that \`bzzz join\` printed its peer ID on the new host.\n`;
+  const line =
+    recoveryKey &&
+    "This line will be added to this host's recovery list. Check that `bzzz recovery keygen` printed it:\n" +
+      `  ${host} ${visible(recoveryKey.recipient)} ${visible(recoveryKey.passKey)}\n`;
+  return (admit ? admission : '') + (line ?? '');
 }
 
 /** The list that an operator reviews. */
@@ -95,6 +120,7 @@ export function planText(view: ReplacementView, nameOf: NameLookup): string {
   );
   return (
     pairs.join('') +
+    (view.additions ?? []).map((one) => additionText(one, nameOf)).join('') +
     (list || 'No keys need to be moved.\n') +
     preparationsText(view, nameOf) +
     decisionsText(view, nameOf)
