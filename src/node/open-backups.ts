@@ -5,6 +5,7 @@
 import { statfs } from 'node:fs/promises';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
+import { readRestorable } from '../backup/snapshot/read.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
 import { SnapshotMaker } from '../backup/snapshot/write.ts';
@@ -68,6 +69,7 @@ export async function openBackups(
   });
   const defaultDir = files.paths.snapshots;
   const snapshotSchedule = new SnapshotSchedule({
+    restorable: readRestorable,
     ...snapshotTriggers({ roster, keyring, party, authorities, settings, defaultDir }),
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,

@@ -87,7 +87,7 @@ export const hostName = ({ members, formerMembers }: RosterView, peer: PeerId): 
 const LISTED_NAMES = 5;
 const LISTED_FINDINGS = 50;
 
-const someOf = (names: readonly string[]): string =>
+export const someOf = (names: readonly string[]): string =>
   names.length > LISTED_NAMES ? truncatedList(names, LISTED_NAMES) : joinNames(names);
 
 /** Groups keys or hosts by what is wrong with them. One offline host affects thousands of keys. */

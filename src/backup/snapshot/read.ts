@@ -32,10 +32,12 @@ import {
   ArchiveReader,
   damagedSnapshot,
   type Entry,
+  type Head,
   isCaEntry,
   isStoredFile,
   type Manifest,
 } from './format.ts';
+import { NOTHING_RESTORABLE, type Restorable, restorableOf } from './restorable.ts';
 
 export interface SnapshotContents {
   readonly file: string;
@@ -121,7 +123,37 @@ export async function readSnapshot(
   }
   const manifest = await reader.manifest();
   await verifying(() => files.finish(manifest.files));
-  return await verifying(() => parse(file, manifest, entries, options));
+  const { completeness, ...contents } = await verifying(() => parse(manifest, entries, options));
+  return { ...contents, file, manifest: { ...manifest, ...completeness.finish(manifest.files) } };
+}
+
+/**
+ * Reads only the roster, keys and host seals, which precede the stored files. The archive's
+ * signature is not checked, so the result is only fit to decide whether a file is worth keeping.
+ * @throws file system errors.
+ */
+export async function readRestorable(path: string, signal?: AbortSignal): Promise<Restorable> {
+  await using reader = new ArchiveReader(fileSource(path)(), path);
+  try {
+    const entries = new BufferedEntries();
+    for await (const entry of reader.entries()) {
+      if (isStoredFile(entry) || isCaEntry(entry)) break;
+      entries.add(entry);
+    }
+    const head = await reader.head();
+    const { keys, hostSeals, chain, nameOf } = await parse(head, entries, signal ? { signal } : {});
+    return restorableOf(
+      keys.values(),
+      new Map([...hostSeals.keys()].map((host) => [host, nameOf(host)])),
+      (host) =>
+        chain.view.members.get(host)?.role === 'persistent' &&
+        hostSeals.get(host)?.state !== 'disputed',
+    );
+  } catch (thrown) {
+    signal?.throwIfAborted();
+    if (thrown instanceof BzzzError) return NOTHING_RESTORABLE;
+    throw thrown;
+  }
 }
 
 async function* watched(
@@ -182,17 +214,16 @@ class BufferedEntries {
 }
 
 async function parse(
-  file: string,
-  manifest: Manifest,
+  head: Head,
   entries: BufferedEntries,
   { signal }: ReadOptions,
-): Promise<SnapshotContents> {
+): Promise<Omit<SnapshotContents, 'file' | 'manifest'> & { completeness: Completeness }> {
   const rowsOf = (table: string): KeyValueRow[] =>
     entries.takeNumbered(`${table}/`).map((row) => decode(table, rowSchema, row, row.length));
   const rows = { roster: rowsOf('roster'), network: rowsOf('network') };
   const { chain } = await loadRoster(scratchStore(new Map(rows.roster)), {});
   const { genesis, view } = chain;
-  const { clusterId, clusterName, savedBy } = manifest;
+  const { clusterId, clusterName, savedBy } = head;
   const isSameCluster = genesis.clusterId === clusterId && genesis.name === clusterName;
   ensure(isSameCluster, 'its roster belongs to another cluster');
   ensure(
@@ -204,7 +235,7 @@ async function parse(
   const keys = new Map<KeyId, SnapshotKey>();
   for (const name of entries.names(/^keys\/\w+\/state\.cbor$/)) {
     await setImmediate(undefined, { signal });
-    const key = takeKey(entries, name, manifest);
+    const key = takeKey(entries, name, head);
     keys.set(key.entry.key.keyId, key);
     completeness.addKey(key);
   }
@@ -219,8 +250,7 @@ async function parse(
   const [unexpected] = entries.names(/^/);
   ensure(unexpected === undefined, `unexpected entry ${unexpected}`);
   return {
-    file,
-    manifest: { ...manifest, ...completeness.finish(manifest.files) },
+    completeness,
     genesis,
     chain,
     rows,
@@ -231,7 +261,7 @@ async function parse(
   };
 }
 
-function takeKey(entries: BufferedEntries, name: string, { clusterId }: Manifest): SnapshotKey {
+function takeKey(entries: BufferedEntries, name: string, { clusterId }: Head): SnapshotKey {
   const deps = { clusterId };
   const entry = readState(entries.take(name), deps);
   const folder = `keys/${entry.key.keyId}/`;

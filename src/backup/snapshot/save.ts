@@ -6,17 +6,21 @@
 
 import { realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { BzzzError, systemCode } from '../../base/errors.ts';
-import { syncDir } from '../../system/atomic-write.ts';
+import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { syncDir, writeAtomically } from '../../system/atomic-write.ts';
 import { renameWithoutReplacing } from '../../system/rename-without-replacing.ts';
 import { type FileOptions, isWrittenDirectly, UserFile } from '../../system/user-file.ts';
 import { DISK_FULL_CODES, fileSource } from '../file-io.ts';
 import { ArchiveReader, type Head, type Manifest } from './format.ts';
+import { readRestorable } from './read.ts';
+import { lostByReplacing } from './restorable.ts';
 
 export interface SavedSnapshot extends Manifest {
   readonly file: string;
   readonly bytes: number;
   readonly isComplete: boolean;
+  /** The copy of the replaced file, if it can restore something that the new snapshot cannot. */
+  readonly earlier?: { readonly file: string; readonly reasons: readonly string[] } | undefined;
 }
 
 export interface StoreOptions extends Pick<FileOptions, 'onExit' | 'onWait' | 'signal'> {
@@ -66,6 +70,7 @@ export async function* limitSize(
 
 /**
  * Replaces `path` atomically. An incomplete snapshot is stored under a new name beside it instead.
+ * A file that can restore more than the new snapshot is first copied to a new name.
  * @throws CONFLICT if `path` exists and is not a snapshot of the cluster; DISK_FAILED; any error of
  * `parts`. No file has changed then.
  */
@@ -79,30 +84,50 @@ export async function storeSnapshot(
     await using file = await UserFile.lock(path, { ...options, secret: true, force: true });
     let saved: SavedSnapshot | undefined;
     let name = path;
+    let earlier: SavedSnapshot['earlier'];
     await file.write(
       async (write) => {
         saved = await copySnapshot(path, parts, write);
       },
       async (temporary) => {
         if (saved?.isComplete !== true) {
-          name = await keepIncomplete(temporary, await realpath(path).catch(() => path));
+          // An earlier incomplete snapshot may have what this one lacks, so it is not replaced either.
+          const target = await realpath(path).catch(() => path);
+          name = await renameToUnused(temporary, `${target}.incomplete`);
           return false;
         }
         // Check again, because the file may have appeared during the transfer.
-        await checkReplaceable(path, clusterId);
+        if (await checkReplaceable(path, clusterId)) earlier = await keepIfBetter(path, temporary);
         return true;
       },
     );
-    return { ...(saved as SavedSnapshot), file: name };
+    return { ...(saved as SavedSnapshot), file: name, earlier };
   } catch (thrown) {
     throw writeError(thrown, path);
   }
 }
 
-/** An earlier incomplete snapshot may have what this one lacks, so it is not replaced either. */
-async function keepIncomplete(temporary: string, path: string): Promise<string> {
+/** It copies the file, because a hard link would change too if `path` is overwritten in place. */
+async function keepIfBetter(path: string, newer: string): Promise<SavedSnapshot['earlier']> {
+  const reasons = lostByReplacing(await readRestorable(path), await readRestorable(newer));
+  if (reasons.length === 0) return undefined;
+  let file = `${await realpath(path)}.earlier`;
+  await writeAtomically(file, fileSource(path)(), async (temporary) => {
+    file = await renameToUnused(temporary, file);
+  }).catch((cause: unknown) => {
+    throw new BzzzError('DISK_FAILED', `cannot copy the earlier snapshot ${path} to ${file}`, {
+      why: `${reasons.join('; ')}; so it was not replaced (${errorText(cause)})`,
+      hint: 'save the new snapshot under another name',
+      cause,
+    });
+  });
+  return { file, reasons };
+}
+
+/** Renames a file to `path`, or else to `path-2`, `path-3` and so on. */
+async function renameToUnused(temporary: string, path: string): Promise<string> {
   for (let n = 1; ; n++) {
-    const name = `${path}.incomplete${n === 1 ? '' : `-${n}`}`;
+    const name = n === 1 ? path : `${path}-${n}`;
     try {
       await renameWithoutReplacing(temporary, name);
       // Some file systems cannot fsync a directory. The file itself is already synced.
@@ -114,11 +139,12 @@ async function keepIncomplete(temporary: string, path: string): Promise<string> 
   }
 }
 
-async function checkReplaceable(path: string, clusterId: string | null): Promise<void> {
+/** @returns whether the file exists. */
+async function checkReplaceable(path: string, clusterId: string | null): Promise<boolean> {
   const found = await stat(path).catch((thrown: unknown) => {
     if (systemCode(thrown) !== 'ENOENT') throw thrown;
   });
-  if (found === undefined) return;
+  if (found === undefined) return false;
   const refuse = (why: string): BzzzError =>
     new BzzzError('CONFLICT', `refusing to overwrite ${path}`, {
       why,
@@ -127,7 +153,7 @@ async function checkReplaceable(path: string, clusterId: string | null): Promise
   if (await isWrittenDirectly(path)) throw refuse('it is not a regular file');
   const head = await peekSnapshot(path);
   if (head === undefined) throw refuse('it is not a snapshot that this version of bzzz can read');
-  if (head.clusterId === clusterId) return;
+  if (head.clusterId === clusterId) return true;
   throw refuse(`it is a snapshot of another cluster: ${head.clusterName} (${head.clusterId})`);
 }
 

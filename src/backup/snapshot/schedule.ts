@@ -15,7 +15,8 @@ import { NOTHING_LOST } from '../../base/hints.ts';
 import type { Cancel, Env, KeyValue } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
 import type { Advice } from '../../net/diagnostics/types.ts';
-import { pruneSnapshots } from './retention.ts';
+import { lostByReplacing, type Restorable } from './restorable.ts';
+import { type Comparison, pruneSnapshots } from './retention.ts';
 
 interface Fingerprint {
   /** A hash of everything whose change calls for a new snapshot. */
@@ -41,6 +42,7 @@ export interface ScheduleDeps extends Env {
     path: string,
     signal: AbortSignal,
   ) => Promise<{ readonly problems: readonly string[] }>;
+  readonly restorable: (path: string, signal: AbortSignal) => Promise<Restorable>;
 }
 
 const DAY_MS = 86_400_000;
@@ -72,6 +74,8 @@ export class SnapshotSchedule {
   readonly #deps: ScheduleDeps;
   readonly #task: Task;
   #subscriptions: readonly Cancel[] = [];
+  /** What each file can restore, by name. A file does not change, and reading it is expensive. */
+  readonly #restorable = new Map<string, Restorable>();
   #hasEvents = false;
   /** The time of the first event that no finished check has covered. */
   #dueSince: number | undefined;
@@ -141,7 +145,7 @@ export class SnapshotSchedule {
       const row = await this.#load();
       const leftMs = untilDue(row.last, dir, now, clock.wallMs());
       if (leftMs <= 0) await this.#save(dir, row, now, signal);
-      else if (this.failure) await this.#prune(dir, row, settings().snapshotKeep);
+      else if (this.failure) await this.#prune(dir, row, settings().snapshotKeep, signal);
       return this.#succeeded(leftMs > 0 ? Math.min(leftMs, CHECK_MS) : CHECK_MS);
     } catch (thrown) {
       if (signal.aborted) return 0;
@@ -171,15 +175,18 @@ export class SnapshotSchedule {
     const time = new Date(atMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
     const name = `${clusterName}-${time}-${toHex(random.bytes(4))}.snap`;
     // This frees the space of interrupted saves. The pruning after the save reports any error.
-    const earlier = await pruneSnapshots(dir, row.names, Number.POSITIVE_INFINITY).catch(
-      () => row.names,
-    );
+    const earlier = await pruneSnapshots(
+      dir,
+      row.names,
+      Number.POSITIVE_INFINITY,
+      this.#comparison(dir, signal),
+    ).catch(() => row.names);
     // Record the name first, so that the files of a crashed save are recognized.
     const names = [...earlier, name].slice(-MAX_NAMES);
     await this.#store({ ...row, names });
     const [problem] = (await save(join(dir, name), signal)).problems;
     if (problem !== undefined) {
-      await this.#prune(dir, { ...row, names }, Number.POSITIVE_INFINITY);
+      await this.#prune(dir, { ...row, names }, Number.POSITIVE_INFINITY, signal);
       throw new BzzzError('NOT_FOUND', `the snapshot is incomplete: ${problem}`, {
         hint: `bring all hosts online; for details, run \`bzzz snapshot verify ${join(dir, name)}.incomplete\``,
       });
@@ -187,11 +194,43 @@ export class SnapshotSchedule {
     const saved = { names, last: { atMs, dir, ...now } };
     await this.#store(saved);
     log.info({ file: join(dir, name) }, 'saved an automatic snapshot');
-    await this.#prune(dir, saved, settings().snapshotKeep);
+    await this.#prune(dir, saved, settings().snapshotKeep, signal);
   }
 
-  async #prune(dir: string, row: Row, keep: number): Promise<void> {
-    await this.#store({ ...row, names: await pruneSnapshots(dir, row.names, keep) });
+  async #prune(dir: string, row: Row, keep: number, signal: AbortSignal): Promise<void> {
+    const names = await pruneSnapshots(dir, row.names, keep, this.#comparison(dir, signal));
+    for (const name of this.#restorable.keys()) {
+      if (!names.includes(name)) this.#restorable.delete(name);
+    }
+    await this.#store({ ...row, names });
+  }
+
+  #comparison(dir: string, signal: AbortSignal): Comparison {
+    const { restorable, log } = this.#deps;
+    const read = async (name: string): Promise<Restorable> => {
+      const found = this.#restorable.get(name) ?? (await restorable(join(dir, name), signal));
+      this.#restorable.set(name, found);
+      return found;
+    };
+    return {
+      lost: async (earlier, later) => lostByReplacing(await read(earlier), await read(later)),
+      report(name, reasons, isKept) {
+        const fields = { file: join(dir, name), reason: reasons.join('; ') };
+        if (isKept) {
+          const hint = 'delete the file once you no longer need it; it may contain purged content';
+          log.warn(
+            { ...fields, hint },
+            'keeping an old snapshot that restores more than the newest',
+          );
+        } else {
+          const hint = 'if you need it, keep an off-site copy of the file';
+          log.warn(
+            { ...fields, hint },
+            'deleting an old snapshot that restores more than the newest',
+          );
+        }
+      },
+    };
   }
 
   #store(row: Row): Promise<void> {

@@ -103,15 +103,27 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
       onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
     });
   });
-  const { file, bytes, keys, digest, problems, isComplete } = stored;
+  const { file, bytes, keys, digest, problems, isComplete, earlier } = stored;
   const saved = { ...stored, warnings: [...stored.warnings] };
+  if (earlier !== undefined) {
+    saved.warnings.push(
+      `kept the earlier snapshot as ${earlier.file}: ${earlier.reasons.join('; ')}. Delete it once you no longer need that`,
+    );
+  }
   if (isComplete) {
     await client.invoke('POST /v1/snapshot/kept', { json: { digest } }).catch((thrown: unknown) => {
       saved.warnings.push(`the snapshot is saved, but was not recorded: ${errorText(thrown)}`);
     });
   }
   const text = fields([...manifestRows(saved), ['written to', `${file} (${sizeText(bytes)})`]]);
-  const result = { complete: isComplete, file, bytes, keys, ...manifestJson(saved) };
+  const result = {
+    complete: isComplete,
+    file,
+    bytes,
+    keys,
+    earlierFile: earlier?.file ?? null,
+    ...manifestJson(saved),
+  };
   if (path === '-') context.inform(text.trimEnd());
   else
     context.result(

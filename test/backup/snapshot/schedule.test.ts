@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
+import { NOTHING_RESTORABLE } from '../../../src/backup/snapshot/restorable.ts';
 import { limitSize } from '../../../src/backup/snapshot/save.ts';
 import { SnapshotSchedule } from '../../../src/backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../../../src/backup/snapshot/schedule-triggers.ts';
+import type { KeyId } from '../../../src/base/brands.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
@@ -21,6 +23,9 @@ class Host {
   readonly fingerprint = { state: '', uncovered: '' };
   outcome: 'complete' | 'incomplete' | 'crash' = 'complete';
   saves = 0;
+  /** How many holders of a key with threshold 2 each save can restore. The default is 2. */
+  holders: readonly number[] = [];
+  readonly warnings: string[] = [];
   /** When the schedule's only timer is due. */
   dueAt: number | undefined;
   wake = (): void => {};
@@ -46,7 +51,7 @@ class Host {
     this.schedule = new SnapshotSchedule({
       clock: { ...this.clock, after },
       random: systemRandom,
-      log: quietLogger,
+      log: { ...quietLogger, warn: (_fields, text) => void this.warnings.push(text) },
       kv: this.kv,
       clusterName: 'lab',
       settings: () => this.settings,
@@ -54,6 +59,11 @@ class Host {
       subscribe: (listener) => {
         this.wake = listener;
         return [];
+      },
+      restorable: async (path) => {
+        const holders = this.holders[Number(readFileSync(path, 'utf8')) - 1] ?? 2;
+        const keys = new Map([['ca' as KeyId, { name: 'ca', threshold: 2, holders }]]);
+        return { ...NOTHING_RESTORABLE, keys };
       },
       save: async (path) => {
         const suffix = { complete: '', incomplete: '.incomplete', crash: '.0a1b.part' };
@@ -95,6 +105,24 @@ async function started(): Promise<Host> {
   expect(await host.run(MINUTE)).toBe(1);
   return host;
 }
+
+it('keeps the last snapshot that more hosts can restore, until a newer one is as good', async () => {
+  const host = await started();
+  host.holders = [3, 3, 2, 2, 2, 3];
+  expect(await host.run(4 * 24 * HOUR)).toBe(5);
+  expect(host.files()).toEqual(['2', '4', '5']);
+  expect(host.warnings.at(-1)).toMatch(/^keeping an old snapshot/);
+  await host.run(24 * HOUR);
+  expect(host.files()).toEqual(['5', '6']);
+});
+
+it('keeps at most four better snapshots, and reports the one that it deletes', async () => {
+  const host = await started();
+  host.holders = [8, 7, 6, 5, 4, 3, 2];
+  expect(await host.run(6 * 24 * HOUR)).toBe(7);
+  expect(host.files()).toEqual(['2', '3', '4', '5', '6', '7']);
+  expect(host.warnings.at(-1)).toMatch(/^deleting an old snapshot/);
+});
 
 it('sets no timer until a directory is configured', async () => {
   const host = new Host();

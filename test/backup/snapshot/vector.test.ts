@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { verify } from 'node:crypto';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -17,7 +17,10 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { decodeHostState } from '../../../src/backup/host-state.ts';
 import { hostEntries } from '../../../src/backup/snapshot/contents.ts';
 import { ArchiveReader, ArchiveWriter, type Entry } from '../../../src/backup/snapshot/format.ts';
-import { openSnapshot } from '../../../src/backup/snapshot/read.ts';
+import { openSnapshot, readRestorable } from '../../../src/backup/snapshot/read.ts';
+import { lostByReplacing } from '../../../src/backup/snapshot/restorable.ts';
+import { storeSnapshot } from '../../../src/backup/snapshot/save.ts';
+import type { PeerId } from '../../../src/base/brands.ts';
 import { createSigner } from '../../../src/base/envelope.ts';
 import { assert } from '../../../src/base/errors.ts';
 import { run } from '../../../src/cli/run.ts';
@@ -93,6 +96,51 @@ describe('the stored snapshot', () => {
     ).toBe(true);
     writeFileSync(at('copy.snap'), signed(without(/^network/)));
     await expect(all(copy.files())).rejects.toThrow('was replaced');
+  });
+});
+
+describe('replacing a snapshot', () => {
+  const lacksKey = signed(without(new RegExp(`^keys/${keyOf('release').keyId}`)));
+  const store = (name: string, bytes: Buffer) =>
+    storeSnapshot(at(name), Readable.from([bytes]), head);
+
+  it('keeps each earlier file that restores more, even if it is overwritten in place', async () => {
+    await store('nightly.snap', original);
+    linkSync(at('nightly.snap'), at('hard-link.snap'));
+    for (const name of ['nightly.snap.earlier', 'nightly.snap.earlier-2']) {
+      expect((await store('nightly.snap', original)).earlier).toBeUndefined();
+      expect(await store('nightly.snap', lacksKey)).toMatchObject({
+        isComplete: true,
+        file: at('nightly.snap'),
+        earlier: { file: at(name), reasons: ['it restores key release, and the new one cannot'] },
+      });
+      expect(readFileSync(at(name)).equals(original)).toBe(true);
+      expect(readFileSync(at('nightly.snap')).equals(lacksKey)).toBe(true);
+    }
+  });
+
+  it('does not keep a file whose keys are damaged', async () => {
+    writeFileSync(at('cut.snap'), original.subarray(0, 2_048));
+    expect((await store('cut.snap', lacksKey)).earlier).toBeUndefined();
+  });
+
+  it('counts spare holders and host seals, but not retirements or other holders', async () => {
+    const both = await readRestorable(at('lab.snap'));
+    const { keyId } = keyOf('release');
+    expect(both.keys.get(keyId)).toEqual({ name: 'release', threshold: 2, holders: 2 });
+    const withQuorum = (threshold: number, holders: number) => ({
+      ...both,
+      keys: new Map([[keyId, { name: 'release', threshold, holders }]]),
+    });
+    const hosts = new Map([...both.hosts, ['third' as PeerId, 'office']]);
+    expect(lostByReplacing({ ...withQuorum(2, 3), hosts }, both)).toEqual([
+      'it restores key release with any 2 of 3 recovery keys, and the new one needs 2 of 2',
+      'it has the host seal of office, which the new one lacks',
+    ]);
+    expect(lostByReplacing(withQuorum(2, 3), withQuorum(3, 3))).toHaveLength(1);
+    expect(lostByReplacing(withQuorum(2, 3), withQuorum(3, 4))).toEqual([]);
+    const retired = { ...both, keys: new Map(), retired: new Set([keyId]) };
+    expect(lostByReplacing(withQuorum(2, 3), retired)).toEqual([]);
   });
 });
 
