@@ -38,6 +38,8 @@ export interface RestoreOptions {
   readonly nowMs: number;
   /** The passphrase file that will encrypt the shares on this host. Without it, a key file does. */
   readonly passphraseFile?: string | undefined;
+  /** Replaces both kinds of file, for a secret that must not reach the disk. */
+  readonly source?: KeySource;
   /** Whether to move existing files aside. */
   readonly force: boolean;
 }
@@ -67,10 +69,10 @@ export interface SavedHost extends Pick<InstallOptions, 'id'> {
 export function restoreHost(
   paths: DataDirPaths,
   { id, state, genesis, boot, fill }: SavedHost,
-  { random, nowMs, passphraseFile, force }: RestoreOptions,
+  { random, nowMs, passphraseFile, source: given, force }: RestoreOptions,
 ): Promise<string | undefined> {
   return installDataDir(paths, { id, force }, async (staged, { root }) => {
-    const source = keySource(staged, passphraseFile, random);
+    const source = given ?? keySource(staged, passphraseFile, random);
     await fill(root, source, staged);
     // This synced write also makes all earlier rows durable.
     await root.sub('node').put('boot', encode(bootAfterRestore(boot, nowMs)), { sync: true });

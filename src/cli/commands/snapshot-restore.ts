@@ -75,7 +75,7 @@ function resolveHosts(snapshot: Snapshot, names: readonly string[], self: PeerId
   return hosts;
 }
 
-async function readList(
+export async function readList(
   { io }: Context,
   snapshot: Snapshot,
   file: string,
@@ -114,13 +114,27 @@ async function prepare(
   const given = flags.recoveryList && (await readList(context, snapshot, flags.recoveryList));
   const list = given || readRecoveryList(state.recoveryList);
   if (!context.json) context.io.err.write(listText(snapshot, self, list));
+  return checkRestore({ snapshot, state, list, hosts }, keys, flags.recoveryList);
+}
+
+/**
+ * Decides how much of a host's seal to trust.
+ * @param listFile the source of `list`, unless it comes from the seal.
+ * @throws CONFLICT if the list may be forged.
+ */
+export function checkRestore(
+  { snapshot, state, list, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'list' | 'hosts'>,
+  keys: readonly RecoveryKey[],
+  listFile: string | undefined,
+): SnapshotRestore {
+  const self = state.peerId;
   const own = listedKey(list, self, keys);
   const doubt = doubtAbout(snapshot, state);
   const isInDoubt = doubt !== undefined;
-  if (own === undefined || (isInDoubt && !given)) {
+  if (own === undefined || (isInDoubt && !listFile)) {
     throw new BzzzError(
       'CONFLICT',
-      `cannot trust the recovery list in ${flags.recoveryList ?? file}`,
+      `cannot trust the recovery list in ${listFile ?? snapshot.file}`,
       {
         why:
           own && isInDoubt
@@ -150,7 +164,7 @@ function tlsKeyWarning(pem: Uint8Array): string {
   return `the TLS key with pin ${pin} may be forged; unless you recognize the digest or the pin, delete http.key in the data directory before you start the daemon, and give each API client a new token and certificate`;
 }
 
-function warningsOf({
+export function warningsOf({
   snapshot,
   state,
   access,
