@@ -282,3 +282,27 @@ it('does not let the serving host make itself a reader', async () => {
   expect(resolveUserReaders(roster, link.hosts, ['b'])).toEqual([b.address.peerId]);
   expect(() => resolveUserReaders(roster, link.hosts, ['self'])).toThrow('with a login');
 });
+
+describe("an administrator's change of a hardened cluster", () => {
+  /** Demotes the serving host `a`, which gives `lie` as its response to every request. */
+  async function demote(lie: object, honest: object) {
+    const { a, b, c, link, at, bzzz } = await setUp();
+    writeFileSync(at('f'), loginText({ ...link, hardened: true }), { mode: 0o600 });
+    a.serve = () => lie;
+    b.serve = c.serve = () => honest;
+    return bzzz('roster demote a --token-file ~/f');
+  }
+
+  it.each([
+    ['denies the hardening', { hardened: false, state: 'done', epoch: 9 }],
+    ['waits, with an epoch', { hardened: true, state: 'waiting', epoch: 9 }],
+  ])('is not reported as done by one host that %s', async (_, lie) => {
+    const { stdout, stderr } = await demote(lie, { state: 'waiting' });
+    expect([stdout, stderr]).toEqual(['', expect.stringContaining('have not confirmed')]);
+  });
+
+  it('has the epoch that two hosts report', async () => {
+    const lie = { hardened: true, state: 'done', epoch: 9 };
+    expect((await demote(lie, { state: 'done', epoch: 7 })).stdout).toMatch(/epoch\W+7/);
+  });
+});

@@ -30,14 +30,14 @@ async function approveOnAll(
     one.invoke('POST /v1/roster/approve', { json: { change, peer } }),
   );
   const results = responses.map(({ value }) => value);
-  const done = results.filter(({ state }) => state === 'done');
+  const epochs = results.flatMap(({ state, epoch }) => (state === 'done' ? (epoch ?? []) : []));
   // Of two hosts, the one that was removed may no longer respond.
   const need = clients.length > 2 ? 2 : results.length;
-  return (
-    (done.length >= need ? done[0] : results.find(({ state }) => state === 'waiting')) ?? {
-      state: 'waiting',
-    }
-  );
+  const epoch = epochs.find((one) => epochs.filter((other) => other === one).length >= need);
+  if (epoch !== undefined) return { state: 'done', epoch };
+  // Return no host's response as it is, because a waiting one could have an epoch too.
+  const pending = results.find((one) => one.pending)?.pending;
+  return { state: 'waiting', ...(pending && { pending }) };
 }
 
 /**
@@ -78,7 +78,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
       context.inform('      run `bzzz access link` to print the link with which users log in');
   } else if (pending)
     context.warn([
-      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
+      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host; if it keeps waiting, join with a new invitation from another host',
     ]);
   else
     context.warn([

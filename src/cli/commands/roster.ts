@@ -55,9 +55,14 @@ async function roster(context: Context): Promise<void> {
   if (!context.json) context.warn((document.pending ?? []).map(pendingLine));
 }
 
-/** Whether the command must go to several hosts. A host that lies about it only makes it fail. */
+/**
+ * Whether the command must go to several hosts. The link decides if it can, because a serving host
+ * that denied the hardening would get the request alone, and could report a change that it never made.
+ */
 const isAdministering = async (client: ControlClient): Promise<boolean> =>
-  client.login !== undefined && (await client.invoke('GET /v1/roster')).hardened === true;
+  client.login !== undefined &&
+  (client.login.link.hardened === true ||
+    (await client.invoke('GET /v1/roster')).hardened === true);
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
