@@ -9,6 +9,8 @@
  * | remove          | its operator has approved it, or its own rollback excludes the peer         |
  * | promote, demote | its operator has approved it, or it would plan that change as the leader    |
  * | a placeholder   | its own rollback has dropped that peer (exclusions.ts)                      |
+ *
+ * An admission also needs genuine trust anchors: see {@link hasGenuineAnchors}.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -17,7 +19,7 @@ import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { type Chain, hashAt } from './chain.ts';
 import type { Proposal } from './endorsement.ts';
-import type { Change } from './entry.ts';
+import { type Change, ENDORSEMENTS_NEEDED } from './entry.ts';
 import { blockedMembers } from './exclusions.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import { decideJoin } from './join-rules.ts';
@@ -85,6 +87,8 @@ export interface EndorserFacts {
   readonly wouldPlan: (change: Change) => boolean;
   /** Whether every member is known to support hardening. */
   readonly canHarden: () => boolean;
+  /** Whether the access list with this hash is this host's, or a predecessor of it. */
+  readonly hasAccessList: (hash: string) => boolean;
 }
 
 /** Whether the join request asks for exactly this admission, with a usable invitation. */
@@ -113,6 +117,28 @@ export function isRequested(
   }
 }
 
+/**
+ * Whether the new host will have this host's roster and users. A compromised inviter could otherwise
+ * make itself an administrator there, or give it a forged roster, and so control a second host.
+ *
+ * A former sole endorser can fork the roster after a checkpoint from that time. Such a checkpoint is
+ * accepted only for a day, so that the founder can still invite several hosts at once.
+ */
+function hasGenuineAnchors({ join, chain, nowMs, hasAccessList }: EndorserFacts): boolean {
+  // Only a modified host omits them, and it needs no deceiving.
+  if (join?.anchors === undefined) return true;
+  const { checkpoint, accessList } = join.anchors;
+  const known = hashAt(chain, checkpoint.epoch);
+  if (known === undefined || !equalBytes(known, checkpoint.head)) return false;
+  if (checkpoint.epoch < (chain.view.hardenedAt ?? 0)) return false;
+  const isForkable = chain.links.slice(checkpoint.epoch).some(({ entry: { body } }) => {
+    const { change, endorsements = [], time } = body;
+    const isLeaving = change.kind === 'remove' && change.reason === 'left';
+    return !isLeaving && endorsements.length < ENDORSEMENTS_NEEDED && nowMs - time > APPROVAL_MS;
+  });
+  return !isForkable && (accessList === undefined || hasAccessList(accessList));
+}
+
 const isPlaceholder = ({ change, invitationId }: Proposal): boolean =>
   change.kind === 'admit' &&
   change.role === 'observer' &&
@@ -134,7 +160,7 @@ export function mayEndorse(proposal: Proposal, facts: EndorserFacts): boolean {
       if (isPlaceholder(proposal))
         return chain.rollback?.dropped.some(({ peerId }) => peerId === change.peer) ?? false;
       const isInviter = join?.issuer === self && facts.tokenStatus !== undefined;
-      return (isInviter || isApproved) && isRequested(proposal, facts);
+      return (isInviter || isApproved) && isRequested(proposal, facts) && hasGenuineAnchors(facts);
     }
     case 'remove':
       // A host that leaves sends its endorsement with its request.

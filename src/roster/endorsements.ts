@@ -120,6 +120,8 @@ export interface EndorsementsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: KeyValue;
   /** Whether this host would make that change of voters if it were the leader. */
   readonly wouldPlan: (change: Change) => boolean;
+  /** Whether the access list with this hash is this host's, or a predecessor of it. */
+  readonly hasAccessList: (hash: string) => boolean;
   readonly wakeElection: () => void;
 }
 
@@ -370,7 +372,7 @@ export class Endorsements {
    * @throws BAD_MESSAGE; the errors of an invalid join request.
    */
   async #serve(request: Request): Promise<Uint8Array | undefined> {
-    const { roster, invitations, signer, clock, wouldPlan } = this.#deps;
+    const { roster, invitations, signer, clock, wouldPlan, hasAccessList } = this.#deps;
     const join = this.#joinOf(request);
     const tokenStatus =
       join?.issuer === roster.self ? await invitations.statusOf(join.token.id) : undefined;
@@ -391,6 +393,7 @@ export class Endorsements {
       tokenStatus,
       wouldPlan,
       canHarden,
+      hasAccessList,
     };
     const isEndorser = quorumFor(membership, request.change).endorsers.includes(self);
     return isEndorser && mayEndorse(request, facts)

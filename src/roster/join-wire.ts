@@ -7,7 +7,8 @@
  * | message  | fields                                            | signed by                     |
  * | -------- | ------------------------------------------------- | ----------------------------- |
  * | request  | {v, clusterId, sealed}, wrapping a join or leave  |                               |
- * | join     | {kind, token, proof, have, hardened?, recovery?}  | the requesting host           |
+ * | join     | {kind, token, proof, have, hardened?, recovery?,  | the requesting host           |
+ * |          | anchors?}                                         |                               |
  * | leave    | {kind, since, have, endorsement?}                 | the requesting host           |
  * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
  * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
@@ -26,6 +27,7 @@ import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError, type ErrorShape } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
+import type { Checkpoint } from './chain.ts';
 import { endorsementSchema } from './entry.ts';
 import { rosterField } from './fields.ts';
 import { assertMemberName } from './genesis.ts';
@@ -44,6 +46,13 @@ const bech32 = z.string().regex(/^[a-z0-9]{1,128}$/);
 export const recoveryKeyText = wireObject({ recipient: bech32, passKey: bech32 });
 export type RecoveryKeyText = z.infer<typeof recoveryKeyText>;
 
+/** Trust anchors: what a new host takes from its inviter, and cannot verify itself. */
+export interface Anchors {
+  readonly checkpoint: Checkpoint;
+  /** The hash of its first access list. */
+  readonly accessList?: string;
+}
+
 /** A join request whose signatures are verified. A voter has yet to decide on it. */
 export interface JoinRequest extends OpenedToken {
   readonly kind: 'join';
@@ -58,6 +67,8 @@ export interface JoinRequest extends OpenedToken {
   readonly hardened?: boolean;
   /** The peer's line of the recovery list, for an owner who approves a host replacement. */
   readonly recovery?: RecoveryKeyText;
+  /** Sent only to a hardened cluster, whose endorsers check them. */
+  readonly anchors?: Anchors;
 }
 
 /** A member's request to be removed. */
@@ -97,6 +108,10 @@ const requestSchema = z.discriminatedUnion('kind', [
     have: field.epoch,
     hardened: z.boolean().exactOptional(),
     recovery: recoveryKeyText.exactOptional(),
+    anchors: wireObject({
+      checkpoint: wireObject({ epoch: field.epoch, head: rosterField.hash }),
+      accessList: field.hash().exactOptional(),
+    }).exactOptional(),
   }),
   wireObject({
     kind: z.literal('leave'),
@@ -142,10 +157,11 @@ export function encodeJoin(
     readonly have: Epoch;
     readonly hardened?: boolean | undefined;
     readonly recovery?: RecoveryKeyText | undefined;
+    readonly anchors?: Anchors;
   },
 ): Uint8Array {
   const { clusterId } = token;
-  const { have, name, hardened, recovery } = options;
+  const { have, name, hardened, recovery, anchors } = options;
   assertMemberName(name);
   const proof = { v: 1, id: token.id, peer: signer.peerId };
   const signedProof = signerOfSecret(secret).seal(
@@ -159,6 +175,7 @@ export function encodeJoin(
     have,
     ...(hardened && { hardened }),
     ...(hardened && recovery && { recovery }),
+    ...(hardened && anchors && { anchors }),
   };
   return encodeRequest(clusterId, signer, join);
 }
@@ -213,9 +230,10 @@ function openJoin(
   if (!equalBytes(proof.id, opened.token.id))
     throw invalid('the proof is for a different invitation');
   if (proof.peer !== peer) throw invalid(`the proof is for ${proof.peer} but was sent by ${peer}`);
-  const { have, hardened = false, recovery } = join;
+  const { have, hardened = false, recovery, anchors } = join;
   const name = proof.name === undefined ? {} : { name: proof.name };
-  return { ...opened, kind: 'join', peer, have, hardened, ...name, ...(recovery && { recovery }) };
+  const optional = { ...name, ...(recovery && { recovery }), ...(anchors && { anchors }) };
+  return { ...opened, kind: 'join', peer, have, hardened, ...optional };
 }
 
 /** Errors are sanitized with {@link errorForWire}. */

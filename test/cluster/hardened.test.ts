@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { COMPAT_DIR } from '../../scripts/release/recordings.ts';
 import { parseLink } from '../../src/access/link.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
+import { encodeInvitation, parseInvitation } from '../../src/roster/invitation.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testArchive } from '../support/archive-checks.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -40,8 +41,9 @@ async function knock(
   cluster: Cluster,
   inviter: TestNode,
   env: NodeJS.ProcessEnv = {},
+  alter = (invitation: string) => invitation,
 ): Promise<TestNode> {
-  const { invitation } = await inviter.json<{ invitation: string }>(['invite']);
+  const invitation = alter((await inviter.json<{ invitation: string }>(['invite'])).invitation);
   const node = await cluster.create();
   node.peerId = (await node.json<{ peerId: string }>(['join', invitation])).peerId;
   if (env.CHANGE) node.program = join(import.meta.dirname, '../support/patched-daemon.ts');
@@ -125,6 +127,15 @@ describe('a cluster that is hardened from the start', () => {
     await users.admin.json(['roster', 'promote', 'n4']);
     await users.admin.json(['roster', 'demote', 'n4']);
     await hasVoters(b, 'n1,n2,n3');
+  });
+
+  it('does not admit an approved host whose invitation names another access list', async () => {
+    const node = await knock(cluster, m, {}, (text) =>
+      encodeInvitation({ ...parseInvitation(text), accessList: 'a'.repeat(64) }),
+    );
+    await hasWarning(node, `roster approve ${node.peerId}`);
+    expect(await a.json(['roster', 'approve', node.peerId])).toMatchObject({ state: 'waiting' });
+    await node.kill();
   });
 
   it('lets a compromised leader change no member and use no key', async () => {

@@ -8,7 +8,7 @@ import { admittedNames, endorsersOf, signEndorsement } from '../../src/roster/en
 import { APPROVAL_MS, mayEndorse } from '../../src/roster/endorsement-rules.ts';
 import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
-import { encodeJoin } from '../../src/roster/join-wire.ts';
+import { type Anchors, encodeJoin } from '../../src/roster/join-wire.ts';
 import { placeholderId } from '../../src/roster/membership.ts';
 import { pendingText } from '../../src/roster/pending-change.ts';
 import { RosterService } from '../../src/roster/service.ts';
@@ -33,6 +33,7 @@ import {
   remove,
 } from './support.ts';
 
+const LIST = 'a'.repeat(64);
 const HARDEN = { kind: 'harden' } as const;
 const ORDINARY = chainWith([
   admit(ben),
@@ -143,6 +144,7 @@ async function setUp(chain = HARDENED) {
       invitations: { statusOf: async () => (facts.revoked ? 'revoked' : 'issued') },
       tags: { supports: () => true, support: (peer) => (facts.old.includes(peer) ? 'no' : 'yes') },
       wouldPlan: () => facts.plans,
+      hasAccessList: (hash) => hash === LIST,
       wakeElection: () => void facts.wakes++,
     });
     await endorsements.start();
@@ -150,8 +152,9 @@ async function setUp(chain = HARDENED) {
   }
   const [a, b, c] = [await open(ada), await open(ben), await open(cyd)];
   /** Returns the arguments with which a leader proposes the admission of `who`. */
-  function joinOf(issuer: Signer, who: Signer) {
-    const { clusterId, epoch } = chain.view;
+  function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
+    const { clusterId, epoch, head } = chain.view;
+    const anchors = { checkpoint: { epoch, head }, accessList: LIST, ...given };
     const common = {
       clusterId,
       role: 'persistent',
@@ -163,7 +166,7 @@ async function setUp(chain = HARDENED) {
       secret: new Uint8Array(32),
       hosts: 1,
     });
-    const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true });
+    const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
     return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
   }
   return { a, b, c, clock, facts, handlers, open, joinOf, directOf };
@@ -245,6 +248,33 @@ describe('a host', () => {
     expect(b.roster.view.members.get(eve.peerId)?.name).toBe('shed');
   });
 
+  const checkpointOf = ({ view: { epoch, head } }: Chain) => ({ checkpoint: { epoch, head } });
+
+  it.each<[string, Partial<Anchors>]>([
+    ['another access list', { accessList: 'b'.repeat(64) }],
+    ['a forged roster', checkpointOf(append(ORDINARY, HARDEN, [ada, cyd]))],
+    ['a longer roster', checkpointOf(append(HARDENED, left(dov), [dov]))],
+    ['the roster before the hardening', checkpointOf(ORDINARY)],
+  ])('does not admit an approved host whose inviter gave it %s', async (_, anchors) => {
+    const { b, c, joinOf } = await setUp();
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(c.roster.propose(...joinOf(cyd, eve, anchors)));
+  });
+
+  it('accepts a checkpoint from the time of a sole endorser only for a day', async () => {
+    const alone = append(chainWith([]), HARDEN, [ada]);
+    const chain = append(alone, admit(ben), [ada]);
+    const { a, b, clock, joinOf } = await setUp(chain);
+    const skewTo = (ageMs: number) =>
+      clock.skew(chain.links.at(-1)!.entry.body.time + ageMs - clock.wallMs());
+    skewTo(APPROVAL_MS + 1);
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(a.roster.propose(...joinOf(ada, eve, checkpointOf(alone))));
+    skewTo(APPROVAL_MS);
+    await a.roster.propose(...joinOf(ada, eve, checkpointOf(alone)));
+    expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
+  });
+
   it('endorses the use of its own invitation, unless it is revoked', async () => {
     const { c, facts, joinOf } = await setUp();
     await c.endorsements.approve({ kind: 'admit', peer: eve.peerId });
@@ -289,6 +319,7 @@ describe('a host', () => {
       approvals: [],
       wouldPlan: () => false,
       canHarden: () => false,
+      hasAccessList: () => false,
     };
     const endorses = (who: Signer) =>
       mayEndorse(

@@ -278,7 +278,7 @@ function isVouchedFor(state: Replica): boolean {
   );
 }
 
-const isInChain = (state: Replica, { hash }: SignedList): boolean =>
+export const isInChain = (state: Replica, { hash }: { readonly hash: string }): boolean =>
   state.log.slice(chainStart(state)).some((entry) => entry.hash === hash);
 
 function submit(state: Replica, list: SignedList): Step {

@@ -118,6 +118,11 @@ export function joinPort(
         have: roster.view.epoch,
         hardened: invitation.hardened,
         recovery,
+        anchors: {
+          // An earlier invitation's checkpoint can still be in effect.
+          checkpoint: roster.chain.checkpoint ?? invitation.checkpoint,
+          ...(invitation.accessList && { accessList: invitation.accessList }),
+        },
         ...(name === undefined ? {} : { name }),
       }),
     accept: (response) => acceptJoinResponse(roster, response),

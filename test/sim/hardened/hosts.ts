@@ -180,6 +180,7 @@ export class Hosts {
           join?.issuer !== host.id ? undefined : this.joins.includes(join) ? 'issued' : 'revoked',
         wouldPlan: (one) => this.#wouldPlan(host, one),
         canHarden: () => true,
+        hasAccessList: () => true,
       });
     if (!isWilling) return undefined;
     const endorsement = endorsementBy(host.id, request);
