@@ -23,6 +23,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Signer } from '../base/ports.ts';
 import { type Change, ENDORSEMENTS_NEEDED } from './entry.ts';
 import type { Membership } from './membership.ts';
+import { isPeerId } from './reference.ts';
 import type { Member } from './types.ts';
 
 /** The part of an entry that an endorsement covers. */
@@ -47,7 +48,8 @@ export const endorsersOf = ({ members }: Pick<Roster, 'members'>): readonly Peer
     .map(({ peerId }) => peerId);
 
 /**
- * Names each member as it was admitted. Of two namesakes, the later goes by its peer ID.
+ * Names each member as it was admitted. Of two namesakes, the later goes by its peer ID, and so does
+ * a host whose name looks like one.
  * @param members in the order of their admission.
  */
 export function admittedNames(
@@ -55,7 +57,7 @@ export function admittedNames(
 ): { peerId: PeerId; name: string }[] {
   const taken = new Set<string>();
   return [...members].map(({ peerId, name = peerId }) => {
-    const isFree = !taken.has(name);
+    const isFree = !taken.has(name) && !isPeerId(name);
     taken.add(name);
     return { peerId, name: isFree ? name : peerId };
   });

@@ -100,6 +100,8 @@ it('names the later of two namesakes by its peer ID, until the earlier is remove
     fay.peerId,
     'shed',
   ]);
+  const [impostor] = admittedNames([{ peerId: fay.peerId, name: ada.peerId }]);
+  expect(impostor?.name).toBe(fay.peerId);
 });
 
 async function setUp(chain = HARDENED) {
