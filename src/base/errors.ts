@@ -46,11 +46,11 @@ export const ERRORS = {
   ]),
   STORE_MISSING: kind(1, 500, [
     'part of the data directory is missing',
-    'put the missing directory back, or run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`',
+    'put the missing directory back, or run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
   ]),
   STORE_CORRUPT: kind(1, 500, [
     'files in the data directory are corrupt or truncated',
-    'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`',
+    'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
   ]),
   SCHEMA_TOO_NEW: kind(1, 500, [
     'the data was written by a newer version of bzzz',

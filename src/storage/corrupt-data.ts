@@ -10,5 +10,5 @@ export const corruptData = (what: string, cause: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${what} is corrupt or truncated`, {
     why: `cannot decode a file in the data directory: ${errorText(cause)}`,
     cause,
-    hint: 'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force` to restore a backup',
+    hint: 'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY` to restore a backup',
   });

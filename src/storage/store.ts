@@ -141,7 +141,7 @@ export async function openStore(
 
 /** `restore --force` moves the existing files aside without deleting them. */
 const RESTORE =
-  'run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force` to restore a backup';
+  'run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY` to restore a backup';
 
 function missing(path: string, state: StoreState): BzzzError {
   const message =

@@ -76,6 +76,15 @@ it('restores a damaged share of a key without a spare holder from its seal', asy
   expect(signed).toMatchObject({ signers: expect.arrayContaining([attic.peerId]) });
 });
 
+it('takes the share in a snapshot from a piped key, without consenting to a recovery', async () => {
+  for (const node of [cellar, office])
+    await node.json(['recovery', 'unlock', '-i', '-'], readFileSync(file(`${node.name}.key`)));
+  const filled = { 'attic,cellar': 'n1,n2,n3', attic: 'n1' };
+  const printed = await type(attic, steps('recovery:key-from-snapshot', filled));
+  expect(printed).toMatch(/would be recovered/);
+  expect(printed).not.toContain('has no share');
+});
+
 it('deletes the list only after confirmation, and returns to the previous data format', async () => {
   expect((await office.cli(['recovery', 'clear'])).code).toBe(2);
   const { cluster: name } = await office.get<{ cluster: string }>('/v1/roster');

@@ -23,6 +23,7 @@ export function commandsIn(text: string): readonly string[] {
 /** Patterns for commands that wrap another command, including their own arguments. */
 const WRAPPERS = [
   /^sudo (?:-u \S+ )?/,
+  /^ssh \w+ (?=sudo bzzz [a-z])/,
   /^env (?:\w+=\S* )*/,
   /^docker compose exec (?:-\w+ )*\S+ /,
   /^kubectl exec (?:-\w+ )*\S+ -- /,

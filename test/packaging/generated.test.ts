@@ -54,7 +54,9 @@ it('every command has examples, and they all parse', async () => {
         err: quiet,
       });
       expect(example.startsWith(`bzzz ${pathOf(command)}`), example).toBe(true);
-      const typed = (example.match(/"[^"]*"|\S+/g) ?? []).map((word) => word.replaceAll('"', ''));
+      const typed = (example.replace(/ < \S+$/, '').match(/"[^"]*"|\S+/g) ?? []).map((word) =>
+        word.replaceAll('"', ''),
+      );
       const words = normalizeArgs(typed.slice(1), one);
       await expect(one.parseAsync([...words], { from: 'user' }), example).resolves.toBeDefined();
     }

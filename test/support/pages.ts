@@ -29,9 +29,10 @@ const PROMPT = /^\s*\w*\$ /;
 
 /**
  * Returns the commands in a block. If some lines have a prompt, the others are output and are
- * dropped.
+ * dropped. Tests run a command on its host, so `ssh HOST` before `sudo bzzz` is dropped too.
  */
-export function typedOf(text: string): string {
+export function typedOf(block: string): string {
+  const text = block.replaceAll(/\bssh \w+ (?=sudo bzzz )/g, '');
   const lines = text.split('\n');
   const prompted = lines.filter((line) => PROMPT.test(line));
   return prompted.length === 0

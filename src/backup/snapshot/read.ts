@@ -304,7 +304,11 @@ export function hostOfRecoveryKey(
 }
 
 export const wrongRecoveryKey = (keyFile: string, recipient: string, file: string): BzzzError =>
-  new BzzzError('NOT_DECRYPTABLE', `recovery key ${keyFile} does not open ${file}`, {
-    why: `no seal is encrypted to ${recipient}; the key or the file may be from another cluster`,
-    hint: "run `bzzz snapshot verify FILE` to see a snapshot's cluster and the recovery keys that it needs",
-  });
+  new BzzzError(
+    'NOT_DECRYPTABLE',
+    `recovery key ${keyFile === '-' ? 'on standard input' : keyFile} does not open ${file}`,
+    {
+      why: `no seal is encrypted to ${recipient}; the key or the file may be from another cluster`,
+      hint: "run `bzzz snapshot verify FILE` to see a snapshot's cluster and the recovery keys that it needs",
+    },
+  );

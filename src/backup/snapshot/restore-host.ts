@@ -32,7 +32,7 @@ export async function openHostSeal(
   const key = keys.find(({ recipient }) => recipient === sealed.recipient);
   if (key === undefined) {
     throw new BzzzError('NOT_DECRYPTABLE', `host ${nameOf(self)} has another recovery key`, {
-      hint: `add the key of ${sealed.recipient} with a second -i`,
+      hint: `add the key of ${sealed.recipient} to the input, as in \`cat NEW.key OLD.key | ssh HOST ...\``,
     });
   }
   const state = await openHostState(key, sealed.seal);

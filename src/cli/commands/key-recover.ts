@@ -18,6 +18,7 @@ import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, repeated } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 import { recoveryPlanText, recoveryResultText } from './texts/key-recovery.ts';
+import { PIPING_HELP } from './texts/recovery-key-help.ts';
 
 interface Options {
   readonly all?: boolean;
@@ -81,7 +82,7 @@ function checkUsage(
   }
   if (identity !== undefined && from === undefined) {
     throw new BzzzError('BAD_USAGE', '--identity requires --from', {
-      hint: 'specify the snapshot with --from FILE, or run `bzzz recovery unlock -i FILE` instead',
+      hint: 'specify the snapshot with --from FILE, or run `bzzz recovery unlock -i - < KEY` instead',
     });
   }
   if (passphraseFile !== undefined && from === undefined) {
@@ -300,7 +301,11 @@ export function addKeyRecover(key: Command, act: Act): void {
       "Also use this host's shares in a snapshot or backup (repeatable)",
       repeated,
     )
-    .option('-i, --identity <file>', "This host's recovery key, for a snapshot", repeated)
+    .option(
+      '-i, --identity <file>',
+      "This host's recovery key for a snapshot, or - for stdin",
+      repeated,
+    )
     .option('--passphrase-file <file>', 'Passphrase of all backups, or repeated for each', repeated)
     .option('--plan <hash>', 'Accept only this plan, including new rules or holders', commaList)
     .option('--dry-run', 'Show the plan without consenting to it')
@@ -313,5 +318,6 @@ export function addKeyRecover(key: Command, act: Act): void {
         "With --from, a host waits a minute (--timeout) for the other hosts' files, and keeps\n" +
         'the shares of its own file for an hour. A key that you stopped stays stopped.',
     )
+    .addHelpText('after', PIPING_HELP)
     .action(act<Options>((context, options, [name]) => recover(context, name, options)));
 }

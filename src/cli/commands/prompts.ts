@@ -42,7 +42,13 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
     ({ status, parties }) =>
       status !== 'retired' && parties.some((party) => party.peerId === peerId),
   );
-  if (held.length === 0) return 'The host holds no key shares.\n';
+  if (held.length === 0) {
+    // No host can tell what is on another's disk, least of all after a restore without it.
+    const old =
+      'If it was one before a restore, recovery or reshare that it missed, its disk still has\n' +
+      'those shares. Erase the disk, because a threshold of old shares reveals a key.\n';
+    return `The host is not a current holder of any key.\n${keys.length === 0 ? '' : old}`;
+  }
   const list = held.map(
     ({ name, threshold, parties }) => `${visible(name)} (${threshold} of ${parties.length})`,
   );

@@ -7,6 +7,7 @@
 import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { sourceName } from '../../base/secret-file-shell.ts';
 import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
 import { issuePass } from '../../mpc/protection/pass.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
@@ -16,7 +17,7 @@ import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
 import { systemRandom } from '../../system/system.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
-import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
+import { readIdentities } from '../terminal/recovery-key-file.ts';
 import { fields } from '../terminal/text.ts';
 
 interface Unlocking {
@@ -42,10 +43,17 @@ const LABELS: Readonly<Partial<Record<ShareState, string>>> = {
 };
 
 export async function unlock(context: Context, file: string): Promise<void> {
-  using key = await readRecoveryKeyFile(file, context.io.stdin);
+  using cleanup = new DisposableStack();
+  const [first, second] = await readIdentities(context, [file], cleanup, { isHost: true });
+  if (first === undefined || second !== undefined) {
+    throw new BzzzError('BAD_USAGE', `${sourceName(file)} has several recovery keys`, {
+      hint: 'give a host only its own recovery key',
+    });
+  }
+  const { key } = first;
   const client = await context.client({ waitForStart: true });
   const list = await client.invoke('GET /v1/recovery');
-  checkOwnKey(list, key, file);
+  checkOwnKey(list, key, sourceName(file));
   const [clusterId, host] = [list.clusterId as ClusterId, list.self as PeerId];
   const timeoutMs = context.sessionTimeouts().client;
   const issued = issuePass(key, { clusterId, host, nowMs: Date.now() }, systemRandom);

@@ -16,8 +16,13 @@ import { requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { repeated } from '../terminal/input.ts';
-import { createRecoveryKeyFile, prepareKeyDir } from '../terminal/recovery-key-file.ts';
+import {
+  createRecoveryKeyFile,
+  prepareKeyDir,
+  warnIfCreatedOnHost,
+} from '../terminal/recovery-key-file.ts';
 import { visible } from '../terminal/text.ts';
+import { PIPING_HELP } from './texts/recovery-key-help.ts';
 
 interface KeygenOptions {
   readonly out?: string;
@@ -84,6 +89,7 @@ async function keygen(
   const written = visible(joinNames(files.map(({ file }) => file)));
   const others = keys.length > 1 ? 'each other' : "the other hosts' recovery keys";
   context.inform(`keep ${written} offline, and apart from ${others}`);
+  await warnIfCreatedOnHost(context, written);
   if (outDir === undefined) return;
   context.inform(
     'next: copy the list to each host, and run `sudo bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` on the first; in an existing cluster, run `sudo bzzz recovery set LIST` on each',
@@ -198,8 +204,9 @@ export function addRecovery(program: Command, act: Act): void {
   recovery
     .command('unlock')
     .description("Restore this host's lost shares, and let it receive new shares for an hour")
-    .examples('bzzz recovery unlock -i attic.key')
+    .examples('bzzz recovery unlock -i - < attic.key')
     .requiredOption('-i, --identity <file>', "This host's recovery key, or - for stdin")
+    .addHelpText('after', PIPING_HELP)
     .action(
       act<{ identity: string }>(async (context, { identity }) =>
         (await import('./recovery-unlock.ts')).unlock(context, identity),

@@ -29,7 +29,7 @@ import { withByteProgress } from '../terminal/byte-progress.ts';
 import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
-import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
+import { readIdentities } from '../terminal/recovery-key-file.ts';
 import { readRecoveryListFile } from '../terminal/recovery-list-file.ts';
 import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
@@ -91,9 +91,8 @@ async function prepare(
   flags: RestoreFlags,
   resources: AsyncDisposableStack,
 ): Promise<SnapshotRestore> {
-  const keys: RecoveryKey[] = [];
-  for (const path of flags.identity)
-    keys.push(resources.use(await readRecoveryKeyFile(path, context.io.stdin)));
+  const identities = await readIdentities(context, flags.identity, resources, { isHost: true });
+  const keys = identities.map(({ key }) => key);
   const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) =>
     openSnapshot(
       file,
@@ -102,7 +101,7 @@ async function prepare(
     ),
   );
   const [self, ...others] = new Set(
-    keys.map(({ recipient }, i) => hostOfRecoveryKey(snapshot, recipient, flags.identity[i] ?? '')),
+    identities.map((one) => hostOfRecoveryKey(snapshot, one.key.recipient, one.file)),
   );
   if (self === undefined || others.length > 0) {
     throw new BzzzError('BAD_USAGE', 'the recovery keys belong to different hosts', {
@@ -176,6 +175,9 @@ export function warningsOf({
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
   return [
     ...snapshot.manifest.problems.map((problem) => `the snapshot is incomplete: ${problem}`),
+    hosts !== undefined &&
+      snapshot.manifest.files.versions > 0 &&
+      'content that was deleted or purged after the snapshot returns; repeat each `bzzz rm --purge`',
     proof === 'disputed' && 'the TLS key and the API tokens may be forged, and are not restored',
     proof === 'unproven' &&
       'no key share vouches for the recovery list, the TLS key and the API tokens of this host',
@@ -218,7 +220,7 @@ export async function runRestore(
     });
   }
   checkOneStdin([...flags.identity, flags.recoveryList]);
-  const { config, becomeOwner } = await restoreTarget(context, 'snapshot restore FILE -i KEY');
+  const { config, becomeOwner } = await restoreTarget(context, 'snapshot restore FILE -i - < KEY');
   await using resources = new AsyncDisposableStack();
   const restore = await prepare(context, file, flags, resources);
   becomeOwner();
@@ -285,7 +287,9 @@ export async function runRestore(
     () => text,
     () => [paths.dir],
   );
-  context.inform(
-    `next: ${hosts ? 'restore the other hosts with the same --hosts, ' : ''}start the daemon within an hour, and run \`bzzz resume\`; never run the original host again`,
+  if (context.json || context.quiet) return;
+  // With the key piped through ssh, there is no terminal.
+  context.io.err.write(
+    `next: ${hosts ? 'restore the other hosts with the same --hosts, ' : ''}start the daemon within an hour, and run \`bzzz resume\`; never run the original host again\n`,
   );
 }

@@ -18,10 +18,12 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { type Identity, openSeals, readIdentities } from '../offline/sealed-shares.ts';
+import { sourceName } from '../../base/secret-file-shell.ts';
+import { openSeals } from '../offline/sealed-shares.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
+import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 import { fields, table } from '../terminal/text.ts';
 import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
@@ -120,7 +122,7 @@ function reportText(
 ): string {
   const openedRows = opened.map(({ file, peerId, shares, hostSeal }) => {
     const what = `${counted(shares, 'share')}${hostSeal ? ' and the host seal' : ''}`;
-    return ['opened', `${what} of ${nameOf(peerId)}, with ${file}`] as const;
+    return ['opened', `${what} of ${nameOf(peerId)}, with ${sourceName(file)}`] as const;
   });
   const saved = listReport(accessLists.at(-1));
   const listText = (list: ListReport | null): string =>

@@ -8,6 +8,7 @@ import type { Command } from '../terminal/examples.ts';
 import { commaList, repeated } from '../terminal/input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
+import { PIPING_HELP } from './texts/recovery-key-help.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
@@ -26,7 +27,7 @@ export function addSnapshot(program: Command, act: Act): void {
   snapshot
     .command('verify')
     .description('Check a snapshot and list its contents; needs no daemon')
-    .examples('bzzz snapshot verify lab.snap', 'bzzz snapshot verify lab.snap -i attic.key')
+    .examples('bzzz snapshot verify lab.snap', 'bzzz snapshot verify lab.snap -i - < attic.key')
     .argument('<file>', 'Snapshot file, or - for stdin')
     .option(
       '-i, --identity <file>',
@@ -42,13 +43,13 @@ export function addSnapshot(program: Command, act: Act): void {
     .command('restore')
     .description('Restore the host that a recovery key belongs to (the daemon must be stopped)')
     .examples(
-      'bzzz snapshot restore lab.snap -i attic.key',
-      'bzzz snapshot restore lab.snap -i attic.key --hosts attic,cellar',
+      'bzzz snapshot restore lab.snap -i - < attic.key',
+      'bzzz snapshot restore lab.snap -i - --hosts attic,cellar --yes lab < attic.key',
     )
     .argument('<file>', 'Snapshot file')
     .requiredOption(
       '-i, --identity <file>',
-      "This host's recovery key (repeat for its older keys)",
+      "This host's recovery key, or - for stdin (repeat for older keys)",
       repeated,
     )
     .option(
@@ -58,7 +59,8 @@ export function addSnapshot(program: Command, act: Act): void {
     )
     .option('--recovery-list <file>', 'Use this recovery list instead of the one in the snapshot')
     .option('--force', "Move this host's existing data aside")
-    .option(...YES);
+    .option(...YES)
+    .addHelpText('after', PIPING_HELP);
   settingOptions(restore, ['keyPassphraseFile']).action(
     act<RestoreFlags>(async (context, flags, [file = '']) =>
       (await import('./snapshot-restore.ts')).runRestore(context, file, flags),

@@ -9,28 +9,8 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
-import type { Context } from '../terminal/context.ts';
-import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 
-/** A recovery key from the option `--identity`. */
-export interface Identity {
-  readonly file: string;
-  readonly key: RecoveryKey;
-}
-
-/** @param cleanup takes ownership of the keys. */
-export async function readIdentities(
-  { io }: Context,
-  files: readonly string[],
-  cleanup: DisposableStack,
-): Promise<readonly Identity[]> {
-  const identities: Identity[] = [];
-  for (const file of files) {
-    const key = cleanup.use(await readRecoveryKeyFile(file, io.stdin));
-    identities.push({ file, key });
-  }
-  return identities;
-}
+export { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 
 /** Returns the verified shares of one holder. Invalid seals are listed in `faults`. */
 export async function openSeals(

@@ -14,8 +14,9 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { sealIn, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Context } from '../terminal/context.ts';
+import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 import { checkBackupFile, openBackupFile, pairPassphrases } from './backup-files.ts';
-import { type Identity, openSeals, readIdentities } from './sealed-shares.ts';
+import { openSeals } from './sealed-shares.ts';
 import { checkSameCluster, ShareSet, type ShareSource } from './share-set.ts';
 
 export interface SourceOptions {
@@ -69,7 +70,9 @@ export async function readSources(
     });
   }
   using cleanup = new DisposableStack();
-  const identities = await readIdentities(context, identity, cleanup);
+  const identities = await readIdentities(context, identity, cleanup, {
+    isHost: selection.self !== undefined,
+  });
   const set = new ShareSet();
   try {
     const sealed: SealedFile[] = [];

@@ -1,5 +1,5 @@
 /**
- * Reads a passphrase from the terminal without echoing it.
+ * Reads a passphrase or another secret from the terminal without echoing it.
  * @module
  */
 import { createInterface } from 'node:readline';
@@ -14,18 +14,31 @@ import { visible } from './text.ts';
  * @throws BAD_USAGE without a terminal; INTERRUPTED on Ctrl-C or Ctrl-D.
  */
 export async function askPassphrase(context: Context, file: string): Promise<Uint8Array> {
+  const typed = await askSecret(context, `Passphrase for ${visible(file)}: `);
+  if (typed !== undefined) return utf8Bytes(typed);
+  throw new BzzzError('BAD_USAGE', `a passphrase is required for ${file}`, {
+    why: 'there is no terminal on which to ask for it',
+    hint: 'specify --passphrase-file FILE',
+  });
+}
+
+/**
+ * Returns the first line that `isAnswer` accepts, or undefined without a terminal. Later prompts can
+ * still use the terminal.
+ * @throws INTERRUPTED on Ctrl-C or Ctrl-D.
+ */
+export async function askSecret(
+  context: Context,
+  prompt: string,
+  isAnswer = (_line: string): boolean => true,
+): Promise<string | undefined> {
   const { stdin, err } = context.io;
-  if (!context.interactive || !(stdin instanceof Readable)) {
-    throw new BzzzError('BAD_USAGE', `a passphrase is required for ${file}`, {
-      why: 'there is no terminal on which to ask for it',
-      hint: 'specify --passphrase-file FILE',
-    });
-  }
+  if (!context.interactive || !(stdin instanceof Readable)) return undefined;
   // Without an output stream, readline edits the line but does not display it.
   const lines = createInterface({ input: stdin, terminal: true, historySize: 0 });
   try {
-    err.write(`Passphrase for ${visible(file)}: `);
-    for await (const line of lines) return utf8Bytes(line);
+    err.write(prompt);
+    for await (const line of lines) if (isAnswer(line)) return line;
     throw new BzzzError('INTERRUPTED', 'interrupted');
   } finally {
     lines.close();

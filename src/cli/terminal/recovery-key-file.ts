@@ -1,42 +1,113 @@
 /**
  * Reads and creates recovery key files. Their permissions are not checked, because they usually
- * come from a pipe or from removable media.
+ * come from a pipe or from removable media. A recovery key that stays on a host lets a thief of that
+ * disk survive every refresh, so each command that finds one there says to delete it.
  * @module
  */
+import { fstatSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { sourceName } from '../../base/secret-file-shell.ts';
+import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { makeDirs } from '../../client/node/make-dirs.ts';
-import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import { RecoveryKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
 import { exists, writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
-import type { Io } from './context.ts';
+import type { Context, Io } from './context.ts';
+import { askSecret } from './passphrase-prompt.ts';
 import { readSecretText } from './secret-input.ts';
 
 const MAX_FILE_BYTES = 65_536;
+const SECRET_LINE = /^AGE-SECRET-KEY-1/i;
 const AGE_FILE = /^\s*(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE-----)/;
 
+/** A recovery key from the option `--identity`. */
+export interface Identity {
+  readonly file: string;
+  readonly key: RecoveryKey;
+}
+
+interface ReadOptions {
+  /** Whether the command runs only on hosts. Otherwise, this machine is searched for a node. */
+  readonly isHost?: boolean;
+}
+
 /**
- * Reads a recovery key, which the caller must wipe.
- * @param path `-` for standard input.
+ * Reads the recovery keys in each file, and warns about files on a host.
+ * @param files `-` is standard input. On a terminal, it asks for one key.
+ * @param cleanup takes ownership of the keys.
+ * @returns at least one key for each file.
  * @throws BAD_USAGE, NOT_FOUND, DISK_FAILED.
  */
-export async function readRecoveryKeyFile(
-  path: string,
-  stdin: Io['stdin'] = process.stdin,
-): Promise<RecoveryKey> {
-  const source = sourceName(path);
+export async function readIdentities(
+  context: Context,
+  files: readonly string[],
+  cleanup: Pick<DisposableStack, 'use'>,
+  { isHost = false }: ReadOptions = {},
+): Promise<readonly Identity[]> {
+  const identities: Identity[] = [];
+  for (const file of files) {
+    const text = await readKeyText(context, file);
+    const lines = uncommentedLines(text).filter((line) => line !== '');
+    const isList = lines.length > 1 && lines.every((line) => SECRET_LINE.test(line));
+    for (const one of isList ? lines : [text])
+      identities.push({ file, key: cleanup.use(RecoveryKey.parse(one, sourceName(file))) });
+    if ((await isRegularFile(context, file)) && (isHost || (await hasNode(context)))) {
+      const what = isStdin(file) ? 'the file on standard input' : file;
+      context.warnAlways([
+        `${what} is a recovery key on a cluster host: make sure that you have an offline copy, then delete the file or unplug its drive. To avoid this, pipe the key in: ssh HOST sudo bzzz ... -i - < KEY`,
+      ]);
+    }
+  }
+  return identities;
+}
+
+async function readKeyText(context: Context, path: string): Promise<string> {
+  const isKeyLine = (line: string): boolean => uncommentedLines(line).join('') !== '';
+  const pasted = isStdin(path)
+    ? await askSecret(context, 'Paste the recovery key: ', isKeyLine)
+    : undefined;
+  if (pasted !== undefined) return pasted;
   const text = await readSecretText(path, {
     what: 'recovery key',
     maxBytes: MAX_FILE_BYTES,
     hint: 'specify the file that `bzzz recovery keygen` created',
     codes: { directory: 'BAD_USAGE', large: 'BAD_USAGE' },
-    stdin,
+    stdin: context.io.stdin,
   });
-  if (!AGE_FILE.test(text)) return RecoveryKey.parse(text, source);
-  throw new BzzzError('BAD_USAGE', `${source} is encrypted with age`, {
-    hint: `pipe the output of \`age -d -i IDENTITY ${shellQuote(path)}\` into this command, and specify \`-i -\``,
+  if (!AGE_FILE.test(text)) return text;
+  throw new BzzzError('BAD_USAGE', `${sourceName(path)} is encrypted with age`, {
+    hint: `pipe the output of \`age -d -i IDENTITY ${isStdin(path) ? 'KEY' : shellQuote(path)}\` into this command, and specify \`-i -\``,
   });
+}
+
+/** Standard input is one if the shell that redirected it runs on this machine. */
+async function isRegularFile({ io: { stdin } }: Context, path: string): Promise<boolean> {
+  if (isStdin(path)) return 'fd' in stdin && fstatSync(Number(stdin.fd)).isFile();
+  // Reading an inherited pipe has closed it.
+  return (await stat(path).catch(() => undefined))?.isFile() === true;
+}
+
+/** Whether this machine has a node, of this user or of the system service. */
+async function hasNode(context: Context): Promise<boolean> {
+  const { hasIdentity, SYSTEM } = await import('../../node/control-socket/find-socket.ts');
+  // Commands that need no daemon also work with an invalid configuration file.
+  const { dataDir, groupSocket } = (await context.settings().catch(() => undefined))?.config ?? {};
+  if (dataDir !== undefined && (await hasIdentity(dataDir))) return true;
+  if (groupSocket === 'off') return false;
+  // Other users cannot see the service's identity, but they can see its socket's directory.
+  return (
+    (await hasIdentity(SYSTEM.dataDir)) || exists(dirname(SYSTEM.groupSocket)).catch(() => false)
+  );
+}
+
+/** Warns if `recovery keygen` has written its files on a host. */
+export async function warnIfCreatedOnHost(context: Context, files: string): Promise<void> {
+  if (!(await hasNode(context))) return;
+  context.warnAlways([
+    `this machine is a cluster host, which should not keep recovery keys: copy ${files} to offline storage, then delete the originals or unplug their drive`,
+  ]);
 }
 
 /**

@@ -17,7 +17,7 @@ export interface KdfParameters {
 
 /** Hint for errors about unusable stored encryption parameters. */
 export const RESTORE_BACKUP_HINT =
-  'restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`';
+  'restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`';
 
 /**
  * The second recommended option of RFC 9106 §4 (64 MiB, 3 passes), with one lane for small hosts.

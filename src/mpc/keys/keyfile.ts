@@ -97,7 +97,7 @@ export function keyFile(path: string, random: Random): KeySource {
       if (!create) {
         throw new BzzzError('KEYSTORE_LOCKED', `${path} is ${isEmpty ? 'empty' : 'missing'}`, {
           why: "this host's key shares are encrypted with that file",
-          hint: 'restore the file, or restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`',
+          hint: 'restore the file, or restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
         });
       }
       const key = random.bytes(KEY_BYTES);

@@ -24,7 +24,6 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { createSigner } from '../../../src/base/envelope.ts';
 import { assert } from '../../../src/base/errors.ts';
 import { run } from '../../../src/cli/run.ts';
-import { readRecoveryKeyFile } from '../../../src/cli/terminal/recovery-key-file.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { ageSealer } from '../../../src/mpc/protection/seal.ts';
@@ -56,7 +55,7 @@ const outcome = JSON.parse(new TextDecoder().decode(manifest?.data));
 const hostSeal = snapshot.hostSeals.get(head.savedBy);
 assert(hostSeal !== undefined, 'n1 has a host seal');
 const { identity } = decodeHostState(
-  await ageSealer.open(await readRecoveryKeyFile(at('n1.key')), hostSeal.seal),
+  await ageSealer.open(RecoveryKey.parse(readFileSync(at('n1.key'), 'utf8')), hostSeal.seal),
 );
 const saver = createSigner(privateKeyFromProtobuf(identity) as Ed25519PrivateKey);
 
@@ -145,6 +144,26 @@ describe('replacing a snapshot', () => {
 });
 
 describe('snapshot restore', () => {
+  it('takes a piped key, shows the plan without a terminal, and restores with --yes', async () => {
+    const line = 'snapshot restore @lab.snap --data-dir @piped -i - --hosts n1,n2';
+    const key = readFileSync(at('n1.key'));
+    const review = await bzzz(line, key);
+    expect(review.code).toBe(2);
+    expect(review.stderr).toMatch(
+      /purged after the snapshot returns.*repeat the command with --yes/s,
+    );
+    const { code, stderr } = await bzzz(`${line} --yes ${head.clusterName}`, key);
+    expect([code, stderr]).toEqual([0, expect.stringContaining('next: restore the other hosts')]);
+    expect(stderr).not.toContain('delete the file');
+  });
+
+  it('says to delete a key file, although the host has no node yet', async () => {
+    const { stderr } = await bzzz(
+      'snapshot restore @lab.snap --data-dir @new -i @n1.key --hosts n1,n2',
+    );
+    expect(stderr).toMatch(/n1.key is a recovery key on a cluster host.*delete the file/);
+  });
+
   it.each([
     ['-i @n1.key --recovery-list -', 'standard input lists no hosts'],
     ['-i - --recovery-list -', 'only one input can come from stdin'],
