@@ -94,6 +94,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/secret-tools',
   'cluster/session-reports',
   'cluster/single-sign-on',
+  'cluster/snapshot-rehearse',
   'cluster/stolen-disks',
   'cluster/tpm',
   'cluster/transit-agent',

@@ -194,7 +194,7 @@ export async function run(
   }): AbortSignal => {
     const isDaemon = command.name() === 'daemon';
     // `doctor` may have pending calls to a disk or name server that never responds.
-    exitNow = isDaemon || command.name() === 'doctor';
+    exitNow = isDaemon || ['rehearse', 'doctor'].includes(command.name());
     if (!HANDLE_SIGNALS.has(command.name()) && !command.getOptionValue('transit')) {
       interrupt.listen(command.name() === 'demo' ? INTERRUPT_DEMO_MS : INTERRUPT_MS);
     }

@@ -25,6 +25,7 @@ import type { Cancel, Logger } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
+import { isLateWrite } from '../net/host.ts';
 import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
 import type { SocketAddress } from '../node/control-socket/socket.ts';
@@ -318,14 +319,6 @@ class HangupHandler {
     if (this.#isMissed) act();
   }
 }
-
-/**
- * yamux throws from an event listener when it tries to reply to a frame on a connection that this
- * side has just closed. The error is harmless, and a peer must not be able to crash the process
- * with it.
- */
-const isLateWrite = (thrown: unknown): boolean =>
-  thrown instanceof Error && thrown.name === 'StreamStateError';
 
 /**
  * Exits on an unhandled error, because the node's state is then unknown (invariant P4 in

@@ -39,6 +39,7 @@ import type { NetEnv } from './common/env.ts';
 import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
+import type { MemoryNetwork } from './memory-network.ts';
 import { normalise } from './peering/address-book.ts';
 import { isLoopback } from './peering/dial-order.ts';
 import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
@@ -75,6 +76,8 @@ export interface HostDeps extends NetEnv {
   readonly mayDial: (peer: PeerId) => boolean;
   /** Returns the receiver of HTTP and TLS connections while the control API shares the libp2p port. */
   readonly onHttp?: (() => HttpHandler | undefined) | undefined;
+  /** Replaces TCP and mDNS, so that the node opens no socket. */
+  readonly sandbox?: MemoryNetwork | undefined;
 }
 
 interface HostServices extends Record<string, unknown> {
@@ -117,6 +120,8 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
   const { listen, announceAddrs, maxConnections } = deps.settings.current;
   const announce = announceAddrs.flatMap((addr) => normalise(addr) ?? []);
   const listeners = new Set<Listener>();
+  const { sandbox, onHttp } = deps;
+  const encrypter = noise({ crypto: noiseCrypto() });
   const host = await createLibp2p<HostServices>({
     start: false,
     privateKey: options.key,
@@ -128,10 +133,10 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
         withoutLoopback(announce.length > 0 ? checked : withListenAddresses(listeners, checked)),
     },
     transports: [
-      deps.onHttp === undefined ? tcp() : sharedPort(tcp(), deps.onHttp),
+      sandbox?.transport ?? (onHttp === undefined ? tcp() : sharedPort(tcp(), onHttp)),
       relayTransport(options.names.relay, deps),
     ],
-    connectionEncrypters: [withWriteCoalescing(noise({ crypto: noiseCrypto() }))],
+    connectionEncrypters: [sandbox ? encrypter : withWriteCoalescing(encrypter)],
     // The connection monitor already keeps the connections to members alive.
     streamMuxers: [yamux({ enableKeepAlive: false })],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },
@@ -177,6 +182,14 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
   // disconnects. The gater denies that dial, but the attempt delays a failover.
   (host as unknown as HostInternals).components.connectionManager.reconnectQueue.stop();
 }
+
+/**
+ * yamux throws from an event listener when it tries to reply to a frame on a connection that this
+ * side has just closed. The error is harmless, and a peer must not be able to crash the process
+ * with it.
+ */
+export const isLateWrite = (thrown: unknown): boolean =>
+  thrown instanceof Error && thrown.name === 'StreamStateError';
 
 /** Private fields of js-libp2p, whose exact version package.json fixes. */
 interface HostInternals {
@@ -226,7 +239,7 @@ function services(options: HostOptions, deps: HostDeps): Factories {
     },
     pubsub: (components) => withProtocolId(pubsub(gate.components(components)), names.gossip),
   };
-  if (deps.settings.current.mdnsEnabled)
+  if (deps.settings.current.mdnsEnabled && deps.sandbox === undefined)
     factories.mdns = (components) => mdns(names.mdns, components, deps);
   return factories;
 }

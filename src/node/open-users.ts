@@ -10,6 +10,7 @@ import { StatementVerifier } from '../access/verifier.ts';
 import { Logins } from '../auth/logins.ts';
 import { IdTokens } from '../auth/oidc/id-tokens.ts';
 import { fetchKeySet } from '../auth/oidc/provider-fetch.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { AccessChanges } from './users/changes.ts';
 import { openAccessLists } from './users/lists.ts';
@@ -22,7 +23,10 @@ export interface Users {
   readonly accessChanges: AccessChanges;
 }
 
-export async function openUsers(core: Core): Promise<Users> {
+const refuseFetch = (issuer: string): Promise<string> =>
+  Promise.reject(new BzzzError('PEER_UNREACHABLE', `a rehearsal does not contact ${issuer}`));
+
+export async function openUsers(core: Core, isSandboxed: boolean): Promise<Users> {
   const { store, files, roster, invitations, network, records, tokens, audit, recorder } = core;
   const { clock, random, emit } = core;
   const { self } = roster;
@@ -44,7 +48,7 @@ export async function openUsers(core: Core): Promise<Users> {
     kv: store.root.sub('issuer-keys'),
     clock,
     log,
-    fetchKeySet,
+    fetchKeySet: isSandboxed ? refuseFetch : fetchKeySet,
   });
   accessLists.onChange(() => idTokens.follow(accessLists.current?.list));
   const verifier = new StatementVerifier(clusterId, (idToken) => idTokens.verify(idToken));

@@ -7,13 +7,14 @@ import { YES } from '../terminal/confirm.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList, repeated } from '../terminal/input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
+import type { RehearseFlags } from './snapshot-rehearse.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
 import { PIPING_HELP } from './texts/recovery-key-help.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
     .command('snapshot')
-    .description('Save, verify or restore a snapshot of the whole cluster');
+    .description('Save, verify, rehearse or restore a snapshot of the whole cluster');
   snapshot
     .command('save')
     .description('Save all keys, hosts and stored files in one file; needs recovery keys')
@@ -37,6 +38,22 @@ export function addSnapshot(program: Command, act: Act): void {
     .action(
       act<{ identity?: readonly string[] }>(async (context, { identity = [] }, [file = '']) =>
         (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
+      ),
+    );
+  snapshot
+    .command('rehearse')
+    .description('Test a restore in isolation, without changing any host; needs no daemon')
+    .examples('bzzz snapshot rehearse lab.snap -i attic.key -i cellar.key')
+    .argument('<file>', 'Snapshot file')
+    .requiredOption(
+      '-i, --identity <file>',
+      'Recovery key of a host to restore (repeatable)',
+      repeated,
+    )
+    .option('--recovery-list <file>', 'Use this recovery list instead of the one in the snapshot')
+    .action(
+      act<RehearseFlags>(async (context, flags, [file = '']) =>
+        (await import('./snapshot-rehearse.ts')).rehearseSnapshot(context, file, flags),
       ),
     );
   const restore = snapshot

@@ -148,6 +148,18 @@ export class LocalNode {
   }
 }
 
+/** Creates a temporary folder with mode 0700. */
+export function createFolder(name: LocalClusterName): Promise<string> {
+  const parent = resolve(tmpdir());
+  return mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
+    throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {
+      why: systemReason(cause) ?? String(cause),
+      hint: 'set TMPDIR to a writable directory',
+      cause,
+    });
+  });
+}
+
 type Role = 'persistent' | 'observer';
 
 /** All daemons of the cluster, and their folder. */
@@ -166,15 +178,7 @@ export class LocalCluster {
 
   /** @param settings apply to all daemons. */
   static async create(name: LocalClusterName, settings: Settings = {}): Promise<LocalCluster> {
-    const parent = resolve(tmpdir());
-    const folder = await mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
-      throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {
-        why: systemReason(cause) ?? String(cause),
-        hint: 'set TMPDIR to a writable directory',
-        cause,
-      });
-    });
-    return new LocalCluster(name, folder, settings);
+    return new LocalCluster(name, await createFolder(name), settings);
   }
 
   /**

@@ -1,10 +1,10 @@
 /**
- * The names of the temporary folders of `bzzz dev` and `bzzz demo`.
+ * The names of the temporary folders of `bzzz dev`, `bzzz demo` and `bzzz snapshot rehearse`.
  * @module
  */
 import { basename, dirname } from 'node:path';
 
-const CLUSTERS = ['dev', 'demo'] as const;
+const CLUSTERS = ['dev', 'demo', 'rehearsal'] as const;
 export type LocalClusterName = (typeof CLUSTERS)[number];
 
 export const folderPrefix = (cluster: LocalClusterName): string => `bzzz-${cluster}-`;

@@ -1,5 +1,5 @@
 /**
- * Prints the progress of the demo. A step may take a minute on a busy machine, so after a few
+ * Prints the progress of a demo or a rehearsal. A step may take a minute on a busy machine, so after a few
  * seconds without output it prints the current step, to show that the program is still working.
  * @module
  */
