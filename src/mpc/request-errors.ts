@@ -71,7 +71,11 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     () =>
       'compare `bzzz access export` on the hosts, and install the correct list with `bzzz access init`',
   ],
-  ['stopped', (key) => `run \`bzzz key start ${key}\` on those hosts to enable the key again`],
+  [
+    'stopped',
+    (key) =>
+      `run \`bzzz key start ${key}\` on those hosts to enable the key again, or \`bzzz key show ${key}\` on one that was restored`,
+  ],
   [
     'age',
     (key) =>

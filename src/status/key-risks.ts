@@ -3,10 +3,12 @@
  * problem share one message, so the report stays short with thousands of keys. Pure.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { reshareCommand } from '../mpc/keys/key-age.ts';
 import { verbsOf } from '../mpc/keys/key-labels.ts';
+import { needsConfirmation } from '../mpc/keys/usability.ts';
 import { type AssessedHolder, lacksShare, needsBackups } from '../mpc/redundancy/assessment.ts';
 import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-text.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
@@ -58,7 +60,8 @@ export const keysAtRisk = memoizeWeak((all: Keys): KeysAtRisk => {
   // An operator who stops a key on this host expects no warning that it cannot be used.
   const inUse = all.filter(
     ({ own, health, spare }) =>
-      own !== 'pending' && (own !== 'stopped' || (health?.isRestored && spare < 0)),
+      own !== 'pending' &&
+      (own !== 'stopped' || (health && needsConfirmation(health.usability) && spare < 0)),
   );
   const depleted = inUse.filter((key) => key.spare <= 0 && key.holders.length > key.threshold);
   return {

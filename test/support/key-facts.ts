@@ -48,7 +48,7 @@ export function keyFacts(hosts: Hosts, threshold = 2, self = 'attic'): KeyFacts 
   return {
     self: self as PeerId,
     key: { ...link(2, threshold), parties: holders },
-    earlier: [{ parties: all.filter(({ isFormer }, i) => isFormer || i === 0) }],
+    earlier: [{ threshold: 2, parties: all.filter(({ isFormer }, i) => isFormer || i === 0) }],
     configHash: 'rules',
     measurement: {
       holders,
@@ -71,7 +71,7 @@ export function assessedKey(name: string, changes: Hosts = {}): KeySummary {
   return {
     key: { name, keyId: name, suite: 'ed25519', ...facts.key },
     status: 'active',
-    health: { ...assessKey(facts), reference: name, isRestored: false, sinceMs: 0 },
+    health: { ...assessKey(facts), reference: name, usability: 'usable', sinceMs: 0 },
   };
 }
 

@@ -98,7 +98,7 @@ function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: 
   const other = hosts.find(({ recipient }) => recipient === key.recipient);
   throw new BzzzError('BAD_USAGE', `${file} is not the recovery key of this host`, {
     why: other ? `it belongs to ${other.name ?? other.peerId}` : 'it is not on the recovery list',
-    hint: `specify the key whose recipient is ${own.recipient}`,
+    hint: `specify the key whose recipient is ${own.recipient}; if it is lost, list a new one with \`bzzz recovery set FILE\` on every host`,
   });
 }
 

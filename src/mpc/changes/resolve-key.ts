@@ -30,10 +30,10 @@ import {
   planResolution,
   resolutionObstacle,
 } from '../certificate/resolution.ts';
-import { checkConfirmed } from '../certificate/retirement.ts';
 import { isQuorum } from '../certificate/state-proof.ts';
 import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import { checkConfirmed } from '../keys/usability.ts';
 import { type ConflictServices, compareWithAll } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
 import { isProvable } from './state-proofs.ts';
@@ -99,7 +99,7 @@ async function findFork(
   const reports = await compareWithAll(keyId, services);
   const entry = services.deps.keyring.get(keyId);
   const { name } = entry.key;
-  checkConfirmed(entry);
+  checkConfirmed(entry, services.deps);
   const stateAt = (host: string): KeyHistory => {
     const state =
       host === services.self ? entry.state : reports.find(({ peer }) => peer === host)?.history;

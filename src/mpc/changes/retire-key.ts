@@ -6,11 +6,10 @@
  */
 
 import type { ChangeId } from '../../base/brands.ts';
-import { BzzzError } from '../../base/errors.ts';
 import type { RetireKeyRequest } from '../api/requests.ts';
-import { checkInUse } from '../certificate/retirement.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
+import { checkInUse, usabilityOf } from '../keys/usability.ts';
 import type { SessionKind } from '../runtime/kind.ts';
 import { waitForEnd } from './change-rules.ts';
 import type { KeyServices } from './services.ts';
@@ -54,9 +53,9 @@ export async function startKey(
 ): Promise<void> {
   const { deps, shares, changes, states } = services;
   const { keyId, name } = entry.key;
-  checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
-  if (entry.isRestored && deps.protection.isProtected(entry.key)) throw needsReceipts(entry);
-  if (entry.isRestored) requireOwner('the key was restored from a backup');
+  checkInUse(entry, deps, ['stopped', 'needs-start']);
+  if (usabilityOf(entry, deps) === 'needs-start')
+    requireOwner('the key was restored from a backup');
   const retirements = changes
     .of(keyId)
     .filter(({ change }) => change.after === null && change.answer === 'approved');
@@ -74,22 +73,6 @@ export async function startKey(
   states.restored.dismiss(keyId);
   deps.log.info({ keyId, name }, 'key started on this host');
   deps.emit('key.started', { keyId, name });
-}
-
-function needsReceipts({ key: { name, threshold, parties } }: KeyEntry): BzzzError {
-  const recover = `run \`bzzz recovery unlock -i FILE\` and \`bzzz key recover ${name} --participants HOST,...\` on each holder`;
-  return new BzzzError(
-    'REFUSED_BY_POLICY',
-    `protected key ${name} cannot be started after a restore`,
-    {
-      why: `its share and rules may be outdated, so ${threshold} other holders must confirm them`,
-      hint:
-        parties.length > threshold
-          ? `start the other holders; if they are lost or were restored too, ${recover}`
-          : `the key has too few other holders, so ${recover}`,
-      details: { rule: 'stopped' },
-    },
-  );
 }
 
 /**

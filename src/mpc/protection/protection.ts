@@ -6,10 +6,12 @@
  * is pinned as protected until the owner empties the list.
  * @module
  */
+
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { UNLOCK_COMMAND } from '../../base/hints.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, KeyValueRow, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -83,7 +85,7 @@ export function readRecoveryList(rows: readonly KeyValueRow[]): RecoveryEntry[] 
 export const passRequired = (host: string): BzzzError =>
   new BzzzError(
     'REFUSED_BY_POLICY',
-    `${host} needs a pass; run \`bzzz recovery unlock -i FILE\` on that host`,
+    `${host} needs a pass; run \`${UNLOCK_COMMAND}\` on that host`,
     {
       why: 'the key is protected, so an identity key alone cannot obtain a share',
       hint: `unlock ${host} with its recovery key, and repeat this command within an hour`,
@@ -94,7 +96,7 @@ export const passRequired = (host: string): BzzzError =>
 export const notAuthenticated = (host: string, by: string, problem: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', `${by} cannot authenticate ${host}: ${problem}`, {
     why: 'the key is protected, so an identity key alone cannot obtain a share',
-    hint: `run \`bzzz recovery set FILE\` with the same list on both hosts, and then \`bzzz recovery unlock -i FILE\` on ${host}`,
+    hint: `run \`bzzz recovery set FILE\` with the same list on both hosts, and then \`${UNLOCK_COMMAND}\` on ${host}`,
   });
 
 export class Protection {

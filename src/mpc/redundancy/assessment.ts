@@ -49,6 +49,7 @@ export const PROTECTION_STATES = [
   'unprotected',
 ] as const;
 
+/** `unlock` is no longer suggested on its own. It stays because the API has released it. */
 export const REMEDY_ACTIONS = [
   'start-host',
   'start-key',
@@ -67,7 +68,7 @@ export const REMEDY_ACTIONS = [
 
 /** The next step for an operator. The assessment after that step may name another one. */
 export interface Remedy {
-  readonly action: (typeof REMEDY_ACTIONS)[number];
+  readonly action: Exclude<(typeof REMEDY_ACTIONS)[number], 'unlock'>;
   /** The hosts to start, repair, replace or restore, or the participants of a recovery. */
   readonly hosts: readonly PeerId[];
   /** The command must run on each of these hosts. */
@@ -83,7 +84,7 @@ export interface Remedy {
   readonly fromEpoch?: number;
   /** For `recover-key` and `restore`: the former holders that would become holders again. */
   readonly returning?: readonly PeerId[];
-  /** For `start-host` and `recover-roster`: the step to take if the hosts cannot return. */
+  /** The step to take if the hosts cannot return, or if a protected key's recovery is refused. */
   readonly otherwise?: Remedy;
 }
 
@@ -127,15 +128,13 @@ export interface KeyFacts {
   readonly self: PeerId;
   readonly key: LinkRef & Pick<KeyInfo, 'parties'>;
   /** The holders of the earlier links that this host has applied, newest first. */
-  readonly earlier: readonly Pick<KeyInfo, 'parties'>[];
+  readonly earlier: readonly Pick<KeyInfo, 'parties' | 'threshold'>[];
   readonly configHash: string;
   readonly measurement: Measurement;
   /** Absent without a recovery list. */
   readonly recovery?: {
     readonly state: (typeof PROTECTION_STATES)[number];
     readonly unlisted: readonly PeerId[];
-    /** The links of which `recovery unlock` on a host could open a share. */
-    readonly sealedLinks: (peer: PeerId) => readonly LinkRef[];
     readonly snapshot: Assessment['snapshot'];
   };
   readonly roster: Pick<RosterView, 'members' | 'formerMembers'>;
@@ -284,7 +283,7 @@ export const needsBackups = ({ backups, holders }: Assessment, threshold: number
 const step = (
   action: Remedy['action'],
   hosts: readonly Pick<HolderReport, 'peerId'>[],
-  on: readonly HolderReport[] = [],
+  on: readonly Pick<HolderReport, 'peerId'>[] = [],
 ): Remedy => ({ action, hosts: ids(hosts), on: ids(on) });
 
 const isProtected = ({ recovery }: KeyFacts): boolean =>
@@ -295,7 +294,6 @@ function withUnlock(remedy: Remedy, facts: KeyFacts): Remedy {
   if (!isProtected(facts)) return remedy;
   const { action, hosts, on, otherwise } = remedy;
   const receivers: Partial<Record<Remedy['action'], readonly PeerId[]>> = {
-    unlock: hosts,
     repair: hosts,
     'recover-key': on,
     restore: on,
@@ -387,29 +385,79 @@ function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
 
 /** The remedy for an unusable key. The least invasive step that can reach the threshold wins. */
 function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
-  const { key, measurement, roster, online } = facts;
   // Restored holders of a protected key are confirmed only by a threshold of the others.
-  const confirmed = holders.filter((holder) => !holder.isUnconfirmed);
-  const intact = confirmed.filter((holder) => !lacksShare(holder));
+  const intact = holders.filter((holder) => !holder.isUnconfirmed && !lacksShare(holder));
+  const stopped = intact.filter(({ problem }) => problem === 'stopped');
+  const usable = intact.filter(({ problem }) => problem === undefined);
+  if (usable.length + stopped.length >= facts.key.threshold)
+    return step('start-key', stopped, stopped);
+  return isProtected(facts)
+    ? recoverProtected(holders, facts)
+    : fromReports(holders, intact, facts);
+}
+
+/**
+ * The one procedure for an unusable protected key: bring the holders back, unlock them, and let
+ * `key recover` search for shares. Any listed host may store the seals, so this host cannot know what
+ * the search will find, and does not try to predict it. Each step is the fallback of the one before.
+ */
+function recoverProtected(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
+  const { key, earlier, roster, online, conflicts, measurement, recovery } = facts;
+  const isRival = (host: PeerId): boolean => conflicts.some(({ peer }) => peer === host);
+  const hasRival = ({ hosts }: Remedy): boolean => hosts.some(isRival);
+  type Hosts = readonly Pick<HolderReport, 'peerId'>[];
+  const stepsFor = ({ parties, threshold }: KeyFacts['earlier'][number]): readonly Remedy[] => {
+    const stored = parties.filter(({ role }) => role === 'persistent');
+    const members = stored.filter(({ peerId }) => roster.members.has(peerId));
+    const removed = stored.filter((host) => !members.includes(host));
+    const present = members.filter(({ peerId }) => online.has(peerId));
+    const offline = members.filter((host) => !present.includes(host));
+    // Participants become holders, so they all come from one link. Each link tolerates its own faulty
+    // holders, which together could reach the threshold.
+    const recover = (hosts: Hosts): readonly Remedy[] => {
+      if (hosts.length < Math.max(2, threshold)) return [];
+      const returning = ids(hosts).filter((peer) => !isHolder(key, peer));
+      return [{ ...step('recover-key', hosts, hosts), ...(returning.length > 0 && { returning }) }];
+    };
+    const agreeing = present.filter(({ peerId }) => !isRival(peerId));
+    const rivals = present.filter(({ peerId }) => isRival(peerId));
+    return [
+      ...(offline.length > 0 ? [step('start-host', offline)] : []),
+      // A faulty holder may have removed the others, so that the recovered key would depend on it.
+      ...(removed.length > 0 ? [recoverRoster(removed, facts)] : []),
+      ...recover(present),
+      // A recovery takes the newest configuration, which a participant may refuse.
+      ...(rivals.length > 0 ? [...recover(agreeing), step('resolve', rivals)] : []),
+      ...(offline.length > 0 ? [step('restore', offline)] : []),
+    ];
+  };
+  // Former holders are of no use once the old shares are erased and their seals are replaced.
+  const mayNeedEarlier =
+    recovery?.state === 'unconfirmed' ||
+    [...holders, ...measurement.formerHolders].some((host) =>
+      [...host.retained, ...inBackup(host)].some(({ epoch }) => epoch < key.epoch),
+    );
+  const all = [key, ...(mayNeedEarlier ? earlier : [])].flatMap(stepsFor);
+  // Fewer participants find no more shares, unless they leave out a rival.
+  const repeats = (later: Remedy, first: Remedy): boolean =>
+    later.action === first.action &&
+    later.hosts.every((peer) => first.hosts.includes(peer)) &&
+    !(later.action === 'recover-key' && hasRival(first) && !hasRival(later));
+  const steps = all.filter((one, i) => !all.slice(0, i).some((first) => repeats(one, first)));
+  // There is no step if too many holders kept their shares only in memory. Those are never sealed.
+  if (steps.length === 0) return step('none', []);
+  return steps.reduceRight((otherwise, first) => ({ ...first, otherwise }));
+}
+
+/** The remedy for an unusable key without seals, whose shares are all in the hosts' reports. */
+function fromReports(
+  holders: readonly AssessedHolder[],
+  intact: readonly AssessedHolder[],
+  facts: KeyFacts,
+): Remedy {
+  const { key, measurement, roster, online } = facts;
   const isMember = ({ peerId }: HolderReport): boolean => roster.members.has(peerId);
   const isOnline = (host: HolderReport): boolean => isMember(host) && online.has(host.peerId);
-  if (intact.filter(isOnline).length >= key.threshold) {
-    const stopped = intact.filter(({ problem }) => problem === 'stopped');
-    return step('start-key', stopped, stopped);
-  }
-
-  const sealed = ({ peerId }: HolderReport): readonly LinkRef[] =>
-    (isProtected(facts) && facts.recovery?.sealedLinks(peerId)) || [];
-  // Unlocking reinstalls only the share of a host's own link. Other shares need a recovery.
-  const unlockable = confirmed.filter(
-    (one) =>
-      one.problem === 'no share' &&
-      !one.hasOtherLink &&
-      sealed(one).some(({ sid }) => sid === key.sid),
-  );
-  if (intact.filter(isOnline).length + unlockable.length >= key.threshold)
-    return step('unlock', unlockable, unlockable);
-
   const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
   const members = known.filter(isMember);
   const offline = members.filter((host) => !isOnline(host));
@@ -417,7 +465,6 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   const onDisk = (host: HolderReport): readonly LinkRef[] => [
     ...(isHolder(key, host.peerId) && !lacksShare(host) ? [key] : []),
     ...host.retained,
-    ...sealed(host),
   ];
   const anywhere = (host: HolderReport): readonly LinkRef[] => [...onDisk(host), ...inBackup(host)];
   // Participants become holders, so they all come from one link, and from the current one if possible.
@@ -505,9 +552,7 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     return undefined;
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
-    const restorable = hosts.filter(
-      (one) => one.backup === undefined || inBackup(one).length > 0 || sealed(one).length > 0,
-    );
+    const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
     // Those hosts may have no backup after all, so a removed holder remains the last resort.
     const readmit = fromUnreported();
     const restore =

@@ -4,6 +4,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { UNLOCK_COMMAND } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
 import { reshareCommand } from '../keys/key-age.ts';
@@ -22,8 +23,6 @@ interface RemedyText {
   readonly command?: string;
 }
 
-const UNLOCK = 'bzzz recovery unlock -i FILE';
-
 /** @param key the key's name, or its id if the name is ambiguous. */
 export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
   const { action, hosts, on, configHash, fromEpoch, returning, unlock, otherwise } = remedy;
@@ -37,7 +36,9 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     command,
   });
   const recover = `bzzz key recover ${key} --participants ${list(on)}`;
-  const unlocking = unlock ? `run \`${UNLOCK}\` on ${names(unlock) || 'each new host'}, then ` : '';
+  const unlocking = unlock
+    ? `run \`${UNLOCK_COMMAND}\` on ${names(unlock) || 'each new host'}, then `
+    : '';
   const listing = unlock
     ? `list its recovery key with \`bzzz recovery set FILE\` on every host, ${unlocking}`
     : '';
@@ -49,8 +50,6 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return { text: `bring ${names(hosts)} back online${fallback}` };
     case 'start-key':
       return run(`bzzz key start ${key}`, '', ' after checking the rules of the key');
-    case 'unlock':
-      return run(UNLOCK, '', " with the host's recovery key");
     case 'repair':
       return run(
         `bzzz key repair ${key} ${list(hosts)}`,
@@ -66,7 +65,11 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         configHash ? '' : `, copying HASH from \`bzzz key show ${key}\` on a holder that you trust`,
       );
     case 'resolve':
-      return run(`bzzz key show ${key}`, '', ' and resolve the conflict between the holders');
+      return run(
+        `bzzz key show ${key}`,
+        '',
+        ` and resolve the conflict between the holders${fallback}`,
+      );
     case 'replace':
       return run(
         `bzzz roster replace ${list(hosts)} ${hosts.map(() => 'NEW').join()}`,
@@ -75,7 +78,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'restore':
       if (on.length === 0 && unlock)
         return run(
-          'bzzz snapshot restore FILE -i KEY',
+          'sudo bzzz snapshot restore FILE -i - < KEY',
           '',
           ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
         );
@@ -91,7 +94,13 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
             `, starting on ${names(hosts)} with the host's newest backup (\`--from FILE --passphrase-file FILE\`)`,
           );
     case 'recover-key':
-      return run(recover, caution);
+      if (unlock === undefined) return run(recover, caution);
+      return {
+        text:
+          `${trusting}run \`${UNLOCK_COMMAND}\`${where}; if the key is still unusable, search for shares there ` +
+          `with \`${recover} --dry-run\`, and then run it on each without --dry-run${fallback}`,
+        command: recover,
+      };
     case 'recover-roster':
       return run(
         recoverCommand({
@@ -107,7 +116,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'none':
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
-        'the hosts and their newest backups have too few shares, so ',
+        'the hosts report too few shares, also in their newest backups; compare with the other holders, and ',
         ' on older backups to find a set for `bzzz key recover`',
       );
   }

@@ -208,18 +208,6 @@ export class SealStore {
     return [...set.recipients].every(isListed) ? set : undefined;
   }
 
-  /** The links of which `recovery unlock` on a host could open a share. */
-  sealedLinks(key: KeyInfo, peer: PeerId): readonly LinkRef[] {
-    const set = this.#sets.get(key.keyId);
-    const listed = this.#deps.protection.recipientOf(peer);
-    if (listed === undefined) return [];
-    const latest = this.#latest.get(key.keyId)?.get(peer);
-    return [
-      ...(latest?.link === key.sid && latest.recipient === listed ? [key] : []),
-      ...(set?.recipients.get(peer) === listed ? [set.link] : []),
-    ];
-  }
-
   /** Identifies a key with its holders, rules and recipients. A refresh does not change it. */
   coverage({ key, configHash }: KeyEntry): string {
     const recipients = key.parties.map(

@@ -17,6 +17,7 @@ import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { earlierLinks } from '../keys/links.ts';
+import { usabilityOf } from '../keys/usability.ts';
 import type { KeyInfo } from '../types.ts';
 import { challengeHost, type ExchangeDeps, issueReceipts, unknownReport } from './exchange.ts';
 import { type Answer, createState, type Input, isChecking, step, type Target } from './machine.ts';
@@ -260,8 +261,8 @@ export class Redundancy {
       retains: this.#retainedLinks(key) > 0,
       ...(this.#deps.protection.isProtected(key) && {
         coverage: this.sealSets.store.coverage(entry),
-        ...(entry.isRestored && { quorum: key.threshold }),
       }),
+      ...(usabilityOf(entry, this.#deps) === 'needs-recovery' && { quorum: key.threshold }),
     };
   }
 

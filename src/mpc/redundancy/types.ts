@@ -51,8 +51,6 @@ export interface HolderReport {
   readonly isStopped: boolean;
   /** Set if the host waits for confirmation of a protected key, which `key start` cannot give. */
   readonly isUnconfirmed?: boolean;
-  /** Set if the holder of a protected key has adopted another link than this host. */
-  readonly hasOtherLink?: boolean;
   /** Set if the holder of a protected key sent no seal, or one for an unlisted recipient. */
   readonly sealProblem?: 'unsealed' | 'mismatched';
   /** The other links of which the host says that it has a share, newest first. */

@@ -6,14 +6,16 @@
  * A stored consent ends when the key is usable, stopped or retired on this host.
  * @module
  */
+
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { CHECK_DISK } from '../../base/hints.ts';
+import { CHECK_DISK, UNLOCK_COMMAND } from '../../base/hints.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
 import { currentLink } from '../certificate/history.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
+import { needsConfirmation, usabilityOf } from '../keys/usability.ts';
 import { isRecoveryOf } from '../proposal.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 import type { Services } from '../runtime/services.ts';
@@ -126,10 +128,12 @@ export class Restoration {
     return effects;
   }
 
-  #needsWork({ key: { keyId }, isRestored, retirement }: KeyEntry): boolean {
-    const { shares } = this.#services;
-    if (retirement !== undefined || shares.isStopped(keyId)) return false;
-    if (this.#restore?.isRejoining !== true) return isRestored;
+  #needsWork(entry: KeyEntry): boolean {
+    const { deps, shares } = this.#services;
+    const { keyId } = entry.key;
+    const usability = usabilityOf(entry, deps);
+    if (usability === 'retired' || shares.isStopped(keyId)) return false;
+    if (this.#restore?.isRejoining !== true) return needsConfirmation(usability);
     return ['stopped', 'stale', 'lost'].includes(shares.status(keyId));
   }
 
@@ -138,10 +142,10 @@ export class Restoration {
     const { protection, roster } = this.#services.deps;
     const consent = this.#restore?.consents.get(entry.key.keyId);
     if (this.#hasResult(entry)) return undefined;
-    if (consent === undefined && entry.isRestored)
+    if (consent === undefined && needsConfirmation(usabilityOf(entry, this.#services.deps)))
       return 'is waiting for the other holders to confirm the rules: start them, or if too many are lost, restore again with --force and --hosts';
     if (protection.unlockedUntilMs === undefined && protection.isProtected(entry.key))
-      return 'has paused because the pass has expired: run `bzzz recovery unlock -i FILE` on this host';
+      return `has paused because the pass has expired: run \`${UNLOCK_COMMAND}\` on this host`;
     if (consent === undefined) return undefined;
     const away = consent.participants.filter((peer) => !online.has(peer));
     if (away.length > 0) return `is waiting for ${this.#names(away)} to connect`;

@@ -19,6 +19,7 @@ import {
   lacksShare,
   type Remedy,
 } from '../redundancy/assessment.ts';
+import { ownUse } from '../redundancy/exchange.ts';
 import { remedyText } from '../redundancy/remedy-text.ts';
 import type { HolderReport } from '../redundancy/types.ts';
 import { shareHint } from '../request-errors.ts';
@@ -30,7 +31,7 @@ export const referenceOf = ({ key, isShadowed }: KeyEntry, keyring: Keyring): st
 
 export function assess(entry: KeyEntry, services: KeyServices): Assessment {
   const { deps, self, shares, states, redundancy } = services;
-  const { key, configHash, isRestored } = entry;
+  const { key, configHash } = entry;
   const measurement = redundancy.of(key.keyId);
   const status = shares.status(key.keyId);
   // This host knows its own state before its next check does.
@@ -38,8 +39,8 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     ...report,
     ...(status === 'lost' && !lacksShare(report) && { share: 'missing' }),
     ...(status === 'stale' && !lacksShare(report) && { share: 'outdated' }),
-    isStopped: isRestored || shares.isStopped(key.keyId),
-    ...(deps.protection.isProtected(key) && { isUnconfirmed: isRestored }),
+    isUnconfirmed: false,
+    ...ownUse(entry, deps),
     backup: deps.lastBackup?.(key.keyId) ?? null,
   });
   const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
@@ -76,7 +77,6 @@ function recoveryFacts(entry: KeyEntry, { deps, redundancy }: KeyServices): Reco
   return {
     state: state(),
     unlisted: deps.protection.unlisted(key.parties.map(({ peerId }) => peerId)),
-    sealedLinks: (peer) => sealSets.store.sealedLinks(key, peer),
     snapshot: sealSets.snapshotOf(entry),
   };
 }

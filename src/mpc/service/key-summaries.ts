@@ -10,6 +10,7 @@ import type { KeyView } from '../api/responses.ts';
 import type { KeyServices } from '../changes/services.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
+import { type Usability, usabilityOf } from '../keys/usability.ts';
 import type { Assessment } from '../redundancy/assessment.ts';
 import type { FormatRule, Guard, PolicyMode } from '../types.ts';
 import { assess, referenceOf } from './key-health.ts';
@@ -31,8 +32,7 @@ export interface KeySummary {
 export interface KeyHealth extends Assessment {
   /** The key's name, or its id if commands would not find the key by name. */
   readonly reference: string;
-  /** Whether the key waits for confirmation after a restore of this host. */
-  readonly isRestored: boolean;
+  readonly usability: Usability;
   /** When this host stored the current link, by its wall clock. */
   readonly sinceMs: number;
 }
@@ -56,15 +56,16 @@ export class KeySummaries {
     const hosts = `${epoch} ${[...members.keys()]} ${direct.connected()}`;
     return this.#list([all, ...counters, hosts], () =>
       all.flatMap((entry) => {
-        const { key, retirement, isRestored, sinceMs } = entry;
-        if (retirement !== undefined) return [];
+        const { key, sinceMs } = entry;
+        const usability = usabilityOf(entry, deps);
+        if (usability === 'retired') return [];
         return {
           key,
           status: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
           health: {
             ...assess(entry, this.#services),
             reference: referenceOf(entry, keyring),
-            isRestored,
+            usability,
             sinceMs,
           },
         };

@@ -1,6 +1,6 @@
 /** Tests the counts and the remedy that follow from the holders' reports on a key. */
 import { describe, expect, it } from 'vitest';
-import { assessKey } from '../../../src/mpc/redundancy/assessment.ts';
+import { assessKey, type Remedy } from '../../../src/mpc/redundancy/assessment.ts';
 import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
 import { backupOf, type HostState, type Hosts, keyFacts, link } from '../../support/key-facts.ts';
 
@@ -26,29 +26,66 @@ const rival = (epoch: number): HostState => ({
 it('suggests no hash from unproven reports for a protected key', () => {
   const { remedy } = assessKey({
     ...keyFacts({ attic: {}, cellar: rival(9), shed: rival(9) }, 2, 'attic'),
-    recovery: { state: 'protected', unlisted: [], sealedLinks: () => [], snapshot: undefined },
+    recovery: { state: 'protected', unlisted: [], snapshot: undefined },
   });
   expect(remedyText(remedy!, 'ca', { self: 'attic', nameOf: String }).text).toContain(
     '`bzzz key trust ca HASH`, copying HASH from `bzzz key show ca` on a holder that you trust',
   );
 });
 
-it('suggests a recovery, not only unlocking, if a sealed holder has moved to another link', () => {
-  const remedyWith = (cellar: HostState) => {
-    const facts = keyFacts({ attic: {}, cellar, shed: empty }, 2, 'attic');
-    const sealedLinks = (peer: string) => (peer === 'cellar' ? [facts.key] : []);
-    const recovery = {
-      state: 'protected',
-      unlisted: [],
-      sealedLinks,
-      snapshot: undefined,
-    } as const;
-    return assessKey({ ...facts, recovery }).remedy;
-  };
-  expect(remedyWith(ahead)).toMatchObject({ action: 'unlock', on: ['cellar'] });
-  expect(remedyWith({ ...ahead, hasOtherLink: true })).toMatchObject({
-    action: 'recover-key',
-    unlock: ['attic', 'cellar', 'shed'],
+describe('an unusable protected key', () => {
+  function remedyOf(changes: Hosts, state: 'protected' | 'unconfirmed' = 'protected') {
+    const facts = keyFacts({ attic: {}, cellar: {}, shed: {}, ...changes });
+    return assessKey({ ...facts, recovery: { state, unlisted: [], snapshot: undefined } }).remedy;
+  }
+  const stepsOf = (remedy: Remedy | undefined): readonly string[] =>
+    remedy ? [`${remedy.action} ${remedy.hosts}`, ...stepsOf(remedy.otherwise)] : [];
+  const restored: HostState = { share: 'unconfirmed', isStopped: true, isUnconfirmed: true };
+
+  it.each<[string, Hosts]>([
+    ['no share', { attic: empty, cellar: empty, shed: empty }],
+    ['one share of each epoch', { cellar: old, shed: empty }],
+    ['a share in a backup', { cellar: damaged, shed: empty }],
+    ['restored holders', { attic: restored, cellar: restored }],
+  ])('has the same remedy with %s', (_, hosts) => {
+    expect(remedyText(remedyOf(hosts)!, 'ca', { self: 'attic', nameOf: String }).text).toBe(
+      'run `sudo bzzz recovery unlock -i - < KEY` on each of attic, cellar, shed; if the key is still unusable, ' +
+        'search for shares there with `bzzz key recover ca --participants attic,cellar,shed --dry-run`, ' +
+        'and then run it on each without --dry-run',
+    );
+  });
+
+  it('needs its absent holders first, because a recovery drops them', () => {
+    expect(stepsOf(remedyOf({ cellar: empty, shed: gone }))).toEqual([
+      'start-host shed',
+      'recover-key attic,cellar',
+      'restore shed',
+    ]);
+    expect(stepsOf(remedyOf({ cellar: empty, shed: { removedAt: 5 } }))).toEqual([
+      'recover-roster shed',
+      'recover-key attic,cellar',
+    ]);
+  });
+
+  it('needs no recovery key if it was only stopped', () => {
+    const stopped = { isStopped: true };
+    expect(stepsOf(remedyOf({ cellar: stopped, shed: gone }))).toEqual(['start-key cellar']);
+  });
+
+  it('is recovered without a holder whose rules are refused', () => {
+    expect(stepsOf(remedyOf({ cellar: empty, shed: rival(9) }))).toEqual([
+      'recover-key attic,cellar,shed',
+      'recover-key attic,cellar',
+      'resolve shed',
+    ]);
+  });
+
+  it('falls back on former holders only while they may have shares or seals', () => {
+    const hosts = { cellar: empty, shed: empty, barn: { ...empty, isFormer: true } };
+    expect(remedyOf(hosts)?.otherwise).toBeUndefined();
+    const earlier = { action: 'recover-key', on: ['attic', 'barn'], returning: ['barn'] };
+    expect(remedyOf(hosts, 'unconfirmed')?.otherwise).toMatchObject(earlier);
+    expect(remedyOf({ ...hosts, attic: old })?.otherwise).toMatchObject(earlier);
   });
 });
 

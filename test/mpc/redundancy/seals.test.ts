@@ -1,4 +1,5 @@
 /** Tests seal sets, host seals and restored hosts, with real party services in one process. */
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { keysWithoutBackup } from '../../../src/backup/last-backup.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -19,6 +20,7 @@ import { memoryKeyValue, testRandom } from '../../support/world.ts';
 import { clusterId, forever, restoreDisk, type TestNode, until } from '../service/cluster.ts';
 import { converged, entryAt, idsOf, KeyFixture, key, sign } from '../service/key-fixture.ts';
 import { protect, unlock } from '../service/protect.ts';
+import { review, savedShare } from '../service/recovery-fixture.ts';
 
 const health = ({ party }: TestNode, name = key) => party.key(name).redundancy;
 const rows = ({ disk }: TestNode, prefix: string) =>
@@ -407,22 +409,9 @@ describe('unlocking', () => {
     });
     loseShares(c);
     await checkAll(nodes);
-    expect(health(a)?.remedy).toMatchObject({ action: 'unlock', on: idsOf([b, c]).sort() });
+    expect(health(a)?.remedy).toMatchObject({ action: 'recover-key', unlock: idsOf(nodes).sort() });
     expect([await unlock(a), await unlock(b)]).toEqual(['intact', 'repaired']);
     await sign(b, 'again');
-  });
-
-  it('is not suggested for seals to a recovery key that is no longer listed', async () => {
-    const { nodes } = await start(2);
-    const [a, b] = nodes;
-    loseShares(b);
-    await checkAll(nodes);
-    expect(health(a)?.remedy?.action).toBe('unlock');
-    const { recipient } = RecoveryKey.generate(testRandom('another'));
-    await a.party.setRecoveryList(
-      a.deps.protection.list.map((one) => (one.peerId === b.peerId ? { ...one, recipient } : one)),
-    );
-    expect(health(a)?.remedy?.action).toBe('none');
   });
 
   it('finds an earlier set that only one peer has kept, once the key is unusable', async () => {
@@ -448,12 +437,15 @@ describe('unlocking', () => {
       return ageSealer.seal(recipient, plaintext);
     });
     await refreshUnconfirmed(nodes);
+    const newer = await savedShare(a);
     await cluster.kill(b);
     for (const node of [a, c]) loseShares(node);
     vi.mocked(c.deps.sealer.seal).mockImplementation(ageSealer.seal);
     cluster.net.tamper = () => 'pass';
     await unlock(a);
     expect(await unlock(c)).toBe('supplied');
+    // A file with only another epoch must not displace the share from the seal.
+    await review(a, [a, c], { backups: [newer] });
     await recover([a, c]);
     await sign(c, 'recovered');
   });

@@ -1,4 +1,5 @@
 /** Tests host replacements between party services in one process. */
+
 import { afterEach, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { ReplacementView } from '../../../src/mpc/api/replacements.ts';
@@ -7,6 +8,7 @@ import type { HostPair } from '../../../src/mpc/replacement/plan.ts';
 import { isUnderway } from '../../../src/mpc/replacement/underway.ts';
 import { REPLACE_TOPIC, replacementMessage } from '../../../src/mpc/replacement/wire.ts';
 import { type ClusterOptions, forever, TestCluster, type TestNode, until } from './cluster.ts';
+import { protect } from './protect.ts';
 
 let cluster: TestCluster;
 let [a, b, c, old, next] = [] as unknown as [TestNode, TestNode, TestNode, TestNode, TestNode];
@@ -167,6 +169,20 @@ it('does not move a key whose suite the new host lacks', async () => {
   await approve(b);
   await settled(a);
   expect(statesOn(a)).toEqual({ yes: 'done', ecdsa: 'blocked' });
+});
+
+it.each([
+  ['an unprotected', false, /bzzz key start yes/, /key recover/],
+  ['a protected', true, /recovery unlock .*bzzz key recover yes/, /key start/],
+])('advises the command that enables %s restored key', async (_, isProtected, right, wrong) => {
+  await start(5);
+  if (isProtected) await protect(cluster.nodes);
+  await create('yes', [a, b, old]);
+  await lose(old);
+  await a.deps.keyring.requireConfirmation(a.deps.keyring.get('yes').key.keyId);
+  const [blocked] = planOn(a).keys;
+  expect(blocked).toMatchObject({ state: 'blocked', reason: expect.stringMatching(right) });
+  expect(blocked?.reason).not.toMatch(wrong);
 });
 
 it('keeps decisions on at most 8 replacements per host', async () => {

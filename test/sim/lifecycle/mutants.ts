@@ -508,13 +508,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   // Restored hosts
   {
     name: 'restored hosts confirm each other',
-    edits: [
-      edit(
-        'mpc/redundancy/exchange.ts',
-        'entry?.isRestored && protection.isProtected(entry.key)',
-        'false',
-      ),
-    ],
+    edits: [edit('mpc/redundancy/exchange.ts', 'true, isUnconfirmed: true }', 'true }')],
     expects: 'AUTHORIZED',
     seed: 512,
   },
@@ -532,7 +526,9 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'a restored protected key can be started without a review',
-    edits: [edit('mpc/changes/retire-key.ts', 'throw needsReceipts(entry);', ';')],
+    edits: [
+      edit('mpc/changes/retire-key.ts', "'needs-start']", "'needs-start', 'needs-recovery']"),
+    ],
     expects: 'AUTHORIZED',
     seed: 512,
   },

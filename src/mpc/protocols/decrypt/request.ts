@@ -8,7 +8,7 @@ import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes
 import { encode } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { RequestSummary } from '../../../formats/types.ts';
-import { checkInUse } from '../../certificate/retirement.ts';
+import { checkInUse } from '../../keys/usability.ts';
 import {
   type Attribution,
   type KeyRequest,
@@ -94,13 +94,13 @@ export function checkInput({ name, suite, groupKey }: KeyInfo, input: Input): vo
 export function checkMayDecrypt(
   keyId: KeyId,
   { requester, requestedBy }: Pick<Client, 'requester' | 'requestedBy'>,
-  { deps, options, shares }: Pick<Services, 'deps' | 'options' | 'shares'>,
+  { deps, options }: Pick<Services, 'deps' | 'options'>,
 ): KeyInfo {
   checkMember(requester, deps.roster());
   const entry = deps.keyring.get(keyId);
   checkRequester(entry.key, requester, 'decrypt with');
   checkCaller(entry.key, requestedBy);
-  checkInUse(entry, shares);
+  checkInUse(entry, deps);
   checkAge(entry, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;
 }

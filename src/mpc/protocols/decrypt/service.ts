@@ -12,7 +12,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { checkInUse } from '../../certificate/retirement.ts';
+import { checkInUse } from '../../keys/usability.ts';
 import type { Decisions } from '../../runtime/decisions.ts';
 import { timeoutOf } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
@@ -114,7 +114,7 @@ export class Decryption {
     const entry = keyring.get(name);
     const { key } = entry;
     // Nobody could decrypt for a retired key. A key that is only stopped here still works elsewhere.
-    checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
+    checkInUse(entry, this.#services.deps, ['stopped', 'needs-start', 'needs-recovery']);
     return { ciphertext: encryptTo(key, message, random), key };
   }
 

@@ -8,8 +8,8 @@
 import { equalBytes } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { decodeChange } from '../../certificate/consents.ts';
-import { checkInUse } from '../../certificate/retirement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
+import { checkInUse } from '../../keys/usability.ts';
 import { dkgPeers, hasFlag, isReshare } from '../../proposal.ts';
 import type { ReshareProposal, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
@@ -52,7 +52,7 @@ export class Agreement {
     const entry = deps.keyring.get(proposal.keyId);
     if (hasFlag(proposal, 'jump') && this.#isOvertaken(entry))
       throw changedDuringReshare(entry.key);
-    checkInUse(entry, { isStopped: () => false });
+    checkInUse(entry, deps, ['stopped']);
     if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry, proposal);
     const change = changes.agreed(entry, proposal, true);
     if (change === undefined) throw changedDuringReshare(entry.key);

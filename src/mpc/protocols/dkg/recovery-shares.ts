@@ -29,23 +29,28 @@ interface Supply {
   readonly cancelExpiry: Cancel;
 }
 
+/** `recovery unlock` supplies shares from seals, and `key recover --from` supplies them from files. */
+const ORIGINS = ['seals', 'files'] as const;
+type Origin = (typeof ORIGINS)[number];
+
 export class RecoveryShares {
   readonly #services: Services;
-  readonly #supplies = new Map<KeyId, Supply>();
+  readonly #supplies = { seals: new Map<KeyId, Supply>(), files: new Map<KeyId, Supply>() };
 
   constructor(services: Services) {
     this.#services = services;
   }
 
   get timers(): number {
-    return this.#supplies.size;
+    return this.#supplies.seals.size + this.#supplies.files.size;
   }
 
   /**
-   * Verifies and copies shares from backup files. They replace those supplied earlier.
+   * Verifies and copies shares. They replace those supplied earlier from the same origin, so a file
+   * with other epochs does not undo `recovery unlock`.
    * @throws BAD_REQUEST unless each is this host's share of this key; BAD_MESSAGE.
    */
-  supply({ keyId, name }: KeyInfo, supplied: readonly SuppliedShare[]): void {
+  supply({ keyId, name }: KeyInfo, supplied: readonly SuppliedShare[], origin: Origin): void {
     const { self, clusterId, deps } = this.#services;
     const { suites, clock } = deps;
     const verified = supplied.map(({ certificate, config, share }) => {
@@ -61,23 +66,26 @@ export class RecoveryShares {
         "on each host, use only that host's own backup files",
       );
     });
-    this.discard(keyId);
-    this.#supplies.set(keyId, {
+    this.discard(keyId, [origin]);
+    this.#supplies[origin].set(keyId, {
       shares: verified.map(({ state, share }) => ({ state, share: copyShare(share) })),
-      cancelExpiry: clock.after(RECOVERY_TTL_MS, () => this.discard(keyId)),
+      cancelExpiry: clock.after(RECOVERY_TTL_MS, () => this.discard(keyId, [origin])),
     });
   }
 
-  /** Wipes a key's shares from backup files. */
-  discard(keyId: KeyId): void {
-    const supply = this.#supplies.get(keyId);
-    supply?.cancelExpiry();
-    for (const { share } of supply?.shares ?? []) share.signingShare.wipe();
-    this.#supplies.delete(keyId);
+  /** Wipes a key's supplied shares. */
+  discard(keyId: KeyId, origins: readonly Origin[] = ORIGINS): void {
+    for (const origin of origins) {
+      const supply = this.#supplies[origin].get(keyId);
+      supply?.cancelExpiry();
+      for (const { share } of supply?.shares ?? []) share.signingShare.wipe();
+      this.#supplies[origin].delete(keyId);
+    }
   }
 
   close(): void {
-    for (const keyId of [...this.#supplies.keys()]) this.discard(keyId);
+    for (const origin of ORIGINS)
+      for (const keyId of [...this.#supplies[origin].keys()]) this.discard(keyId);
   }
 
   /** Whether the key is retired here, or was in one of the supplied backups. */
@@ -125,6 +133,6 @@ export class RecoveryShares {
   }
 
   #supplied(keyId: KeyId): Supply['shares'] {
-    return this.#supplies.get(keyId)?.shares ?? [];
+    return ORIGINS.flatMap((origin) => this.#supplies[origin].get(keyId)?.shares ?? []);
   }
 }

@@ -83,7 +83,7 @@ function chooseSource({ name }: KeyInfo, inventories: Inventories): LinkRef {
     `the participants do not have enough shares of any one epoch of key ${name}`,
     {
       why: `shares of different epochs cannot be combined: ${held.join(', ')}`,
-      hint: 'add another holder to --participants, or run the command with --from FILE on each host that has a backup of a matching epoch; each host keeps those shares for an hour, and this error repeats until there are enough',
+      hint: 'add another holder to --participants, or run the command with --from FILE on each host that has a backup or snapshot of a matching epoch; each host keeps those shares for an hour, and this error repeats until there are enough',
       details: { shares },
     },
   );
