@@ -155,7 +155,12 @@ export class Backups {
   }
 
   /** Starts a host on a disk that was restored from a backup or a snapshot. */
-  install(host: Host, disk: Disk, file: Copy, record: BackupRecord | undefined): void {
+  install(
+    host: Host,
+    disk: Disk,
+    file: Pick<Copy, 'applied'>,
+    record: BackupRecord | undefined,
+  ): void {
     const world = this.#world;
     host.kill(false);
     host.disk = disk;

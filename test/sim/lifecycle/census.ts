@@ -83,11 +83,11 @@ export class Census {
     return [...this.#links.values()].filter(({ keyId }) => keyId === this.#world.keyId);
   }
 
-  /** All disks and backups of the honest hosts, and the snapshot. */
+  /** All disks and backups of the honest hosts, and the snapshots. */
   get copies(): readonly Copy[] {
     const { honest, backups, snapshots } = this.#world;
     const own = honest.flatMap((host) => [this.diskOf(host), backups.of(host)]);
-    return [...own, snapshots.file].filter((copy) => copy !== undefined);
+    return [...own, ...snapshots.files].filter((copy) => copy !== undefined);
   }
 
   diskOf(host: Host): DiskCopy {

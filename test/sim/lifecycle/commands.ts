@@ -33,8 +33,9 @@ export async function command<T>(
       outcome = (value as { state?: string } | undefined)?.state ?? 'ok';
     },
     (thrown: unknown) => {
-      const { code, message, details } = toBzzzError(thrown);
+      const { code, message, hint, details } = toBzzzError(thrown);
       outcome = `${code}: ${message}`;
+      world.printed.push(`${message}; ${hint}`);
       if (code === 'INTERNAL') world.caught(thrown);
       if (code === 'SESSION_EXPIRED') world.advisedWaitMs = details.waitMs ?? 0;
     },

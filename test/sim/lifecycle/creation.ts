@@ -41,6 +41,10 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
     for (const host of world.list.filter(isListed)) recovery.generate(host);
   }
   if (plan.protection === 'before creation') await recovery.set(world.list);
+  if (plan.protection === 'before creation' && plan.steps.some(({ kind }) => kind === 'predate')) {
+    await world.settle();
+    await world.snapshots.saveInitial(by);
+  }
   await maybeDisrupt(world, rng, attempt, plan.isImported ? 0.8 : plan.disruption);
   let key = await startAll();
   if (key === undefined) {

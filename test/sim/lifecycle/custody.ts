@@ -53,6 +53,18 @@ export const restoreSnapshot: Step = async (world, rng) => {
   });
 };
 
+/** Restores hosts from a snapshot that predates the key, although another host may have survived. */
+export const predate: Step = async (world, rng) => {
+  const { snapshots, census } = world;
+  const hosts = world.honest.filter(
+    (host) => snapshots.coversInitially(host) && rng.chance(host.staysDown ? 0.9 : 0.6),
+  );
+  // Former holders can deceive a host that has to learn the key again.
+  if (world.hasDefector || !census.canLose(hosts.map((host) => census.diskOf(host)))) return;
+  const together = hosts.length > 1 && rng.chance(0.6) ? hosts : undefined;
+  for (const host of hosts) await snapshots.restoreInitial(host, together);
+};
+
 /** Tries `key start` on the restored hosts, without looking at their rules. */
 export const forceStart: Step = async (world) => {
   for (const host of world.online.filter((one) => world.entryOf(one)?.isRestored))

@@ -10,6 +10,7 @@ import { misuse } from './attacks.ts';
 import { holds, shareOf, shareRows } from './census.ts';
 import { approveChanges, command, denyChanges, repairKey, reshareKey } from './commands.ts';
 import { rehearseRestore } from './rehearsal.ts';
+import { setListIfAdvised } from './remedies.ts';
 import { names, type World } from './world.ts';
 
 /** How often operators run a command before they give up. */
@@ -47,7 +48,9 @@ async function insist(
     if (attempt === ATTEMPTS)
       world.fail('RECOVERABLE', `a threshold of honest holders cannot ${goal}`);
     world.advisedWaitMs = 0;
+    world.printed = [];
     await run();
+    await setListIfAdvised(world);
     // Holders that refused the change get it again later, and their operators then approve it.
     if (world.advisedWaitMs > 0 && !(await world.run(world.advisedWaitMs + 60_000, isDone)))
       await approveChanges(world);
@@ -68,12 +71,14 @@ async function repairShares(world: World, rng: Rng): Promise<void> {
   if (by === undefined) return;
   const needsRepair = (host: Host): boolean =>
     ['lost', 'stale'].includes(world.viewOf(host)?.status ?? '');
-  await world.recovery.unlock(world.online.filter(needsRepair), false);
   for (const host of rng.shuffled(world.online).filter(needsRepair))
     await insist(
       world,
       `repair ${host.name}`,
-      () => repairKey(world, by, host),
+      async () => {
+        await world.recovery.unlock([host], false);
+        await repairKey(world, by, host);
+      },
       () => !needsRepair(host),
     );
 }

@@ -262,6 +262,7 @@ const PROTECTED_PROFILES: readonly Profile[] = [
       unlock: 1,
       snapshot: 1,
       loseSnapshot: 0.5,
+      predate: 1.5,
       wait: 0.7,
       restoreSnapshot: 1,
       backup: 0.3,

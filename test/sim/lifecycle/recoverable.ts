@@ -5,7 +5,7 @@
 import type { Rng } from '../random.ts';
 import { hasThreshold, shareOf } from './census.ts';
 import { doctor, useKey } from './commands.ts';
-import { followRemedy } from './remedies.ts';
+import { followRemedy, restoreHost } from './remedies.ts';
 import type { World } from './world.ts';
 
 /** The most remedies that operators may have to follow in a row. */
@@ -62,8 +62,6 @@ async function makeUsable(
   // Operators may look at only one host, so the advice of any host must be enough.
   const hosts = rng.shuffled(world.honest);
   for (let remedies = 0; ; remedies++) {
-    // A faulty host is up only if the operators restored it, with the list that it had sealed.
-    await world.recovery.set([...hosts, ...world.adversary.hosts.filter(({ up }) => up)]);
     await checkAll();
     if (world.honest.some((host) => world.viewOf(host)?.status === 'retired')) return false;
     for (const host of world.online.filter((one) => world.viewOf(one)?.status === 'active')) {
@@ -73,6 +71,7 @@ async function makeUsable(
     if (remedies === MAX_REMEDIES) break;
     await world.pass(120_000);
     const adviser = hosts.find((host) => world.entryOf(host) !== undefined);
+    if (adviser === undefined) await restoreKey(world);
     if (adviser === undefined || (await followRemedy(world, adviser))) continue;
     // The advice may rest on a measurement that is up to a day old.
     await doctor(world, adviser);
@@ -85,6 +84,11 @@ async function makeUsable(
   );
 }
 
+/** If no host lists the key, operators restore the hosts again from the files that do. */
+async function restoreKey(world: World): Promise<void> {
+  for (const host of world.honest) await restoreHost(world, host);
+}
+
 /**
  * The last resort if only seals are left: operators restore every host from one snapshot. If they
  * have none that their recovery keys open, they save one from a disk or a backup.
@@ -92,7 +96,7 @@ async function makeUsable(
 async function restoreCluster(world: World): Promise<boolean> {
   const { census, snapshots, backups } = world;
   if (census.haveShares(census.copies)) return false;
-  const source = [snapshots.file, ...census.copies].find((copy) => copy && census.canOpen(copy));
+  const source = [...snapshots.files, ...census.copies].find((copy) => census.canOpen(copy));
   if (source === undefined) return false;
   world.say('-- operators restore the whole cluster');
   world.stats['last resorts']++;
@@ -100,7 +104,9 @@ async function restoreCluster(world: World): Promise<boolean> {
     await backups.restore(source.host);
     await world.settle();
   }
-  if (source !== snapshots.file) await snapshots.save(source.host);
+  const file = snapshots.files.find((one) => one === source);
+  if (file === undefined) await snapshots.save(source.host);
+  else snapshots.choose(file);
   await snapshots.restoreAll(world.honest);
   await world.settle();
   return true;

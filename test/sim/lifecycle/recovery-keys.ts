@@ -33,8 +33,6 @@ export class RecoveryKeys {
   readonly #lost = new Set<string>();
   /** Each host's keys, newest first. */
   readonly #keys = new Map<Host, readonly [RecoveryKey, ...RecoveryKey[]]>();
-  /** The hosts whose latest unlock found an invalid seal, which a thief of their share can plant. */
-  readonly withBadSeal = new Set<Host>();
   readonly #world: World;
 
   constructor(world: World) {
@@ -113,7 +111,11 @@ export class RecoveryKeys {
     for (const host of hosts) {
       const listed = host.process?.party?.protection.recipientOf(host.id);
       const key = this.keysOf(host).find(({ recipient }) => recipient === listed);
-      if (key === undefined) continue;
+      if (key === undefined) {
+        // The command's hint, if the host is not on its own list or the listed key is lost.
+        if (host.up) this.#world.printed.push('run `bzzz recovery set FILE` on every host');
+        continue;
+      }
       const { pass, oneTimeSecret } = this.passFor(host, key);
       const result = await command(this.#world, host, 'recovery unlock', async (party, signal) => {
         await party.protection.unlock(pass, oneTimeSecret);
@@ -133,14 +135,14 @@ export class RecoveryKeys {
     const { clusterId, suites, seals, keyId, stats } = this.#world;
     const deps = { clusterId, suites, sealer: seals.sealerOf(host) };
     const shares: SuppliedShare[] = [];
-    this.withBadSeal.delete(host);
+    let failure: unknown;
     await party.redundancy.check([keyId]);
     if (!party.keysToUnlock().some((one) => one.keyId === keyId)) return 'not needed';
     for (const set of await party.collectSeals(keyId, signal)) {
+      // As in the command, a bad seal of one link does not block the others.
       const opened = await openOwnSeal(verifySealSet(set, deps), host.id, key, deps).catch(
         (thrown: unknown) => {
-          this.withBadSeal.add(host);
-          throw thrown;
+          failure ??= thrown;
         },
       );
       if (opened)
@@ -148,6 +150,7 @@ export class RecoveryKeys {
     }
     const state = shares.length === 0 ? 'no seal' : await party.installShare(shares);
     if (state === 'repaired') stats['shares unsealed']++;
+    else if (failure !== undefined) throw failure;
     return state;
   }
 }

@@ -1,36 +1,81 @@
 /**
- * Carries out the remedy that `key show` displays on a host. The operators know nothing about the
- * shares. They know only which hosts are gone for good, and which ones they do not trust.
+ * Carries out the remedy that `key show` displays on a host, and the hints of the commands that fail.
+ * The operators know nothing about the shares or the hosts' recovery lists. They know only which
+ * hosts are gone for good, and which ones they do not trust.
  */
-import type { KeyView } from '../../../src/mpc/api/responses.ts';
+import type { Remedy } from '../../../src/mpc/redundancy/assessment.ts';
+import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
 import type { Host } from '../sessions/host.ts';
-import { command, isSoundGroup, repairKey, reshareKey, trustKey } from './commands.ts';
+import { command, doctor, isSoundGroup, repairKey, reshareKey, trustKey } from './commands.ts';
 import { Impostor } from './thief.ts';
 import { ids, names, type World } from './world.ts';
 
-type Remedy = NonNullable<NonNullable<KeyView['redundancy']>['remedy']>;
+export type Advice = Remedy & ReturnType<typeof remedyText>;
+
+/** The steps in the text of a host's remedy. Each is the fallback of the one before. */
+export function adviceOf(world: World, host: Host): readonly Advice[] {
+  const summary = host.process?.party?.keySummaries().find(({ key }) => key.keyId === world.keyId);
+  const { remedy, reference = '' } = summary?.health ?? {};
+  const steps: Advice[] = [];
+  for (let step = remedy; step !== undefined; step = step.otherwise) {
+    const { otherwise: _otherwise, ...own } = step;
+    steps.push({ ...own, ...remedyText(own, reference, { self: host.id, nameOf: String }) });
+  }
+  return steps;
+}
+
+const isPrinted = ({ printed }: World, advice: string): boolean =>
+  printed.some((text) => text.includes(advice));
+
+/** Sets the list on every host if a command has said so. Returns whether any host had another one. */
+export async function setListIfAdvised(world: World): Promise<boolean> {
+  const { recovery, list } = world;
+  const outdated = list.filter(
+    (host) => host.up && world.isMember(host) && !recovery.hasCurrentList(host),
+  );
+  if (!isPrinted(world, 'bzzz recovery set') || outdated.length === 0) return false;
+  world.stats['lists set on advice']++;
+  await recovery.set(outdated);
+  return true;
+}
 
 /** Returns false if the host gives no advice, or the operators cannot follow it. */
 export async function followRemedy(world: World, by: Host): Promise<boolean> {
-  const { remedy, fallback } = world.viewOf(by)?.redundancy ?? {};
-  for (const step of [remedy, fallback]) {
-    if (step === undefined) continue;
+  // `key show` prints this below the remedy.
+  const {
+    unlisted = [],
+    mismatched = [],
+    unsealed = [],
+  } = world.viewOf(by)?.redundancy?.protection ?? {};
+  const hasListProblem = [...unlisted, ...mismatched, ...unsealed].length > 0;
+  world.printed = hasListProblem
+    ? ['run `bzzz recovery set FILE` with one list on every host']
+    : [];
+  for (const step of adviceOf(world, by)) {
     world.say(`${by.name} advises: ${step.text}`);
-    if (!(await follow(world, by, step))) continue;
+    world.printed.push(step.text);
+    // The advice to replace a holder begins with the list.
+    if (step.action === 'replace') await setListIfAdvised(world);
+    let isDone = await follow(world, by, step);
+    if (!isDone && (await setListIfAdvised(world))) return true;
+    // This host may not know that the others protect the key.
+    if (!isDone && !step.unlock && isPrinted(world, 'needs a pass')) {
+      await world.recovery.unlock(world.hostsOf([...step.hosts, ...step.on]));
+      isDone = await follow(world, by, step);
+    }
+    if (!isDone) continue;
     world.stats['remedies followed']++;
     return true;
   }
-  return false;
+  return setListIfAdvised(world);
 }
 
 async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> {
   const { keyId: key } = world;
   const hosts = world.hostsOf(remedy.hosts);
   const on = world.hostsOf(remedy.on);
-  const isUnlocked = await world.recovery.unlock(world.hostsOf(remedy.unlock ?? []));
+  await world.recovery.unlock(world.hostsOf(remedy.unlock ?? []));
   switch (remedy.action) {
-    case 'unlock':
-      return isUnlocked;
     case 'start-host':
       return onEach(
         hosts.filter(({ up, staysDown }) => !up && !staysDown),
@@ -68,18 +113,25 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
         },
       );
     case 'recover-key':
-      // Without that share, `key recover` fails and tells the operator to add `--from` a backup.
-      return recoverKey(
-        world,
-        on,
-        on.filter((host) => world.recovery.withBadSeal.has(host)),
-      );
+      return remedy.unlock ? searchAndRecover(world, by, on) : recoverKey(world, on);
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
     case 'none':
       return false;
   }
+}
+
+/** The steps after `recovery unlock`. Operators add their files only if the dry run asks for them. */
+async function searchAndRecover(world: World, by: Host, hosts: readonly Host[]): Promise<boolean> {
+  await doctor(world, by);
+  if (world.viewOf(by)?.redundancy?.state !== 'unusable') return true;
+  const request = { key: world.keyId, participants: ids(hosts) };
+  const host = hosts.includes(by) ? by : (hosts.find((one) => !world.isFaulty(one)) ?? by);
+  const text = `key recover --participants ${names(hosts)} --dry-run`;
+  if (await command(world, host, text, (party, signal) => party.reviewRecovery(request, signal)))
+    return recoverKey(world, hosts);
+  return world.printed.at(-1)?.includes('--from FILE') === true && recoverKey(world, hosts, hosts);
 }
 
 /** Restores a host from its backup, or else from the snapshot. */
@@ -135,7 +187,7 @@ async function readmit(world: World, by: Host, fromEpoch: number | undefined): P
 /**
  * Runs `key recover` on each participant. An operator declines a plan that exceeds the budget for
  * holders.
- * @param withFiles the hosts that add `--from` with their backup.
+ * @param withFiles the hosts that add `--from` with their backup and the snapshots.
  */
 export async function recoverKey(
   world: World,
@@ -144,7 +196,9 @@ export async function recoverKey(
 ): Promise<boolean> {
   // The command fails until enough hosts have supplied their files, and is then repeated.
   for (const host of [...withFiles, ...hosts.filter((one) => one !== withFiles.at(-1))]) {
-    const backups = withFiles.includes(host) ? await world.backups.sharesOf(host) : [];
+    const backups = withFiles.includes(host)
+      ? [...(await world.backups.sharesOf(host)), ...(await world.snapshots.sharesOf(host))]
+      : [];
     const request = { key: world.keyId, participants: ids(hosts), backups };
     const text = `key recover --participants ${names(hosts)}${backups.length > 0 ? ' --from FILE' : ''}`;
     const result = await command(world, host, text, async (party, signal) => {

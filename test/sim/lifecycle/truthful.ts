@@ -3,11 +3,13 @@
  * A host may be a day behind, and can know only about the honest hosts that it reaches. Whatever it
  * displays about the others is accepted.
  */
+
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
 import { type Copy, holds, isSealed, shareOf } from './census.ts';
 import { command } from './commands.ts';
+import { adviceOf } from './remedies.ts';
 import { ids, type World } from './world.ts';
 
 type Shown = NonNullable<KeyView['redundancy']>;
@@ -64,8 +66,7 @@ export function checkAdvice(world: World): void {
     const { threshold = 0, redundancy } = world.viewOf(host) ?? {};
     if (leavesKeyToFaulty(world, host, redundancy?.remedy))
       world.fail('TRUTHFUL', `${host.name} advises a recovery that depends on a faulty host`);
-    for (const step of [redundancy?.remedy, redundancy?.fallback]) {
-      if (step === undefined) continue;
+    for (const step of adviceOf(world, host)) {
       const named = adversary.hosts.filter(({ id }) => step.command?.includes(id));
       // No host can tell whether the holders of an earlier link are still honest. It must ask.
       const isCautious =

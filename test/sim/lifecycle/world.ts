@@ -39,6 +39,8 @@ export const NO_STATS = {
   losses: 0,
   restores: 0,
   'snapshot restores': 0,
+  'restores without the key': 0,
+  'snapshots kept': 0,
   'shares unsealed': 0,
   'last resorts': 0,
   attacks: 0,
@@ -46,6 +48,7 @@ export const NO_STATS = {
   'forged requests': 0,
   'displays checked': 0,
   'remedies followed': 0,
+  'lists set on advice': 0,
   'key recoveries': 0,
   'roster recoveries': 0,
   'keys usable at the end': 0,
@@ -94,6 +97,8 @@ export class World extends Cluster {
   crash: PlannedCrash | undefined;
   /** How long the last command has told its operator to wait. */
   advisedWaitMs = 0;
+  /** The errors and hints that commands have printed since the operators last asked for advice. */
+  printed: string[] = [];
   /** The hosts on one side of a network partition. */
   partition: readonly Host[] = [];
   /** The machines on which copies of hosts were restored. */
