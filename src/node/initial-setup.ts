@@ -93,15 +93,9 @@ export class InitialSetup {
     return this.#queue.run(() => setRecoveryList(this.#node, lines, dropUnbound));
   }
 
-  /**
-   * Adds the lines of new hosts. A host that has a line keeps it.
-   * @throws BAD_REQUEST, CONFLICT, DISK_FAILED.
-   */
+  /** Adds the lines of new hosts. @throws BAD_REQUEST, CONFLICT, DISK_FAILED. */
   addRecoveryKeys(entries: readonly RecoveryEntry[]): Promise<void> {
-    const { protection } = this.#node.party;
-    return this.#queue.run(() =>
-      this.#extend(entries.filter(({ peerId }) => protection.recipientOf(peerId) === undefined)),
-    );
+    return this.#queue.run(() => this.#extend(entries));
   }
 
   async #extend(added: readonly RecoveryEntry[]): Promise<void> {

@@ -6,10 +6,15 @@
  * reviews it and sends it back, so the list gets exactly the line that was shown.
  * @module
  */
+import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Addition } from '../mpc/api/replacements.ts';
 import type { HostPair } from '../mpc/replacement/plan.ts';
 import type { Node } from './node.ts';
+
+/** Until a host is admitted, it can correct a line that an earlier approval has added. */
+const mayList = ({ party, roster }: Node, peer: PeerId): boolean =>
+  party.protection.recipientOf(peer) === undefined || roster.view.statusOf(peer) === 'stranger';
 
 /** Returns what the owner's approval would add on this host. */
 export function additionsOf(node: Node, hosts: readonly HostPair[]): Addition[] {
@@ -18,8 +23,10 @@ export function additionsOf(node: Node, hosts: readonly HostPair[]): Addition[] 
     const applicant = node.endorsements.applicants().find((one) => one.peerId === peerId);
     const admit =
       applicant !== undefined && !node.endorsements.isApproved({ kind: 'admit', peer: peerId });
-    const lacksLine = protection.list.length > 0 && protection.recipientOf(peerId) === undefined;
-    const key = lacksLine ? (applicant?.recovery ?? replacements.recoveryKeyOf(peerId)) : undefined;
+    const claimed = applicant?.recovery ?? replacements.recoveryKeyOf(peerId);
+    const isNew =
+      protection.list.length > 0 && protection.recipientOf(peerId) !== claimed?.recipient;
+    const key = isNew && mayList(node, peerId) ? claimed : undefined;
     if (!admit && key === undefined) return [];
     const name = applicant?.name;
     return {
@@ -43,7 +50,9 @@ export async function applyAdditions(
     throw new BzzzError('BAD_REQUEST', `${addition.peerId} is not a new host of this replacement`);
   });
   await node.initialSetup.addRecoveryKeys(
-    reviewed.flatMap(({ peerId, recoveryKey }) => (recoveryKey ? { peerId, ...recoveryKey } : [])),
+    reviewed.flatMap(({ peerId, recoveryKey }) =>
+      recoveryKey && mayList(node, peerId) ? { peerId, ...recoveryKey } : [],
+    ),
   );
   for (const { peerId: peer, admit } of reviewed) {
     if (admit && !node.roster.view.members.has(peer))

@@ -124,7 +124,12 @@ export function isRequested(
  * A former sole endorser can fork the roster after a checkpoint from that time. Such a checkpoint is
  * accepted only for a day, so that the founder can still invite several hosts at once.
  */
-function hasGenuineAnchors({ join, chain, nowMs, hasAccessList }: EndorserFacts): boolean {
+export function hasGenuineAnchors({
+  join,
+  chain,
+  nowMs,
+  hasAccessList,
+}: Pick<EndorserFacts, 'join' | 'chain' | 'nowMs' | 'hasAccessList'>): boolean {
   // Only a modified host omits them, and it needs no deceiving.
   if (join?.anchors === undefined) return true;
   const { checkpoint, accessList } = join.anchors;

@@ -29,6 +29,7 @@ import {
 import {
   APPROVAL_MS,
   type Approval,
+  hasGenuineAnchors,
   isInForce,
   isRequested,
   isSameSubject,
@@ -407,7 +408,7 @@ export class Endorsements {
   }
 
   #note(request: Request, join: JoinRequest | undefined): void {
-    const { roster, clock, wakeElection } = this.#deps;
+    const { roster, clock, wakeElection, hasAccessList } = this.#deps;
     const { membership, view } = roster.chain;
     const { change, prev, endorsements = [] } = request;
     const { endorsers, need } = quorumFor(membership, change);
@@ -423,8 +424,10 @@ export class Endorsements {
       if (first === peerOf(change) && others.length < this.pending().length) return;
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
-      this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];
-      if (change.kind !== 'admit') return;
+      const facts = { join, chain: roster.chain, nowMs: clock.wallMs(), hasAccessList };
+      const isMisled = change.kind === 'admit' && !hasGenuineAnchors(facts);
+      this.#pending = [...others, { change, endorsedBy, waitingFor, isMisled, prev, at }];
+      if (change.kind !== 'admit' || isMisled) return;
       const { peer: peerId, name, role } = change;
       this.#applicants = [
         ...this.applicants().filter((one) => one.peerId !== peerId),

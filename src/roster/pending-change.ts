@@ -12,6 +12,8 @@ export interface PendingChange {
   readonly endorsedBy: readonly PeerId[];
   /** The endorsers that could supply the missing endorsement. */
   readonly waitingFor: readonly PeerId[];
+  /** Set if the new host has a roster or an access list that this host cannot confirm. */
+  readonly isMisled?: boolean;
 }
 
 type NameLookup = (peer: PeerId) => string;
@@ -34,7 +36,7 @@ function approvalCommand(change: Change): string {
  * @param replacement the command that approves the change as part of a host replacement.
  */
 export function pendingText(
-  { change, endorsedBy, waitingFor }: PendingChange,
+  { change, endorsedBy, waitingFor, isMisled }: PendingChange,
   self: PeerId,
   nameOf: NameLookup = String,
   replacement?: string,
@@ -45,14 +47,23 @@ export function pendingText(
       ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? (change.name ?? 'a new host') : nameOf(change.peer)}`
       : 'hardening the cluster';
   const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
+  if (isMisled) {
+    return {
+      text: `this host cannot approve ${what}${by} because that host has other users or an outdated or forged roster`,
+      remedy:
+        'compare `bzzz user ls` on the members; then join that host again, with an empty data directory and an invitation from another member',
+    };
+  }
   const others = waitingFor.filter((peer) => peer !== subject);
   const hosts = (others.length > 0 ? others : waitingFor).map(nameOf).sort();
   const run = `run \`${replacement ?? approvalCommand(change)}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
   // A compromised host can ask for anything, and can give a host of its own any name.
   const condition =
-    change.kind === 'admit' || replacement !== undefined
-      ? 'if `bzzz join` printed this peer ID on your new host'
-      : 'if you agree';
+    replacement !== undefined
+      ? 'if you are replacing the host in this command, and `bzzz join` printed this peer ID on its successor'
+      : change.kind === 'admit'
+        ? 'if `bzzz join` printed this peer ID on your new host'
+        : 'if you agree';
   // Never suggest a recovery in favor of another host, which would then be in sole control.
   const lost =
     others.length === 0 && endorsedBy.includes(self)

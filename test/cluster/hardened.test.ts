@@ -133,7 +133,7 @@ describe('a cluster that is hardened from the start', () => {
     const node = await knock(cluster, m, {}, (text) =>
       encodeInvitation({ ...parseInvitation(text), accessList: 'a'.repeat(64) }),
     );
-    await hasWarning(node, `roster approve ${node.peerId}`);
+    await hasWarning(a, 'has other users or an outdated or forged roster');
     expect(await a.json(['roster', 'approve', node.peerId])).toMatchObject({ state: 'waiting' });
     await node.kill();
   });

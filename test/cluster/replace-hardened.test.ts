@@ -62,7 +62,15 @@ it('withdraws the admission with the approval, and tells the other owner the one
   const replace = ['roster', 'replace', 'n3', shed.peerId];
   const additions = async () =>
     (await attic.get<ReplacementView>(`/v1/replacements/plan?old=n3&new=${shed.peerId}`)).additions;
-  await attic.json([...replace, '--yes', 'n3', '--no-wait']);
+  const approve = [...replace, '--yes', 'n3', '--no-wait'];
+  await attic.json(approve);
+  // Nobody has reviewed the line.
+  expect(await additions()).toMatchObject([{ admit: false, recoveryKey: {} }]);
+  const list = join(cluster.home, 'hosts.txt');
+  const otherList = readFileSync(list, 'utf8').replace(/^n4 .*/m, '');
+  const refused = await attic.cli([...approve, '--recovery', '-'], otherList);
+  expect(refused.stderr).toContain('is not in your list');
+  await attic.json([...approve, '--recovery', list]);
   expect(await additions()).toBeUndefined();
   await until('the command', async () => (await warningsOn(cellar)).includes(replace.join(' ')));
   expect(await warningsOn(cellar)).not.toMatch(/roster (approve|remove)/);

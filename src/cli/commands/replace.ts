@@ -4,10 +4,12 @@
  * daemons do the work, so the command can be interrupted and run again on any host.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
+import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import { isUnderway } from '../../mpc/replacement/underway.ts';
 import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -22,6 +24,7 @@ export interface ReplaceOptions {
   readonly dryRun?: boolean;
   readonly deny?: boolean;
   readonly reason?: string;
+  readonly recovery?: string;
   readonly wait: boolean;
   readonly yes?: string;
 }
@@ -51,17 +54,29 @@ const needsApproval = ({ requested, keys, additions }: ReplacementView): boolean
   !requested || additions !== undefined || keys.some(({ answer }) => answer === 'waiting');
 
 /**
- * Fetches the plan for review. With `--yes`, nobody checks a new host's recovery key, so the
- * approval covers it only if the host was named by peer ID.
+ * Fetches the plan for review. A thief of the new host's identity could present its own recovery key,
+ * so the approval covers that key only if the operator sees it, or if `--recovery` lists it.
  */
 async function fetchReview(
   client: ControlClient,
   hosts: Hosts,
-  { yes }: ReplaceOptions,
+  isReviewed: boolean,
+  expected: readonly RecoveryLine[] | undefined,
 ): Promise<ReplacementView> {
   const { additions = [], ...plan } = await fetchPlan(client, hosts);
-  const typed = hosts.new.split(',').map((name) => name.trim());
-  const covered = additions.filter(({ peerId }) => yes === undefined || typed.includes(peerId));
+  const covered = additions.flatMap(({ recoveryKey: key, ...rest }) => {
+    const isListed = expected?.some(
+      ({ recipient, passKey }) => recipient === key?.recipient && passKey === key.passKey,
+    );
+    if (key !== undefined && isListed === false) {
+      throw new BzzzError('CONFLICT', `the recovery key of ${rest.peerId} is not in your list`, {
+        why: `that host presents ${key.recipient}`,
+        hint: 'compare your list with the one that you gave to `bzzz join` on the new host',
+      });
+    }
+    if (key !== undefined && (isListed || isReviewed)) return { ...rest, recoveryKey: key };
+    return rest.admit ? rest : [];
+  });
   return { ...plan, ...(covered.length > 0 && { additions: covered }) };
 }
 
@@ -72,8 +87,16 @@ export async function replace(
   options: ReplaceOptions,
 ): Promise<number> {
   if (options.deny && !options.dryRun) return deny(context, hosts, options.reason ?? '');
+  const { yes, recovery } = options;
+  const expected =
+    recovery === undefined
+      ? undefined
+      : await (await import('../terminal/recovery-list-file.ts')).readRecoveryListFile(
+          recovery,
+          context.io.stdin,
+        );
   const plans = await askAll(context, await allHosts(context), (one) =>
-    fetchReview(one, hosts, options),
+    fetchReview(one, hosts, yes === undefined, expected),
   );
   // An approval goes to only one host, because each approval counts toward a key's threshold.
   const { client, value: plan } = plans.find(({ value }) => needsApproval(value)) ?? plans[0];

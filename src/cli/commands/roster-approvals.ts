@@ -32,7 +32,10 @@ async function approveOnAll(
   const results = responses.map(({ value }) => value);
   const epochs = results.flatMap(({ state, epoch }) => (state === 'done' ? (epoch ?? []) : []));
   // Of two hosts, the one that was removed may no longer respond.
-  const need = clients.length > 2 ? 2 : results.length;
+  const need = Math.min(
+    2,
+    clients.length === 2 && change === 'remove' ? results.length : clients.length,
+  );
   const epoch = epochs.find((one) => epochs.filter((other) => other === one).length >= need);
   if (epoch !== undefined) return { state: 'done', epoch };
   // Return no host's response as it is, because a waiting one could have an epoch too.
@@ -78,7 +81,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
       context.inform('      run `bzzz access link` to print the link with which users log in');
   } else if (pending)
     context.warn([
-      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host; if it keeps waiting, join with a new invitation from another host',
+      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
     ]);
   else
     context.warn([

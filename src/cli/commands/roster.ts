@@ -157,6 +157,7 @@ export function addRoster(program: Command, act: Act): void {
     .option('--deny', "Deny the replacement, or withdraw this host's approval")
     .option('--reason <text>', 'Reason to show to the other operators')
     .option('--no-wait', 'Exit after approving, without waiting for the keys to move')
+    .option('--recovery <file>', "Recovery list to check the new host's line against")
     .option(...YES)
     .addHelpText(
       'after',

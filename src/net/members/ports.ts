@@ -88,6 +88,14 @@ export function rosterPort(
   };
 }
 
+/** What a host presents to a hardened cluster with its invitation. */
+export interface JoinDetails {
+  /** Its own line of the recovery list. */
+  readonly recoveryKey?: RecoveryKeyText | undefined;
+  /** The hash of the access list that it has or is waiting for, perhaps from an earlier invitation. */
+  readonly accessList?: () => string | undefined;
+}
+
 /**
  * @throws INVITATION_FOREIGN if the invitation is for another cluster; BAD_USAGE for a bad `name`.
  */
@@ -96,7 +104,7 @@ export function joinPort(
   invitation: Invitation,
   signer: Signer,
   name?: string,
-  recovery?: RecoveryKeyText,
+  { recoveryKey: recovery, accessList }: JoinDetails = {},
 ): JoinPort {
   if (invitation.genesis.clusterId !== roster.view.clusterId) {
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for a different cluster');
@@ -113,18 +121,20 @@ export function joinPort(
       if (index === ticket) ticket++;
       return ticket < tickets.length;
     },
-    request: () =>
-      encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
+    request() {
+      const list = accessList?.();
+      return encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
         have: roster.view.epoch,
         hardened: invitation.hardened,
         recovery,
         anchors: {
           // An earlier invitation's checkpoint can still be in effect.
           checkpoint: roster.chain.checkpoint ?? invitation.checkpoint,
-          ...(invitation.accessList && { accessList: invitation.accessList }),
+          ...(list && { accessList: list }),
         },
         ...(name === undefined ? {} : { name }),
-      }),
+      });
+    },
     accept: (response) => acceptJoinResponse(roster, response),
     expiresAt: invitation.token.expiresAt,
   };
