@@ -221,7 +221,7 @@ export const ERRORS = {
   ]),
   NOT_A_READER: kind(7, 403, [
     'the content is not encrypted for this host',
-    'ask the author to store the content again and include this host in --for',
+    'on a host that is a reader, read the content and store it again with this host in --for',
   ]),
   REMOVED_FROM_ROSTER: kind(7, 403, [
     'the host was removed with `bzzz roster remove` or `bzzz leave`',

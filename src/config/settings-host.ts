@@ -23,6 +23,7 @@ const IGNORABLE_WARNINGS = [
   'snapshot-old',
   'key-unprotected',
   'ca-overdue',
+  'files-unreadable',
 ] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 

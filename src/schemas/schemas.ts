@@ -607,6 +607,16 @@ export const underReplicated = z.strictObject({
 });
 export type UnderReplicatedResponse = ViewOf<typeof underReplicated>;
 
+/** The files whose latest version is encrypted only for hosts that have left, or are about to. */
+export const unreadable = z.strictObject({
+  count,
+  files: z
+    .array(z.strictObject({ address: z.string(), readers: z.array(peerId) }))
+    .meta({ description: 'At most 10,000 of the files' }),
+  complete: z.boolean().meta({ description: 'Whether this host could check every encrypted file' }),
+});
+export type UnreadableResponse = ViewOf<typeof unreadable>;
+
 /** The result of a deletion, which writes a tombstone version. */
 export const versionRemoved = put.omit({ pin: true, merged: true });
 export type DeleteResponse = ViewOf<typeof versionRemoved>;

@@ -64,6 +64,8 @@ export interface RiskFacts extends Naming, BackupMethod {
   /** Whether this host is about to save an automatic snapshot. */
   readonly isSnapshotDue?: boolean;
   readonly access?: AccessFacts;
+  /** The number of files whose latest version is encrypted for no member. */
+  readonly unreadableFiles?: number;
   readonly caProblems?: readonly CaProblem[];
   /** The setting `node.ignore_warnings`. */
   readonly ignored: readonly string[];
@@ -160,6 +162,7 @@ export function riskFacts(node: Node): RiskFacts {
     snapshotFailure: node.snapshotSchedule.failure,
     isSnapshotDue: node.snapshotSchedule.isDue,
     access: accessOf(node, peers),
+    unreadableFiles: records.readers.unreadable,
     caProblems: caProblemsOf(node),
     ignored: node.liveSettings.current.ignoreWarnings,
   };

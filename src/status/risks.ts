@@ -12,6 +12,7 @@ import type { CaProblem } from '../ca/health.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { copiedIdentityAdvice } from '../net/duplicate-identities.ts';
 import { majority } from '../roster/entry.ts';
+import { DECRYPT_OFFLINE, unreadableText } from '../ucxl/encrypted/unreadable.ts';
 import { accessRisks } from './access-risks.ts';
 import { keyRisks, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
@@ -49,7 +50,15 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
     ...distinct,
     ...refreshRisks(facts),
     ...ofCas,
+    ...fileRisks(facts),
   ];
+}
+
+function fileRisks(facts: RiskFacts): readonly Risk[] {
+  const id = 'files-unreadable';
+  if (!facts.unreadableFiles || isIgnored(id, facts)) return [];
+  const remedy = `list them with \`bzzz ls --unreadable\`, ${DECRYPT_OFFLINE} and store them again; or delete them, or ${ignoreAdvice(facts, id)}`;
+  return [{ id, text: unreadableText(facts.unreadableFiles), remedy }];
 }
 
 export const shownCaProblems = (facts: RiskFacts): readonly CaProblem[] =>

@@ -159,6 +159,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
+    'GET /v1/records/unreadable': () => ({ count: 0, files: [], complete: true }),
     'GET /v1/ca': () => [authority],
     'POST /v1/ca': () => ({ ...authority, warnings: [] }),
     'POST /v1/ca/:key/revoke': () => ({

@@ -90,7 +90,9 @@ describe('a read', () => {
   const pathOf = (route: string): string => {
     const path = route.slice('GET '.length).replace(':id', 'abcd');
     if (path.includes('/channels/')) return `${path}?channel=deploy`;
-    return /sessions|contents$|under-replicated$/.test(path) ? path : `${path}?address=${ADDRESS}`;
+    return /sessions|contents$|under-replicated$|unreadable$/.test(path)
+      ? path
+      : `${path}?address=${ADDRESS}`;
   };
 
   it.each(Object.entries(READ_ROUTES))(

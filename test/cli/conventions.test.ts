@@ -23,6 +23,15 @@ beforeEach(() => {
 const run = (args: readonly string[], options: Partial<Options> = {}): Promise<Ran> =>
   inProcess(args, { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path }, ...options });
 
+it('does not claim that a host which is no longer a holder has no shares', async () => {
+  const parties = KEY.parties.filter(({ peerId }) => peerId !== PEER_B);
+  const { keys } = h.node;
+  onTestFinished(() => h.node.set('keys', keys));
+  h.node.set('keys', () => [{ ...KEY, parties }]);
+  const { stderr } = await run(['roster', 'remove', 'shelf']);
+  expect(stderr).toMatch(/not a current holder.*before a restore.*its disk still has/s);
+});
+
 describe('a command that cannot be undone', () => {
   const LOSSES: readonly (readonly [string, readonly string[], RegExp])[] = [
     ['release', ['key', 'retire', 'release'], /its name cannot be reused/],
@@ -102,6 +111,13 @@ describe('a command that cannot be undone', () => {
     h.node.set('key', () => view);
     onTestFinished(() => h.node.set('key', key));
   };
+
+  it('key retire --wipe says if the other holders are too few at present', async () => {
+    const redundancy = { state: 'degraded', verified: 1, spare: 0, holders: [] };
+    serveKey({ ...KEY, threshold: 1, redundancy } as unknown as KeyView);
+    const { stdout } = await run(['key', 'retire', 'release', '--wipe', '--dry-run']);
+    expect(stdout).toContain('no spare holder at present');
+  });
 
   it('key forget asks only if it would erase a retained share', async () => {
     const forget = () => run(['key', 'forget', 'release'], { terminal: true, input: 'no\n' });

@@ -163,6 +163,7 @@ console.log(JSON.stringify([
       '/v1/keys/{name}/export': '?format=ssh',
       '/v1/records/contents': '',
       '/v1/records/under-replicated': '',
+      '/v1/records/unreadable': '',
       '/v1/replacements/plan': `?old=${cluster.node(2).name}&new=${cluster.node(1).name}`,
     };
     for (const [path, { get }] of Object.entries(api.paths)) {

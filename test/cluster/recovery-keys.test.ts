@@ -92,8 +92,38 @@ it('deletes the list only after confirmation, and returns to the previous data f
   expect(format(office)).toContain('bzzz-data 2');
 });
 
-it('points out the line of a removed host', async () => {
-  await attic.json(['roster', 'remove', office.name]);
-  const { stderr } = await attic.cli(['recovery', 'show']);
-  expect(stderr).toContain(`${office.peerId} is no longer a member`);
+it('counts the files that only a departing host can read, and decrypts them afterwards', async () => {
+  const large = 'a secret line\n'.repeat(30_000);
+  await office.json(['put', 'db/password', '-', '--for', 'self'], 'hunter2\n');
+  await office.json(['put', 'db/dump', '-', '--for', 'self'], large);
+  await office.json(['put', 'db/shared', '-', '--for', 'n2'], 'shared\n');
+  await until('attic has the files', async () =>
+    /^(?=.*db\/password)(?=.*db\/dump)/s.test(
+      await type(attic, steps('readers:only-for', { office: 'n3' })),
+    ),
+  );
+  const counted = /2 files are encrypted only for n3.*bzzz ls --only-for n3/;
+  expect((await attic.cli(['roster', 'replace', 'n3', 'n2', '--dry-run'])).stdout).toMatch(counted);
+  await expect(type(office, 'bzzz leave', 'wrong\n')).rejects.toThrow(counted);
+  expect((await attic.cli(['roster', 'remove', 'n3'])).stderr).toMatch(counted);
+
+  const lost = '2 files are encrypted only for hosts that are no longer members';
+  await until('status warns', async () => (await type(attic, 'bzzz status')).includes(lost));
+  expect((await attic.cli(['get', 'db/password'])).stderr).toContain('bzzz offline unseal');
+  // The snapshot is incomplete, because key release needed all three hosts.
+  await attic.cli(['snapshot', 'save', file('after.snap')]);
+  const snapshot = file('after.snap.incomplete');
+  expect((await attic.cli(['snapshot', 'verify', snapshot])).stderr).toContain(lost);
+  const filled = { 'lab.snap': snapshot, 'cellar,attic': 'n2' };
+  await expect(type(attic, steps('readers:unseal', { ...filled, office: 'n2' }))).rejects.toThrow(
+    'encrypted only for n3',
+  );
+  await type(attic, steps('readers:unseal', { ...filled, office: 'n3' }));
+  expect((await attic.cli(['get', 'db/password'])).stdout).toBe('hunter2\n');
+  expect((await attic.cli(['ls', '--unreadable', '--quiet'])).stdout).toBe('db/dump\n');
+
+  const list = readFileSync(file('hosts.txt'), 'utf8').replace(/^n3 .*\n/m, '');
+  expect((await attic.cli(['recovery', 'set', '-'], list)).stderr).toMatch(
+    /lack the identity of n3, which is needed to decrypt 1 file/,
+  );
 });

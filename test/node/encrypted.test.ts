@@ -28,6 +28,7 @@ const daemonOf = (opener: KeyUnwrapper, stored: readonly (readonly [string, stri
   return new EncryptedContent({
     clusterId: CLUSTER,
     opener,
+    isMember: (peer) => peer !== eve.self,
     resolver: { expand: (address) => address },
     versions: {
       withContent,
@@ -56,6 +57,19 @@ describe('A4: the key of a content', () => {
       why: `the content is encrypted only for ${ann.self} (written by ${eve.self})`,
       details: { readers: [ann.self], author: eve.self },
     });
+  });
+
+  it('advises a current reader, or else a snapshot, but never the author', async () => {
+    const refusal = ({ self }: KeyUnwrapper) => {
+      const { preamble } = newEncryptionKey(CLUSTER, PAGE, [self]);
+      return expect(
+        daemonOf(ben, [[PAGE, contentPin(preamble), ENCRYPTED_TYPE]]).unseal(PAGE, preamble),
+      ).rejects;
+    };
+    await refusal(ann).toMatchObject({
+      hint: expect.stringMatching(/^on a host that is a reader/),
+    });
+    await refusal(eve).toMatchObject({ hint: expect.stringContaining('bzzz offline unseal') });
   });
 
   it('is not given out where somebody copied it to', async () => {

@@ -348,6 +348,26 @@ const listShortOfReplicas = operation({
   run: ({ node }) => listUnderReplicated(node.records),
 });
 
+const listUnreadable = operation({
+  summary: 'List the encrypted files that no member can read, now or once some hosts have left',
+  scope: 'read',
+  budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'files' },
+  auditRead: 'record.contents',
+  query: z.strictObject({
+    without: z
+      .string()
+      .regex(/^12D3KooW\w{44}(?:,12D3KooW\w{44}){0,63}$/, 'a comma-separated list of peer IDs')
+      .optional()
+      .meta({
+        description: 'List the files that depend on these hosts (comma-separated peer IDs)',
+      }),
+  }),
+  response: s.unreadable,
+  run: ({ node }, { query }) => node.records.readers.list(query.without?.split(',') ?? []),
+});
+
 const removeContent = operation({
   summary:
     "Delete large content from all hosts, or only this host's replica if another host wrote it",
@@ -414,5 +434,6 @@ export const recordRoutes = {
   'POST /v1/records/purge': { operation: purgeRecord, envelope: 'ucxi' },
   'GET /v1/records/contents': { operation: listContents, envelope: 'ucxi' },
   'GET /v1/records/under-replicated': { operation: listShortOfReplicas, envelope: 'ucxi' },
+  'GET /v1/records/unreadable': { operation: listUnreadable, envelope: 'ucxi' },
   'POST /v1/records/rm': { operation: removeContent, envelope: 'ucxi' },
 } satisfies RouteTable;

@@ -6,7 +6,7 @@
  */
 
 import { z } from 'zod';
-import type { ClusterId } from '../../base/brands.ts';
+import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { sha256, utf8Bytes } from '../../base/bytes.ts';
 import { contentPin, decode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -14,8 +14,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
 import { decodeBlockList } from '../../dht/blocks/list.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
+import { readersAtStart } from '../../ucxl/encrypted/preamble.ts';
+import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import { tryParseAddress } from '../../ucxl/versions/admission.ts';
-import { openVersion } from '../../ucxl/versions/version.ts';
+import { byRank, openVersion, type Rank, type Version } from '../../ucxl/versions/version.ts';
 
 export interface FileEntry {
   readonly name: string;
@@ -110,6 +112,36 @@ export class FileCounts {
   }
 }
 
+/** Finds the readers of each file whose latest version is encrypted. */
+class LatestReaders {
+  /** By the hash of a content, or of its first block. */
+  readonly #byPin = new Map<string, readonly PeerId[]>();
+  /** Only the addresses that have an encrypted version, to save memory. */
+  readonly #latest = new Map<string, Rank & { readers: readonly PeerId[] | undefined }>();
+
+  addBytes(pin: string, bytes: Uint8Array): void {
+    const readers = readersAtStart(bytes);
+    if (readers !== undefined) this.#byPin.set(pin, readers);
+  }
+
+  addLarge(pin: string, [first = '']: readonly string[]): void {
+    const readers = this.#byPin.get(first);
+    if (readers !== undefined) this.#byPin.set(pin, readers);
+  }
+
+  addVersion(version: Version): void {
+    const { at, id, seq, pin, type } = version;
+    const readers = type === ENCRYPTED_TYPE ? this.#byPin.get(pin ?? '') : undefined;
+    const known = this.#latest.get(at);
+    if (known === undefined ? readers !== undefined : byRank(version, known) < 0)
+      this.#latest.set(at, { id, seq, readers });
+  }
+
+  list(): (readonly PeerId[])[] {
+    return [...this.#latest.values()].flatMap(({ readers }) => (readers ? [readers] : []));
+  }
+}
+
 /** Verifies all signatures, and that every parent, content and block is accounted for. */
 export class FilesChecker {
   readonly #clusterId: ClusterId;
@@ -117,6 +149,7 @@ export class FilesChecker {
   readonly #versions = new DigestSet();
   readonly #contents = new DigestSet();
   readonly #blocks = new DigestSet();
+  readonly #readers = new LatestReaders();
 
   constructor({ clusterId }: { readonly clusterId: ClusterId }) {
     this.#clusterId = clusterId;
@@ -130,10 +163,17 @@ export class FilesChecker {
     for (const item of itemsOf(entry)) {
       this.#counts.add(item);
       if (item.t === 'version') this.#addVersion(item.bytes);
-      else if (item.t === 'block') this.#blocks.add(contentPin(item.bytes));
-      else if (item.t === 'small') this.#contents.add(contentPin(item.bytes));
-      else if ('statements' in item) this.#addContent(item);
+      else if (item.t === 'block' || item.t === 'small') {
+        const pin = contentPin(item.bytes);
+        (item.t === 'block' ? this.#blocks : this.#contents).add(pin);
+        this.#readers.addBytes(pin, item.bytes);
+      } else if ('statements' in item) this.#addContent(item);
     }
+  }
+
+  /** The readers of each file whose latest version is encrypted. */
+  get readers(): readonly (readonly PeerId[])[] {
+    return this.#readers.list();
   }
 
   /** @throws BAD_MESSAGE unless the entries match the summary. */
@@ -145,7 +185,8 @@ export class FilesChecker {
   }
 
   #addVersion(envelope: Uint8Array): void {
-    const { id, at, seq, author, parents, pin } = openVersion(this.#clusterId, envelope);
+    const version = openVersion(this.#clusterId, envelope);
+    const { id, at, seq, author, parents, pin } = version;
     const address = tryParseAddress(at);
     if (address === undefined || !mayWriteAs(author, address.agent))
       throw invalidFiles(`${author} was not allowed to write version ${id}`);
@@ -154,6 +195,7 @@ export class FilesChecker {
     if (pin !== null && !this.#contents.has(pin))
       throw invalidFiles(`version ${seq} of ${at} lacks its content`);
     this.#versions.add(id);
+    this.#readers.addVersion(version);
   }
 
   #addContent(item: Extract<FileItem, { statements: unknown }>): void {
@@ -164,5 +206,6 @@ export class FilesChecker {
     if (item.statements.some((bytes) => openStatement(this.#clusterId, bytes).root !== pin))
       throw invalidFiles(`content ${pin} has a retention statement for other content`);
     this.#contents.add(pin);
+    this.#readers.addLarge(pin, chunks);
   }
 }

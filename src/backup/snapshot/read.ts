@@ -54,6 +54,8 @@ export interface SnapshotContents {
   readonly hostSeals: ReadonlyMap<PeerId, CheckedHostSeal>;
   /** The saving host's last access lists, oldest first. Only a host seal can vouch for them. */
   readonly accessLists: readonly SignedList[];
+  /** The readers of each stored file whose latest version is encrypted. */
+  readonly fileReaders: readonly (readonly PeerId[])[];
   nameOf(peer: PeerId): string;
 }
 
@@ -124,7 +126,12 @@ export async function readSnapshot(
   const manifest = await reader.manifest();
   await verifying(() => files.finish(manifest.files));
   const { completeness, ...contents } = await verifying(() => parse(manifest, entries, options));
-  return { ...contents, file, manifest: { ...manifest, ...completeness.finish(manifest.files) } };
+  return {
+    ...contents,
+    file,
+    fileReaders: files.readers,
+    manifest: { ...manifest, ...completeness.finish(manifest.files) },
+  };
 }
 
 /**
@@ -142,13 +149,14 @@ export async function readRestorable(path: string, signal?: AbortSignal): Promis
     }
     const head = await reader.head();
     const { keys, hostSeals, chain, nameOf } = await parse(head, entries, signal ? { signal } : {});
-    return restorableOf(
+    const found = restorableOf(
       keys.values(),
       new Map([...hostSeals.keys()].map((host) => [host, nameOf(host)])),
       (host) =>
         chain.view.members.get(host)?.role === 'persistent' &&
         hostSeals.get(host)?.state !== 'disputed',
     );
+    return found;
   } catch (thrown) {
     signal?.throwIfAborted();
     if (thrown instanceof BzzzError) return NOTHING_RESTORABLE;
@@ -217,7 +225,9 @@ async function parse(
   head: Head,
   entries: BufferedEntries,
   { signal }: ReadOptions,
-): Promise<Omit<SnapshotContents, 'file' | 'manifest'> & { completeness: Completeness }> {
+): Promise<
+  Omit<SnapshotContents, 'file' | 'manifest' | 'fileReaders'> & { completeness: Completeness }
+> {
   const rowsOf = (table: string): KeyValueRow[] =>
     entries.takeNumbered(`${table}/`).map((row) => decode(table, rowSchema, row, row.length));
   const rows = { roster: rowsOf('roster'), network: rowsOf('network') };

@@ -26,19 +26,24 @@ interface RetireOptions {
 const isRetired = ({ status, waitingFor, changes = [] }: KeyView): boolean =>
   status === 'retired' && waitingFor === undefined && !changes.some(({ retires }) => retires);
 
+function lastShareText({ threshold, parties, redundancy }: KeyView): string {
+  if (threshold === parties.length)
+    return 'The key needs every share, so it is lost even if the others do not approve.\n';
+  return (redundancy?.spare ?? 1) > 0
+    ? ''
+    : 'The key has no spare holder at present, so it may be lost even if the others do not approve.\n';
+}
+
 function effectText(key: KeyView, wipe: boolean): string {
   const { suite, threshold, parties } = key;
   const name = visible(key.name);
   const wiping = wipe ? "This host's share will be deleted immediately.\n" : '';
   if (isRetired(key)) return `Key ${name} is already retired.\n${wiping}`;
-  const hasNoSpare = wipe && threshold === parties.length;
   return (
     `Key ${name} will be stopped on this host. Once ${threshold} of its ${parties.length} holders approve, the key\n` +
     `can no longer ${verbOf(suite)} and its name cannot be reused. This cannot be undone.\n` +
     wiping +
-    (hasNoSpare
-      ? 'The key needs every share, so it is lost even if the others do not approve.\n'
-      : '')
+    (wipe ? lastShareText(key) : '')
   );
 }
 

@@ -6,6 +6,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { OfflineDecryptOptions } from '../offline/decrypt.ts';
+import type { UnsealOptions } from '../offline/unseal.ts';
 import type { VerifyOptions } from '../offline/verify.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -78,6 +79,25 @@ export function addOffline(program: Command, act: Act): void {
         const { decryptOffline } = await import('../offline/decrypt.ts');
         return decryptOffline(context, key, dash, options);
       }),
+    );
+  offline
+    .command('unseal')
+    .description('Decrypt a stored file that was encrypted for a lost or removed host')
+    .examples('bzzz offline unseal --from lab.snap -i office.key --file notes.sealed --out notes')
+    .requiredOption('--from <file>', "Snapshot that has the host's seal")
+    .requiredOption('-i, --identity <file>', 'Recovery key of a reader, or - for stdin', repeated)
+    .requiredOption('--file <file>', 'The output of `bzzz get PATH --sealed`, or - for stdin')
+    .requiredOption('--out <file>', 'File for the plaintext (mode 0600), or - for stdout')
+    .addHelpText(
+      'after',
+      '\n`bzzz ls --unreadable` lists such files. Fetch one with `bzzz get PATH --sealed`, decrypt it\n' +
+        'on a trusted machine, and store it again with `bzzz put PATH --for HOST`. Snapshots have\n' +
+        "a removed host's seal for as long as its line stays on the recovery list.",
+    )
+    .action(
+      act<UnsealOptions>(async (context, options) =>
+        (await import('../offline/unseal.ts')).unsealOffline(context, options),
+      ),
     );
 }
 

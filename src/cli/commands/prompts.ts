@@ -16,6 +16,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
 import { nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
+import { lostFilesText } from './content/unreadable.ts';
 import { fetchUsageText } from './texts/key-usage.ts';
 
 /** Each report searches the audit logs, so a host's removal shows only this many. */
@@ -72,7 +73,8 @@ export async function leavePrompt(client: ControlClient): Promise<Prompt> {
   const { peerId, cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const text =
     `This host will leave cluster ${cluster} and will need a new invitation to rejoin.\n` +
-    (await sharesOf(client, peerId, 'this host'));
+    (await sharesOf(client, peerId, 'this host')) +
+    (await lostFilesText(client, [peerId]));
   return { text, subject: 'cluster', names: [cluster] };
 }
 
@@ -87,6 +89,7 @@ export async function removePrompt(client: ControlClient, who: string): Promise<
   const text =
     `${hostName} will be removed from the cluster and will need a new invitation to rejoin.\n` +
     (await sharesOf(client, peerId, hostName)) +
+    (await lostFilesText(client, [peerId])) +
     (isUnique ? '' : `Use ${end} as the name of the host.\n`);
   return { text, subject: 'host', names: [isUnique ? hostName : end, name ?? peerId, peerId] };
 }

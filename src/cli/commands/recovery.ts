@@ -137,7 +137,7 @@ async function clear(context: Context, yes: string | undefined): Promise<void> {
   }
   const text =
     `Without a recovery list, this host no longer protects the keys of cluster ${cluster} against\n` +
-    'stolen identity keys, and new snapshots will lack its shares.\n';
+    "stolen identity keys. It can save no snapshots, and other hosts' new snapshots will lack its shares.\n";
   await requireName(context, yes, { text, subject: 'cluster', names: [cluster] });
   printList(context, await client.invoke('POST /v1/recovery', { json: { hosts: [] } }));
 }

@@ -17,6 +17,7 @@ import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { denyOnAll } from './approval-hosts.ts';
+import { lostFilesText } from './content/unreadable.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
 import { commandText, planText, progressText, resultText } from './texts/replacement-text.ts';
 
@@ -49,6 +50,8 @@ const hostsOf = ({ hosts }: ReplacementView): Hosts => ({
   old: hosts.map((pair) => pair.old).join(),
   new: hosts.map((pair) => pair.new).join(),
 });
+
+const oldHostsOf = ({ hosts }: ReplacementView): string[] => hosts.map(({ old }) => old);
 
 const needsApproval = ({ requested, keys, additions }: ReplacementView): boolean =>
   !requested || additions !== undefined || keys.some(({ answer }) => answer === 'waiting');
@@ -102,7 +105,8 @@ export async function replace(
   const { client, value: plan } = plans.find(({ value }) => needsApproval(value)) ?? plans[0];
   if (options.dryRun) {
     const known = await fetchMembers(context, client);
-    await show(context, client, plan, (view, nameOf) => reviewText(view, known, nameOf));
+    const files = context.json ? '' : await lostFilesText(client, oldHostsOf(plan));
+    await show(context, client, plan, (view, nameOf) => reviewText(view, known, nameOf) + files);
     return 0;
   }
   let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
@@ -196,7 +200,10 @@ async function approve(
   const known = await fetchMembers(context, client);
   const nameOf = nameLookup(known, context.full);
   const isSilent = yes !== undefined && (context.json || context.quiet);
-  if (!isSilent) context.io.err.write(reviewText(plan, known, nameOf));
+  if (!isSilent) {
+    const files = await lostFilesText(client, oldHostsOf(plan));
+    context.io.err.write(reviewText(plan, known, nameOf) + files);
+  }
   if (yes === undefined && !context.interactive) {
     throw new BzzzError('BAD_USAGE', 'the replacement was not confirmed', {
       why: 'nothing was changed',

@@ -19,6 +19,7 @@ import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { sourceName } from '../../base/secret-file-shell.ts';
+import { DECRYPT_OFFLINE, isUnreadable, unreadableText } from '../../ucxl/encrypted/unreadable.ts';
 import { openSeals } from '../offline/sealed-shares.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';
@@ -173,6 +174,21 @@ function reportText(
   ].join('\n');
 }
 
+/** Counts the files that no member can read, and those of them that no host seal opens either. */
+function unreadableFiles({ fileReaders, chain, hostSeals }: SnapshotContents) {
+  const all = fileReaders.filter((one) =>
+    isUnreadable(one, (host) => chain.view.members.has(host)),
+  );
+  const withoutSeal = fileReaders.filter((one) => !one.some((host) => hostSeals.has(host))).length;
+  const warnings = [
+    all.length > 0 &&
+      `${unreadableText(all.length)}; list them with \`bzzz ls --unreadable\`, and ${DECRYPT_OFFLINE}`,
+    withoutSeal > 0 &&
+      `this snapshot cannot decrypt ${counted(withoutSeal, 'file')}, because it has no host seal of a reader; keep any earlier snapshot that has one`,
+  ].filter((text) => text !== false);
+  return { counts: { withoutReader: all.length, withoutSeal }, warnings };
+}
+
 async function* stdinOf({ io }: Context): AsyncGenerator<Uint8Array> {
   for await (const part of io.stdin) yield typeof part === 'string' ? Buffer.from(part) : part;
 }
@@ -198,7 +214,9 @@ export async function verifySnapshot(
   });
   const opened: OpenedSeals[] = [];
   for (const identity of identities) opened.push(await tryRecoveryKey(snapshot, identity));
-  const { file, manifest } = snapshot;
+  const { file } = snapshot;
+  const { counts: encryptedFiles, warnings } = unreadableFiles(snapshot);
+  const manifest = { ...snapshot.manifest, warnings: [...snapshot.manifest.warnings, ...warnings] };
   const byName = (a: { name: string }, b: { name: string }): number => compareText(a.name, b.name);
   const hosts = hostReports(snapshot).sort(byName);
   const keys = [...snapshot.keys.values()].map(keyReport).sort(byName);
@@ -206,7 +224,7 @@ export async function verifySnapshot(
   const valid = failed === undefined && manifest.problems.length === 0;
   const accessList = listReport(snapshot.accessLists.at(-1));
   context.result(
-    { valid, file, ...manifestJson(manifest), accessList, hosts, keys, opened },
+    { valid, file, ...manifestJson(manifest), encryptedFiles, accessList, hosts, keys, opened },
     (report) => reportText(context, snapshot, report),
   );
   context.warn(manifest.warnings);

@@ -10,8 +10,6 @@ import { errorText } from '../../base/errors.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
 
-export { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
-
 /** Returns the verified shares of one holder. Invalid seals are listed in `faults`. */
 export async function openSeals(
   sealed: Iterable<SnapshotKey>,

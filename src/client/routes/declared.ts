@@ -121,6 +121,7 @@ export const DECLARED = {
   'POST /v1/records/purge': ['if-unsent', 'one-host'],
   'GET /v1/records/contents': ['always', 'one-host'],
   'GET /v1/records/under-replicated': ['always', 'one-host'],
+  'GET /v1/records/unreadable': ['always', 'one-host'],
   'POST /v1/records/rm': ['if-unsent', 'one-host'],
   'GET /v1/records/navigate': ['always', 'one-host'],
   'POST /v1/records/announce': ['if-unsent', 'one-host'],

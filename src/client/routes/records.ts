@@ -152,6 +152,10 @@ export interface RecordsRoutes {
       unchecked: number;
     };
   };
+  'GET /v1/records/unreadable': {
+    query: { without?: string };
+    result: { count: number; files: { address: string; readers: string[] }[]; complete: boolean };
+  };
   'POST /v1/records/rm': {
     body: { content: string };
     result: {

@@ -9,13 +9,14 @@
  * series and readers.
  * @module
  */
-import type { ClusterId } from '../../base/brands.ts';
+import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { type Source, streamOf } from '../../ucxl/content.ts';
 import type { KeyUnwrapper } from '../../ucxl/encrypted/keys.ts';
 import { type Preamble, peekPreamble, readPreamble } from '../../ucxl/encrypted/preamble.ts';
+import { DECRYPT_OFFLINE } from '../../ucxl/encrypted/unreadable.ts';
 import { parseConcrete, parseSeries } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
 import type { VersionMetadata } from '../../ucxl/version-reader.ts';
@@ -27,6 +28,7 @@ export interface EncryptedContentDeps {
   readonly opener: KeyUnwrapper;
   readonly resolver: Pick<Resolver, 'expand'>;
   readonly versions: Pick<Versions, 'find' | 'withContent'>;
+  readonly isMember: (peer: PeerId) => boolean;
 }
 
 /** A version and its series. */
@@ -68,7 +70,7 @@ export class EncryptedContent {
    * @throws NOT_A_READER; BAD_MESSAGE; INVALID_ADDRESS.
    */
   async unseal(address: string, bytes: Uint8Array): Promise<Uint8Array> {
-    const { clusterId, opener, resolver } = this.#deps;
+    const { clusterId, opener, resolver, isMember } = this.#deps;
     const preamble = readPreamble(bytes);
     const target = resolver.expand(parseConcrete(address));
     const { at, version } = await this.#locate(target, preamble);
@@ -90,6 +92,9 @@ export class EncryptedContent {
     const by = version === undefined ? '' : ` (written by ${version.author})`;
     throw new BzzzError('NOT_A_READER', `this host is not allowed to read ${format(target)}`, {
       why: `the content is encrypted only for ${readers.join(', ')}${by}`,
+      ...(!readers.some(isMember) && {
+        hint: `no reader is a member any more; ${DECRYPT_OFFLINE}`,
+      }),
       details: { readers, ...author },
     });
   }

@@ -215,6 +215,7 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('snapshot-failed', 'warning'),
   risk('no-snapshot', 'warning'),
   risk('snapshot-old', 'warning'),
+  risk('files-unreadable', 'warning'),
   ...CA_PROBLEMS.map((kind) => risk(`ca-${kind}`, 'warning')),
   {
     id: 'status',

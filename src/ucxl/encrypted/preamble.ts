@@ -23,7 +23,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { ChunkReader } from '../../base/chunk-reader.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 const MAGIC = utf8Bytes('bzzz/sealed/1\n');
@@ -85,6 +85,18 @@ export async function peekPreamble(content: ChunkReader): Promise<Uint8Array | u
   if (length === undefined) return undefined;
   const bytes = await content.peek(length);
   return bytes.length === length ? bytes : undefined;
+}
+
+/** Returns the readers of the content that starts with these bytes, if it has a valid preamble. */
+export function readersAtStart(bytes: Uint8Array): readonly PeerId[] | undefined {
+  const length = lengthOf(bytes);
+  if (length === undefined) return undefined;
+  try {
+    return readPreamble(bytes.subarray(0, length)).readers.map(({ peer }) => peer);
+  } catch (thrown) {
+    if (isBadMessage(thrown)) return undefined;
+    throw thrown;
+  }
 }
 
 /** Returns the length of the preamble that starts with these bytes, or undefined if none does. */

@@ -87,6 +87,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   ...(['key-needs-all', 'no-backup', 'backup', 'key-backups'] as const).map(atRisk),
   ...(['recovery-mismatch', 'key-unprotected'] as const).map(atRisk),
   ...(['snapshot-failed', 'no-snapshot', 'snapshot-old'] as const).map(atRisk),
+  atRisk('files-unreadable'),
   ...CA_PROBLEMS.map((kind) => atRisk(`ca-${kind}`)),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];

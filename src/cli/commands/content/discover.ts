@@ -21,12 +21,13 @@ import {
   withPath,
 } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
-import { parseOptionalTime } from '../../terminal/input.ts';
+import { commaList, parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
 import { onlyDirectory } from './directories.ts';
 import { loadEncryption } from './read.ts';
 import { listUnderReplicated } from './under-replicated.ts';
+import { listUnreadable } from './unreadable.ts';
 import { ExecQueue } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
@@ -92,15 +93,25 @@ async function discover(context: Context, pattern: string, options: DiscoverFlag
 
 interface ListFlags extends DiscoverFlags {
   readonly underReplicated?: boolean;
+  readonly unreadable?: boolean;
+  readonly onlyFor?: readonly string[];
 }
 
 /** The daemon sorts by address, so this fetches all pages and then sorts them by path. */
 async function list(context: Context, prefix: string, options: ListFlags): Promise<void> {
-  if (options.underReplicated === true) {
-    if (prefix === '' && !options.removed && options.since === undefined)
-      return listUnderReplicated(context);
-    throw new BzzzError('BAD_USAGE', '--under-replicated cannot be combined with a filter', {
-      hint: 'omit the directory, --removed and --since',
+  const { underReplicated, unreadable, onlyFor } = options;
+  const [report, other] = Object.entries({
+    '--under-replicated': underReplicated,
+    '--unreadable': unreadable,
+    '--only-for': onlyFor,
+  }).flatMap(([flag, value]) => (value === undefined ? [] : flag));
+  if (report !== undefined) {
+    if (prefix === '' && !options.removed && options.since === undefined && other === undefined)
+      return underReplicated
+        ? listUnderReplicated(context)
+        : listUnreadable(context, onlyFor ?? []);
+    throw new BzzzError('BAD_USAGE', `${report} cannot be combined with a filter`, {
+      hint: `omit ${other ?? 'the directory, --removed and --since'}`,
     });
   }
   const client = await context.client({ waitForStart: true });
@@ -226,6 +237,12 @@ export function addFinding(program: Command, act: Act): void {
     .option('--removed', 'Include deleted files')
     .option(...SINCE)
     .option('--under-replicated', 'List the large files on this host that have too few replicas')
+    .option('--unreadable', 'List the encrypted files that no member can read')
+    .option(
+      '--only-for <hosts>',
+      'List the encrypted files that only these hosts can read',
+      commaList,
+    )
     .action(act<ListFlags>((context, options, [prefix = '']) => list(context, prefix, options)));
   program
     .command('discover')
