@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
 import { shellQuote } from '../../src/base/shell-quote.ts';
+import { pages, readPage } from '../support/pages.ts';
 import { isBare, MISSING_ARGUMENT, usageError } from '../support/usage-error.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -80,6 +81,20 @@ describe('hints', () => {
     expect(harmful.test("hint: 'stop it: kill 1',")).toBe(true);
     expect(harmful.test("hint: 'as root: sudo reboot',")).toBe(true);
     expect(harmful.test("hint: 'see `bzzz keys`, then rm KEY',")).toBe(true);
+  });
+
+  it('pipe recovery keys into commands that run on a host, as do the help and the docs', () => {
+    const fromFile =
+      /(?:recovery unlock|snapshot restore|key recover|(?:sudo|ssh \S+) bzzz)\b(?:[^`'"\n]|(?<=\\)\n)*? (?:-i|--identity)[ =](?!-(?![\w.]))[^\s`]+/g;
+    const docs = [...pages(), 'SECURITY.md'].map((file) => ({ file, code: readPage(file) }));
+    const found = [...texts, ...docs].flatMap(({ file, code }) =>
+      (code.match(fromFile) ?? []).map((command) => `${file}: ${command}`),
+    );
+    expect(found).toEqual([]);
+    expect('bzzz recovery unlock -i attic.key'.match(fromFile)).toHaveLength(1);
+    expect('bzzz key recover ca \\\n  --from lab.snap --identity KEY'.match(fromFile)).toHaveLength(
+      1,
+    );
   });
 
   it('exist for every error code except an interruption', () => {
