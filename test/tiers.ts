@@ -81,6 +81,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/read-after-write',
   'cluster/recipes',
   'cluster/records',
+  'cluster/recovery-drills',
   'cluster/recovery-keys',
   'cluster/rehearsal',
   'cluster/release-build',

@@ -6,6 +6,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
+import { isStepWarning } from '../base/step-text.ts';
 import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
@@ -233,7 +234,15 @@ function View(props: {
             title="Pending changes of the members"
             warnings={overview.memberChanges ?? []}
           />
-          <Warnings title="Warnings" warnings={overview.warnings} />
+          <Warnings
+            title="Remaining steps"
+            warnings={overview.warnings.filter(({ text }) => isStepWarning(text))}
+            isComplete
+          />
+          <Warnings
+            title="Warnings"
+            warnings={overview.warnings.filter(({ text }) => !isStepWarning(text))}
+          />
           <div class="columns">
             <div>
               {keys}

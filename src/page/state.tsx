@@ -18,11 +18,13 @@ interface Props {
 
 interface WarningsProps extends Pick<Overview, 'warnings'> {
   readonly title: string;
+  /** Shows every item and every command, as a procedure needs. */
+  readonly isComplete?: boolean;
 }
 
 /** Lists the warnings, with the commands that resolve them. A command appears only once. */
-export function Warnings({ title, warnings }: WarningsProps): JSX.Element | null {
-  const { shown, button } = useTruncatedList(warnings, 4);
+export function Warnings({ title, warnings, isComplete }: WarningsProps): JSX.Element | null {
+  const { shown, button } = useTruncatedList(warnings, isComplete ? warnings.length : 4);
   if (warnings.length === 0) return null;
   return (
     <Card title={title} isUrgent>
@@ -40,7 +42,9 @@ export function Warnings({ title, warnings }: WarningsProps): JSX.Element | null
             )}
             {command !== null &&
               !text.includes(command) &&
-              shown.findIndex((one) => one.command === command) === i && <Command text={command} />}
+              (isComplete || shown.findIndex((one) => one.command === command) === i) && (
+                <Command text={command} />
+              )}
           </li>
         ))}
       </ul>

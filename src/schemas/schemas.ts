@@ -99,6 +99,20 @@ export const status = z.strictObject({
       'Connected hosts, including this one, that keep an idle leader from slowing its heartbeats',
   }),
   components: z.array(healthStatus),
+  steps: z
+    .array(
+      z.strictObject({
+        hosts: z.array(z.string()).meta({
+          description: 'Host names, or a description such as `the new host`. Empty for a wait',
+        }),
+        text: z.string(),
+        command: z.string().nullable().meta({ description: 'Words in capitals are placeholders' }),
+      }),
+    )
+    .exactOptional()
+    .meta({
+      description: 'The remaining steps of a restore or host replacement. `warnings` repeats them',
+    }),
   /** Conditions that need an operator's attention, one sentence each. */
   warnings: z.array(z.string()),
 });

@@ -108,7 +108,10 @@ export function keyRisks(facts: RiskFacts): readonly Risk[] {
       (health.state !== 'healthy' || wallMs - health.sinceMs >= CONFIRM_MS),
   );
   return cacheOf(keys)(
-    [JSON.stringify([hosts, ignored, facts.hasRecoveryList]), retaining.length],
+    [
+      JSON.stringify([hosts, ignored, facts.hasRecoveryList, facts.isSnapshotAutomatic]),
+      retaining.length,
+    ],
     () => [...holderRisks(facts), ...backupRisks(facts), ...retainedRisks(retaining, facts)],
   );
 }

@@ -107,7 +107,7 @@ export function pendingChangesOf({
     const found = party.replacements
       .upcoming()
       .find(({ hosts }) => side && hosts.some((pair) => pair[side] === peerOf(change)));
-    return found && `sudo ${replaceCommandWithIds(found, nameOf)}`;
+    return found && replaceCommandWithIds(found, nameOf);
   };
   return endorsements.pending().flatMap((pending) => {
     const { change, endorsedBy, waitingFor } = pending;

@@ -18,9 +18,11 @@ import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
 import { restBlockers } from './rest-blockers.ts';
 import { type RiskFacts, riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
+import { progressOf } from './step-facts.ts';
 import { tokenNotes } from './token-warnings.ts';
 import { otherWarnings } from './warnings.ts';
 
+const KEPT_FINDINGS: readonly string[] = ['access-suspended', 'ca-restored', 'restored'];
 const DIAL_MS = 3_000;
 /** The command waits 9 s for the daemon. Keys that are not checked in time keep their last result. */
 const CHECK_MS = 5_000;
@@ -42,6 +44,10 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     node.party.checkHolders(CHECK_MS),
   ]);
   const facts = roster.status === 'member' ? riskFacts(node) : undefined;
+  const progress = progressOf(node);
+  const { steps, absent } = progress;
+  // Scripts may wait for these findings, and they agree with the steps.
+  const risks = progress.risks.filter((id) => !KEPT_FINDINGS.includes(id));
   return {
     peerId: self,
     version: deps.version,
@@ -64,11 +70,13 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
       .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
     tokenNotes: tokenNotes(node.tokens.listAll(), deps.clock.wallMs()),
     members,
-    risks: facts ? risksOf(facts) : [],
+    steps,
+    absent,
+    risks: facts ? risksOf(facts, { ...progress, risks }) : [],
     accessNotes: facts ? accessNotes(facts) : [],
     checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
     warnings: [
-      ...otherWarnings(node, node.liveSettings.current),
+      ...otherWarnings(node, node.liveSettings.current, progress),
       ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),
     ],
   };

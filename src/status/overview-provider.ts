@@ -16,6 +16,7 @@ import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { limitedOverview, type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentAuditEvents } from './overview/recent-events.ts';
+import { progressOf } from './step-facts.ts';
 import { memberChangeWarnings, warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
@@ -34,8 +35,9 @@ export function overviewProvider(
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
     const sessions = party.sessions.waiting();
+    const progress = progressOf(node);
     // Omit the warning about pending approvals, because the overview lists them separately.
-    const warnings = warningsOf(node, config(), 0);
+    const warnings = warningsOf(node, config(), progress, 0);
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
       .map(({ peerId }) => peerId);
@@ -58,7 +60,7 @@ export function overviewProvider(
       keys: party.keySummaries(),
       sessions,
       warnings,
-      memberChanges: memberChangeWarnings(node),
+      memberChanges: memberChangeWarnings(node, progress),
       auditEvents: await events.newest(),
       health: healthOf(node),
       metrics: backends.metrics(),

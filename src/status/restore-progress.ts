@@ -1,15 +1,14 @@
 /**
- * Describes what the daemon still has to do after `snapshot restore`, for `status` and `resume`.
+ * Describes what the daemon still has to do after `snapshot restore`, for `resume`.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import type { Node } from '../node/node.ts';
-import { recoverCommand } from '../roster/recover-command.ts';
 
 interface RestoreStep {
   readonly step: string;
   readonly done: boolean;
-  /** What the step is waiting for, with the remedy. */
+  /** What the step is waiting for. */
   readonly detail: string;
 }
 
@@ -28,21 +27,25 @@ export function restoreProgress(node: Node): readonly RestoreStep[] {
   return [...stepsOf('roster recovery', roster), ...stepsOf('key recovery', keys)];
 }
 
-function rosterWaits({ roster, leadership, network }: Node): readonly string[] {
+/** The recovery of the roster that `snapshot restore --hosts` has started, until it is complete. */
+export function pendingRosterRestore({
+  roster,
+  leadership,
+}: Node):
+  | { readonly voters: readonly PeerId[]; readonly waitingFor: readonly PeerId[] }
+  | undefined {
   const { abandoned, rollback } = roster.chain;
-  if (abandoned === undefined || rollback?.restore === undefined) return [];
-  const names = (peers: readonly PeerId[]): string[] =>
-    peers.map((peer) => network.names.reference(peer)).sort();
+  if (abandoned === undefined || rollback?.restore === undefined) return undefined;
   const others = rollback.voters.filter((peer) => peer !== roster.self);
   const unsigned = others.filter((peer) =>
     leadership.recovery.pending()?.waitingFor.includes(peer),
   );
-  const missing = unsigned.length > 0 ? unsigned : others;
-  const isAway = missing.some((peer) => !network.direct.connected().includes(peer));
-  return [
-    `the restore of the roster is waiting for ${names(missing).join(', ')}: ` +
-      'restore each from the same snapshot with the same --hosts (add --force to repeat a restore), and start its daemon. ' +
-      (isAway ? 'If the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES. ' : '') +
-      `On a host that survived, run \`${recoverCommand({ voters: names(rollback.voters) })}\``,
-  ];
+  return { voters: rollback.voters, waitingFor: unsigned.length > 0 ? unsigned : others };
+}
+
+function rosterWaits(node: Node): readonly string[] {
+  const names = pendingRosterRestore(node)?.waitingFor.map((peer) =>
+    node.network.names.reference(peer),
+  );
+  return names ? [`the restore of the roster is waiting for ${names.sort().join(', ')}`] : [];
 }

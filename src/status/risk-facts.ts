@@ -41,6 +41,8 @@ export interface RiskHost {
   readonly hasOlderDisk: boolean;
   /** Whether a second machine is using the host's identity. */
   readonly isCopied?: boolean;
+  /** Whether it is a persistent member that this host's non-empty recovery list omits. */
+  readonly isUnlisted?: boolean;
   /** The backup problem that another host announces, if any. */
   readonly backup: BackupGap | undefined;
 }
@@ -75,7 +77,7 @@ export interface RiskFacts extends Naming, BackupMethod {
  * After a daemon starts or a host joins, hosts get this long to connect and become ready before
  * they count as a risk.
  */
-const SETTLE_MS = 10_000;
+export const SETTLE_MS = 10_000;
 
 const isStarting = ({ deps, startedAt }: Node): boolean => deps.clock.now() - startedAt < SETTLE_MS;
 
@@ -129,6 +131,10 @@ export function riskFacts(node: Node): RiskFacts {
     isTooOld: network.versions.isRefused(peerId),
     hasOlderDisk: olderDisks.includes(peerId),
     isCopied: copied.includes(peerId),
+    isUnlisted:
+      party.protection.list.length > 0 &&
+      roster.view.members.get(peerId)?.role === 'persistent' &&
+      party.protection.recipientOf(peerId) === undefined,
   });
   const self: RiskHost = {
     ...member(roster.self),
@@ -158,6 +164,7 @@ export function riskFacts(node: Node): RiskFacts {
     backupAtMs: backups.last?.createdAtMs,
     notInBackup: namesOfKeys(keysWithoutBackup(party.keyAges(), backups.last)),
     hasRecoveryList: party.protection.list.length > 0,
+    isSnapshotAutomatic: node.snapshotSchedule.dir !== undefined,
     snapshotAtMs: party.sealSets.newestSnapshotMs,
     snapshotFailure: node.snapshotSchedule.failure,
     isSnapshotDue: node.snapshotSchedule.isDue,
@@ -172,14 +179,16 @@ export function riskFacts(node: Node): RiskFacts {
  * Whether a member is still within its grace period. There is no grace period after a lost
  * connection.
  */
-function isSettling({ network, roster, deps }: Node, { peerId, connected }: PeerStatus): boolean {
-  const { presence } = network;
+function isSettling(node: Node, { peerId, connected }: PeerStatus): boolean {
+  const { presence } = node.network;
   if (connected) return presence.connectedMs(peerId) < SETTLE_MS;
   if (presence.goneMs(peerId) !== null) return false;
-  const epoch = roster.view.members.get(peerId)?.since ?? 0;
-  const admittedAtMs = roster.chain.links[epoch - 1]?.entry.body.time ?? 0;
-  const sinceAdmissionMs = Math.abs(deps.clock.wallMs() - admittedAtMs);
-  return Math.min(presence.absentMs(peerId), sinceAdmissionMs) < SETTLE_MS;
+  return Math.min(presence.absentMs(peerId), sinceAdmissionMs(node, peerId)) < SETTLE_MS;
+}
+
+export function sinceAdmissionMs({ roster, deps }: Node, peer: PeerId): number {
+  const epoch = roster.view.members.get(peer)?.since ?? 0;
+  return Math.abs(deps.clock.wallMs() - (roster.chain.links[epoch - 1]?.entry.body.time ?? 0));
 }
 
 function presentOf(node: Node, peers: readonly PeerStatus[]): OnlineMembers {

@@ -12,12 +12,16 @@ const MAX_NAMES = 3;
 export interface BackupMethod {
   /** Whether this host has a recovery list, and can therefore save snapshots. */
   readonly hasRecoveryList?: boolean;
+  readonly isSnapshotAutomatic?: boolean;
 }
 
 /** @param where the hosts to back up, if one snapshot cannot cover them all. */
-export const backupRemedy = ({ hasRecoveryList }: BackupMethod, where?: string): string =>
+export const backupRemedy = (
+  { hasRecoveryList, isSnapshotAutomatic }: BackupMethod,
+  where?: string,
+): string =>
   hasRecoveryList
-    ? 'run `bzzz snapshot save FILE` on one host (the setting snapshot.dir automates this)'
+    ? `run \`bzzz snapshot save FILE\` on one host${isSnapshotAutomatic ? '' : ' (the setting snapshot.dir automates this)'}`
     : `run \`bzzz backup FILE --passphrase-file FILE\`${where ? ` on ${where}` : ''}`;
 
 export function listNames(all: Named | readonly string[]): string {

@@ -11,13 +11,15 @@ import { counted } from '../base/counted.ts';
 import type { CaProblem } from '../ca/health.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { copiedIdentityAdvice } from '../net/duplicate-identities.ts';
+import type { KeyAvailability } from '../node/key-availability.ts';
 import { majority } from '../roster/entry.ts';
 import { DECRYPT_OFFLINE, unreadableText } from '../ucxl/encrypted/unreadable.ts';
 import { accessRisks } from './access-risks.ts';
-import { keyRisks, keysAtRisk } from './key-risks.ts';
+import { hostNames, keyRisks, keysAtRisk } from './key-risks.ts';
+import type { RemainingSteps } from './remaining-steps.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { backupRemedy, ignoreAdvice, listNames } from './risk-text.ts';
-import { snapshotRisks } from './snapshot-risks.ts';
+import { ADD_TO_LIST, snapshotRisks } from './snapshot-risks.ts';
 
 const ENDED_BY_SNAPSHOT: readonly Risk['id'][] = [
   'no-snapshot',
@@ -26,9 +28,39 @@ const ENDED_BY_SNAPSHOT: readonly Risk['id'][] = [
   'key-backups',
 ];
 
-/** @returns the risks that the operator has not turned off. */
-export function risksOf(facts: RiskFacts): readonly Risk[] {
-  const ofHosts = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(facts)];
+/** The conditions that the remaining steps of a restore or replacement deal with. */
+export interface Explained extends Pick<RemainingSteps, 'absent' | 'arriving' | 'risks'> {
+  readonly isRestoring: (keyId: string) => boolean;
+}
+
+/** Omits the keys that are being restored, and those that only lack the hosts being replaced. */
+function unexplainedKeys(facts: RiskFacts, explained?: Explained): RiskFacts {
+  if (explained === undefined) return facts;
+  const { absent, arriving, isRestoring } = explained;
+  const isExpected = ({ peerId, state }: KeyAvailability['holders'][number]): boolean =>
+    state === 'signs' || absent.includes(peerId) || arriving.includes(peerId);
+  const keys = facts.keys.filter(
+    ({ keyId, spare, holders }) =>
+      !isRestoring(keyId) && !(absent.length > 0 && spare >= 0 && holders.every(isExpected)),
+  );
+  // The risks are memoized on the identity of the array.
+  return keys.length === facts.keys.length ? facts : { ...facts, keys };
+}
+
+/** @returns the risks that the operator has not turned off, and that no remaining step covers. */
+export function risksOf(facts: RiskFacts, explained?: Explained): readonly Risk[] {
+  const { absent = [], arriving = [], risks: redundant = [] } = explained ?? {};
+  const hosts = facts.hosts.map((host) => ({
+    ...host,
+    isDown: host.isDown && !absent.includes(host.peerId),
+    isUnlisted: host.isUnlisted === true && ![...absent, ...arriving].includes(host.peerId),
+  }));
+  const all = allRisks({ ...facts, hosts }, unexplainedKeys(facts, explained));
+  return all.filter(({ id }) => !redundant.includes(id));
+}
+
+function allRisks(facts: RiskFacts, ofKeys: RiskFacts): readonly Risk[] {
+  const ofHosts = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(ofKeys)];
   // Only a pending roster rollback has no voters.
   const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
   const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
@@ -78,7 +110,13 @@ export const isIgnored = (id: Risk['id'], { ignored }: RiskFacts): boolean =>
 
 export function refreshRisks(facts: RiskFacts): readonly Risk[] {
   if (!facts.isRefreshScheduled || isIgnored('refresh-backups', facts)) return [];
-  if (facts.hasRecoveryList && keysAtRisk(facts.keys).unlisted.length === 0) return [];
+  if (facts.hasRecoveryList) {
+    const { unlisted } = keysAtRisk(facts.keys);
+    if (unlisted.length === 0) return [];
+    const holders = unlisted.flatMap(({ health }) => health?.protection?.unlisted ?? []);
+    const text = `automatic refresh is on, but the recovery list omits ${hostNames(holders, facts)}, whose backups from before and after a refresh cannot be combined`;
+    return [{ id: 'refresh-backups', text, remedy: ADD_TO_LIST }];
+  }
   return [
     {
       id: 'refresh-backups',
@@ -103,11 +141,15 @@ function downHosts({ hosts }: RiskFacts): readonly Risk[] {
   const down = hosts.filter(({ isDown, isTooOld }) => isDown && !isTooOld);
   if (down.length === 0) return [];
   const [verb, daemon] = down.length === 1 ? ['is', 'its daemon'] : ['are', 'their daemons'];
+  const lost =
+    down.length === 1
+      ? `if it is lost, \`bzzz status --lost ${down[0]?.name}\``
+      : 'if a host is lost, `bzzz status --lost HOST`';
   return [
     {
       id: 'member-away',
       text: `${listNames(down)} ${verb} offline or unreachable`,
-      remedy: `start ${daemon}, or run \`bzzz doctor\` to find the cause`,
+      remedy: `start ${daemon}, or run \`bzzz doctor\` to find the cause; ${lost} shows how to replace it`,
     },
   ];
 }

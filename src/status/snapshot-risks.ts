@@ -1,6 +1,6 @@
 /**
  * The risks of a cluster that uses recovery keys: missing, old or failed snapshots, and recovery
- * lists that differ or omit a holder. Pure.
+ * lists that differ or omit a host. Pure.
  * @module
  */
 import { durationText } from '../base/duration-text.ts';
@@ -8,7 +8,7 @@ import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { hostNames, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { backupRemedy, ignoreAdvice, keysPhrase } from './risk-text.ts';
+import { backupRemedy, ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
 
 /** One missed daily snapshot is tolerated. deploy/alerts.yaml has the same limit. */
 const MAX_AGE_MS = 2 * 86_400_000;
@@ -42,6 +42,18 @@ export function snapshotRisks(facts: RiskFacts): readonly Risk[] {
 const cacheOf = memoizeWeak((_keys: RiskFacts['keys']) => memoizeLast<readonly Risk[]>());
 
 const SET = '`bzzz recovery set hosts.txt`';
+export const ADD_TO_LIST = `add each with \`bzzz recovery keygen HOST --out HOST.key >> hosts.txt\`, then run ${SET} on every host`;
+
+/** Reports the members that hold no key yet. A holder is reported with its keys. */
+function unlistedMembers({ hosts, keys }: RiskFacts): readonly Risk[] {
+  const holders = new Set<string>(
+    keysAtRisk(keys).unlisted.flatMap(({ health }) => health?.protection?.unlisted ?? []),
+  );
+  const unlisted = hosts.filter(({ peerId, isUnlisted }) => isUnlisted && !holders.has(peerId));
+  if (unlisted.length === 0) return [];
+  const text = `the recovery list omits ${listNames(unlisted)}, which a snapshot therefore cannot restore`;
+  return [{ id: 'key-unprotected', text, remedy: ADD_TO_LIST }];
+}
 
 function listRisks(facts: RiskFacts): readonly Risk[] {
   const report = (
@@ -67,7 +79,8 @@ function listRisks(facts: RiskFacts): readonly Risk[] {
     ...report('unlisted', (hosts, keys) => ({
       id: 'key-unprotected',
       text: `${keys} holders that the recovery list does not cover (${hosts})`,
-      remedy: `add each with \`bzzz recovery keygen HOST --out HOST.key >> hosts.txt\`, then run ${SET} on every host`,
+      remedy: ADD_TO_LIST,
     })),
+    ...unlistedMembers(facts),
   ];
 }

@@ -66,3 +66,19 @@ it('does not miss a snapshot that is about to be saved, but still reports an old
   expect(risksOf(factsOf(due, {}, false))).toEqual([]);
   expect(risksOf(factsOf({ ...due, wallMs: 3 * DAY }))).toMatchObject([{ id: 'snapshot-old' }]);
 });
+
+it('names a member that the recovery list omits, once', () => {
+  const hosts = ['shed', 'loft'].map((name) => ({ peerId: name, name, isUnlisted: true }));
+  const facts = factsOf({ hosts: hosts as never }, { unlisted: ['shed'] });
+  expect(risksOf(facts)).toMatchObject([
+    { id: 'key-unprotected', text: expect.stringContaining('(shed)') },
+    { id: 'key-unprotected', text: expect.stringContaining('the recovery list omits loft,') },
+  ]);
+});
+
+it('suggests neither recovery keys nor snapshot.dir to a cluster that has them', () => {
+  const settings = { isRefreshScheduled: true, isSnapshotAutomatic: true, snapshotAtMs: undefined };
+  const printed = JSON.stringify(risksOf(factsOf(settings, { unlisted: ['shed'] })));
+  expect(printed).toContain('refresh is on, but the recovery list omits shed');
+  expect(printed).not.toMatch(/without recovery keys|snapshot\.dir/);
+});

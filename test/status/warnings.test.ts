@@ -11,7 +11,6 @@ import {
   localWarnings,
   recordStoreWarnings,
   removedHolderWarnings,
-  replacementWarnings,
   replicaWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
@@ -132,13 +131,10 @@ it('suggests archiving before the audit log drops rows, and counts lost rows', (
   );
 });
 
-it('a host replacement has one warning, which covers the keys that it will move', () => {
+it('warns about removed holders only for the keys that no replacement will move', () => {
   const states = { a: 'approval', b: 'moving', c: 'blocked' };
   const keys = Object.entries(states).map(([keyId, state]) => ({ keyId, state }));
   const all = [{ hosts: [{ old: 'office', new: 'shed' }], keys: keys as ReplacementKeyView[] }];
-  expect(replacementWarnings(all, (name) => name)).toEqual([
-    'the replacement of office has 2 keys left to move: run `bzzz roster replace office shed`',
-  ]);
   const summaries = keys.map(({ keyId }) => assessedKey(keyId, { shed: { removedAt: 3 } }));
   const online = new Map(['attic', 'cellar'].map((name) => [name, 'signs'] as const));
   const facts = {

@@ -17,6 +17,7 @@ import { describeConfig } from '../../config/config.ts';
 import { emptyGuardWarnings } from '../../config/empty-guards.ts';
 import { healthStatus } from '../../dht/health.ts';
 import type { Node } from '../../node/node.ts';
+import { matchesMember, resolveCurrentOrFormer } from '../../roster/reference.ts';
 import { overview, overviewQuery } from '../../schemas/overview-schemas.ts';
 import * as s from '../../schemas/schemas.ts';
 import * as settingSchemas from '../../schemas/setting-schemas.ts';
@@ -27,6 +28,7 @@ import { peersOf } from '../../status/member-views.ts';
 import { nodeFacts } from '../../status/node-facts.ts';
 import { restBlockers } from '../../status/rest-blockers.ts';
 import { clusterSettings } from '../../status/settings-drift.ts';
+import { progressOf } from '../../status/step-facts.ts';
 import { logWarnings, warningsOf } from '../../status/warnings.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
 import { policyProgramWarnings } from '../../system/policy-program-check.ts';
@@ -67,7 +69,7 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
   };
 }
 
-async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
+async function nodeStatus(context: NodeContext, lost?: string): Promise<s.StatusResponse> {
   const { node } = context;
   const { config } = context.settings.effective;
   const programWarnings = await policyProgramWarnings(config.policyProgram);
@@ -75,6 +77,7 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
   const { roster, network, party, leadership, deps } = node;
   const { view, self } = roster;
   const leader = leadership.isEnabled ? leadership.election.leader() : undefined;
+  const progress = progressOf(node, lost === undefined ? [] : resolveLost(node, lost));
   return {
     version: deps.version,
     versions: countVersions(node),
@@ -98,13 +101,35 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
     backup: backupStatus(node),
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
+    ...(progress.steps.length > 0 && { steps: progress.steps }),
     warnings: [
-      ...warningsOf(node, config),
+      ...warningsOf(node, config, progress),
       ...programWarnings,
       ...emptyGuardWarnings(context.settings.effective),
       ...logWarnings(logLosses),
     ],
   };
+}
+
+/** @throws NOT_FOUND, CONFLICT; BAD_REQUEST for a host that is online. */
+function resolveLost({ network, roster }: Node, references: string): readonly PeerId[] {
+  const { names, direct } = network;
+  const isOnline = (peer: PeerId): boolean =>
+    peer === roster.self || direct.connected().includes(peer);
+  const offline = names.list().filter(({ peerId }) => !isOnline(peerId));
+  return references.split(',').map((reference) => {
+    // The new host may have the name of the lost one.
+    const members = matchesMember(offline, reference) ? offline : names.list();
+    const peer = resolveCurrentOrFormer(members, names.removed(), reference) as PeerId;
+    if (roster.view.statusOf(peer) === 'stranger')
+      throw new BzzzError('NOT_FOUND', `host ${reference} not found`, {
+        hint: 'run `bzzz roster --full` to list all hosts',
+      });
+    if (!isOnline(peer)) return peer;
+    throw new BzzzError('BAD_REQUEST', `${reference} is online, so it is not lost`, {
+      hint: 'if it was stolen, first run `bzzz roster remove HOST` on another host',
+    });
+  });
 }
 
 function storageStatus({ records, liveSettings }: Node): s.StatusResponse['storage'] {
@@ -160,14 +185,20 @@ const getStatus = operation({
   retry: 'always',
   trust: { oneHost: 'ownState' },
   needs: 'daemon',
+  query: z.strictObject({
+    lost: text(1_024).optional().meta({
+      description: 'Also list the steps that replace these hosts (comma-separated)',
+    }),
+  }),
   response: s.status.or(s.setupStatus),
-  run: async (context, { grant }) => {
+  run: async (context, { grant, query }) => {
     if (context.node === undefined) return setupStatus(context);
-    const status = await nodeStatus(context);
+    const status = await nodeStatus(context, query.lost);
     if (limitedReader(grant) === undefined) return status;
     // Every client needs the host's identity and state. These fields name keys, tokens and files.
     const backup = { createdAt: null, missing: [], outdated: [] };
-    return { ...status, backup, components: [], warnings: [] };
+    const { steps: _, ...visible } = status;
+    return { ...visible, backup, components: [], warnings: [] };
   },
 });
 

@@ -8,6 +8,7 @@ import { backendAlias, componentName } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
+import { isStepWarning, type Step, stepText } from '../../base/step-text.ts';
 import type { Named } from '../../roster/reference.ts';
 import type { SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
@@ -16,7 +17,7 @@ import { eventLine } from '../terminal/event-text.ts';
 import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, streamNames } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
-import { fields, table } from '../terminal/text.ts';
+import { fields, table, visible } from '../terminal/text.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 
 type Health = StatusResponse['components'][number];
@@ -75,8 +76,21 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['version', s.version],
     ...versionsRow(s.versions ?? {}),
     ...restRow(s.restBlockedBy ?? []),
-    ...mergeByRemedy(s.warnings).map((text) => ['warning', text] as const),
-  ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
+    ...mergeByRemedy(s.warnings.filter((text) => !isStepWarning(text))).map(
+      (text) => ['warning', text] as const,
+    ),
+  ]) +
+  (s.components.length === 0 ? '' : `\n${healthText(s.components)}`) +
+  stepsText(s.steps ?? []);
+
+/** Each command has a line of its own, so that it can be copied. */
+function stepsText(steps: readonly Step[]): string {
+  const items = steps.map((step, i) => {
+    const command = step.command === null ? '' : `      ${visible(step.command)}\n`;
+    return `${String(i + 1).padStart(2)}. ${visible(stepText(step))}\n${command}`;
+  });
+  return items.length === 0 ? '' : `\nRemaining steps:\n${items.join('')}`;
+}
 
 /** An older daemon reports no storage. */
 const storageRow = (storage: StatusResponse['storage'] | undefined) =>
@@ -132,13 +146,14 @@ const healthText = (list: readonly Health[]): string =>
 interface StatusOptions {
   readonly watch?: boolean;
   readonly ready?: boolean;
+  readonly lost?: string;
 }
 
-async function status(context: Context, { watch, ready }: StatusOptions): Promise<number> {
+async function status(context: Context, { watch, ready, lost }: StatusOptions): Promise<number> {
   if (watch === true) warnIgnored(context, { ready }, 'with --watch');
   // Do not wait for a daemon that is starting, because scripts poll with this command.
   const client = await context.client({ waitForStart: false });
-  const fetch = () => client.invoke('GET /v1/status');
+  const fetch = () => client.invoke('GET /v1/status', { query: { lost } });
   for (let now = await fetch(); ; now = await client.refresh(fetch)) {
     const members = now.peerId === null ? [] : await membersToShow(context, client);
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
@@ -209,9 +224,10 @@ export function addNode(program: Command, act: Act): void {
   program
     .command('status')
     .description('Show the status of this host')
-    .examples('bzzz status', 'bzzz status --watch')
+    .examples('bzzz status', 'bzzz status --watch', 'bzzz status --lost office')
     .option('--watch', 'Refresh the output every second')
     .option('--ready', 'Exit with code 1 if this host is not ready')
+    .option('--lost <hosts>', 'Also list the steps that replace these hosts (comma-separated)')
     .action(act<StatusOptions>((context, options) => status(context, options)));
   program
     .command('peers')

@@ -116,6 +116,7 @@ export async function replace(
     view = await waitForConfirmation(context, client, view);
   }
   await show(context, client, view, resultText);
+  context.inform('next: run `bzzz status`, which lists any remaining steps');
   const failure = failureOf(view, options.wait);
   // With --json, the result must be the only document on stdout.
   if (failure !== undefined && !context.json) throw failure;

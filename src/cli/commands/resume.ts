@@ -123,6 +123,9 @@ async function resume(
         : fields(restore.map(({ step, done, detail }) => [step, done ? 'finished' : detail]))),
     ({ resumed, suspended }) => (list ? suspended : resumed).map(labelOf),
   );
+  if (chosen.some(({ kind }) => kind === 'access'))
+    context.inform('if the addresses have changed, users need a new link from `bzzz access link`');
+  if (!list) context.inform('next: run `bzzz status`, which lists any remaining steps');
 }
 
 export function addResume(program: Command, act: Act): void {

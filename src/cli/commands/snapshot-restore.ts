@@ -290,6 +290,6 @@ export async function runRestore(
   if (context.json || context.quiet) return;
   // With the key piped through ssh, there is no terminal.
   context.io.err.write(
-    `next: ${hosts ? 'restore the other hosts with the same --hosts, ' : ''}start the daemon within an hour, and run \`bzzz resume\`; never run the original host again\n`,
+    `next: ${hosts ? 'restore the other hosts with the same --hosts, ' : ''}start the daemon within an hour, and follow the steps that \`bzzz status\` lists; never run the original host again\n`,
   );
 }

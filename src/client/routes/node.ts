@@ -19,6 +19,7 @@ export interface NodeRoutes {
     result: { ready: boolean; reasons?: string[]; components?: ComponentHealth[] };
   };
   'GET /v1/status': {
+    query: { lost?: string };
     result:
       | {
           version: string;
@@ -54,6 +55,7 @@ export interface NodeRoutes {
           };
           restBlockedBy: string[];
           components: ComponentHealth[];
+          steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
         }
       | {
@@ -90,6 +92,7 @@ export interface NodeRoutes {
           };
           restBlockedBy: string[];
           components: ComponentHealth[];
+          steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
         };
   };

@@ -19,7 +19,7 @@ export function replaceCommand(
 }
 
 /**
- * Like {@link replaceCommand}, with the new hosts' peer IDs. Only this form approves an admission,
+ * Like {@link replaceCommand}, for the owner and with the new hosts' peer IDs. Only this form approves an admission,
  * because a compromised host can give a host of its own any name.
  */
 export const replaceCommandWithIds = (
@@ -28,7 +28,7 @@ export const replaceCommandWithIds = (
 ): string =>
   replaceCommand(view, (peer) =>
     view.hosts.some((pair) => pair.new === peer) ? peer : nameOf(peer),
-  );
+  ).replace('bzzz', 'sudo bzzz');
 
 /** The command that the owner of a host must run before protected keys can move. */
 export function preparationCommand(
@@ -36,6 +36,6 @@ export function preparationCommand(
   view: Pick<ReplacementView, 'hosts'>,
   nameOf: (peerId: string) => string,
 ): string {
-  if (byApproval) return `sudo ${replaceCommandWithIds(view, nameOf)}`;
+  if (byApproval) return replaceCommandWithIds(view, nameOf);
   return `sudo bzzz ${command} ${command === 'recovery set' ? 'LIST' : '-i - < KEY'}`;
 }

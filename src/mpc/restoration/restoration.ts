@@ -78,6 +78,21 @@ export class Restoration {
     return this.#jobs.has(keyId);
   }
 
+  /** Describes the remaining keys. Undefined if there are none. */
+  pending() {
+    const waits = this.warnings();
+    if (waits.length === 0) return undefined;
+    const { protection, keyring } = this.#services.deps;
+    const consents = [...(this.#restore?.consents.values() ?? [])];
+    const isProtected = ({ key }: KeyEntry): boolean =>
+      this.includes(key.keyId) && protection.isProtected(key);
+    return {
+      participants: [...new Set(consents.flatMap(({ participants }) => participants))],
+      needsUnlock: protection.unlockedUntilMs === undefined && keyring.list().some(isProtected),
+      waits,
+    };
+  }
+
   /** Says what the remaining keys are waiting for. Empty if there are none. */
   warnings(): readonly string[] {
     const { deps } = this.#services;

@@ -7,6 +7,7 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
+import type { Step } from '../../base/step-text.ts';
 import type { CaProblem } from '../../ca/health.ts';
 import type { IgnorableWarning, NoteId } from '../../config/settings-host.ts';
 
@@ -184,6 +185,9 @@ export interface NodeFacts {
   readonly accessNotes?: readonly Note[];
   readonly checklistNotes?: readonly Note[];
   readonly members: readonly MemberFacts[];
+  /** The remaining steps of a restore or replacement, and the hosts whose absence they explain. */
+  readonly steps?: readonly Step[];
+  readonly absent?: readonly string[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
   readonly warnings?: readonly string[];

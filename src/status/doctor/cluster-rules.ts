@@ -4,8 +4,10 @@
  * lists the rules that it suppresses, because they would only report its consequences.
  * @module
  */
+import { counted } from '../../base/counted.ts';
 import { clockOffsetText } from '../../base/duration-text.ts';
 import { UPGRADE_PATH } from '../../base/hints.ts';
+import { stepText } from '../../base/step-text.ts';
 import { CA_PROBLEMS } from '../../ca/health.ts';
 import { voterWarnings } from '../../election/status.ts';
 import { majorityOffset } from '../../net/clock-skew.ts';
@@ -140,6 +142,19 @@ const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
 /** Rules for less urgent problems and for consequences of other findings, most important first. */
 export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-cannot-sign', 'error'),
+  {
+    id: 'steps-remain',
+    level: 'warning',
+    find: nodeRule(({ steps = [] }) => {
+      const [next] = steps;
+      if (next === undefined) return NONE;
+      const run = next.command === null ? '' : `: run \`${next.command}\``;
+      return advise(
+        `a restore or host replacement has ${counted(steps.length, 'step')} left, which \`bzzz status\` lists`,
+        stepText(next) + run,
+      );
+    }),
+  },
   risk('key-share', 'warning'),
   risk('key-no-spare', 'warning'),
   risk('key-retained', 'warning'),
@@ -196,10 +211,10 @@ export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'voters',
     level: 'warning',
-    find: nodeRule(({ standing, members, isVoter }) => {
+    find: nodeRule(({ standing, members, isVoter, absent }) => {
       const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
       // There are no voters during a roster rollback, which has its own warning.
-      if (standing !== 'member' || voters === 0) return NONE;
+      if (standing !== 'member' || voters === 0 || absent?.length) return NONE;
       return voterWarnings(voters).map((warning) => {
         const [text = '', remedy = ''] = warning.split('; ');
         return { text, remedy };

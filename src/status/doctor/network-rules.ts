@@ -228,7 +228,8 @@ export const NETWORK_RULES: readonly Rule[] = [
     find: nodeRule((node) => {
       const away = disconnectedMembers(node);
       const isAlone = away.length > 1 && away.length === node.members.length;
-      if (!isAlone || !away.every(isUnlocated)) return NONE;
+      const isExpected = away.every(({ peerId }) => node.absent?.includes(peerId));
+      if (!isAlone || isExpected || !away.every(isUnlocated)) return NONE;
       const text = `none of the ${away.length} other hosts is reachable`;
       return advise(text, "check this host's network cable and switch, then check the other hosts");
     }),
@@ -285,10 +286,10 @@ export const NETWORK_RULES: readonly Rule[] = [
     level: 'warning',
     find: nodeRule((node) =>
       disconnectedMembers(node)
-        .filter(({ isTooOld }) => !isTooOld)
+        .filter(({ isTooOld, peerId }) => !isTooOld && !node.absent?.includes(peerId))
         .map(({ name, there }) => ({
           text: `${name} is offline: ${reasonOf(there)}`,
-          remedy: helpFor(there),
+          remedy: `${helpFor(there)}; if it is lost, run \`bzzz status --lost ${name}\``,
         })),
     ),
   },

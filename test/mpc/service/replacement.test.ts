@@ -1,9 +1,9 @@
 /** Tests host replacements between party services in one process. */
-
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { ReplacementView } from '../../../src/mpc/api/replacements.ts';
 import type { CreateKeyRequest } from '../../../src/mpc/api/requests.ts';
+import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import type { HostPair } from '../../../src/mpc/replacement/plan.ts';
 import { isUnderway } from '../../../src/mpc/replacement/underway.ts';
 import { REPLACE_TOPIC, replacementMessage } from '../../../src/mpc/replacement/wire.ts';
@@ -201,4 +201,27 @@ it('keeps decisions on at most 8 replacements per host', async () => {
   const body = replacementMessage.encode({ ...message, hosts: [...hosts], changes: [] });
   await expect(a.deps.direct.request(b.peerId, REPLACE_TOPIC, body)).rejects.toThrow('8 host');
   expect(planOn(b).decisions).toEqual([]);
+});
+
+it('tells the operator of a reshare or a replacement who refused it, and for how long', async () => {
+  await start();
+  await create('k', [a, b, old]);
+  for (const { deps } of cluster.nodes) {
+    const request = deps.direct.request.bind(deps.direct);
+    // The response of a host whose quota of changes is full.
+    vi.spyOn(deps.direct, 'request').mockImplementation(async (peer, topic, ...rest) =>
+      topic === CHANGE_TOPIC ? encodeChanges([], true) : request(peer, topic, ...rest),
+    );
+  }
+  const reshare = { key: 'k', participants: ids(a, b, c), timeoutMs: 1_000 };
+  await expect(a.party.changeKey(reshare, forever())).rejects.toMatchObject({
+    why: expect.stringMatching(`refused by .*${b.peerId}`),
+    hint: expect.stringContaining('within 11 minutes'),
+  });
+  await lose(old);
+  await approve(a);
+  await approve(b);
+  await until('the refusal', () => planOn(a).keys[0]?.reason?.includes('refused') === true);
+  expect(planOn(a).keys[0]?.reason).toMatch(new RegExp(`${b.peerId}.*within 11 minutes`));
+  expect(planOn(a).keys[0]?.reason).not.toContain(old.peerId);
 });

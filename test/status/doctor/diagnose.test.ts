@@ -75,9 +75,16 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running({ members: [member(2), away(3, 'refused')] }), 'member-away'],
   [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour', 'voters'],
   [running({ members: [member(2), member(3, { there: at('silent') })] }), 'one-way'],
-  ...(['key-cannot-sign', 'key-share', 'key-no-spare', 'key-retained', 'restored'] as const).map(
-    atRisk,
-  ),
+  atRisk('key-cannot-sign'),
+  [
+    running({
+      members: [member(2), { ...away(3, 'refused'), isVoter: false }],
+      steps: [{ hosts: ['n1'], text: 'invite', command: 'bzzz invite' }],
+      absent: ['peer3'],
+    }),
+    'steps-remain',
+  ],
+  ...(['key-share', 'key-no-spare', 'key-retained', 'restored'] as const).map(atRisk),
   ...(['access-fork', 'access-missing', 'access-suspended'] as const).map(atRisk),
   [running({ slowDisk: 'it is slow' }), 'slow-disk'],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],

@@ -25,7 +25,7 @@ const NAMES_WIDTH = 76;
 export function commandText(view: ReplacementView, known: readonly Named[]): string {
   const nameOf = (peerId: string): string => shortNameOf(known, peerId);
   return !view.requested || view.preparations?.some(({ byApproval }) => byApproval)
-    ? `sudo ${replaceCommandWithIds(view, nameOf)}`
+    ? replaceCommandWithIds(view, nameOf)
     : replaceCommand(view, nameOf);
 }
 

@@ -123,7 +123,7 @@ export function omittedHosts({ members, hosts }: AccessResponse): readonly strin
   if (omitted.length === 0) return [];
   const names = joinNames(omitted.map(({ name }) => name));
   return [
-    `the link omits ${names}; run \`bzzz access link\` once every host has the list and accepts logins`,
+    `the link omits ${names}; run \`bzzz access link\` again once each accepts logins or has been replaced`,
   ];
 }
 
