@@ -216,7 +216,7 @@ it('returns every key to 2 of 3 by replacing the third host', async () => {
   await cluster.meshed();
   const replace = 'bzzz roster replace n1 n4 --yes n1';
   expect(await sh(attic, `${replace} --no-wait`)).toMatch(
-    /on n2, n3, n4: bzzz recovery set.*\n *on n4: bzzz recovery unlock/,
+    /on n2, n3, n4: sudo bzzz recovery set.*\n *on n4: sudo bzzz recovery unlock/,
   );
   await protect(cluster);
   await sh(shed, 'bzzz recovery unlock -i n4.key');
