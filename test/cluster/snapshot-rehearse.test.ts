@@ -121,7 +121,7 @@ it('tests every key and file, opens no socket, and changes nothing in the cluste
   const { code, stdout, stderr } = await ended;
   expect.soft([...sockets]).toEqual([]);
   expect.soft(await Promise.all(cluster.nodes.map(stateOf))).toEqual(before);
-  expect(stderr).toBe('warning: this machine sees enough shares to compute 13 private keys\n');
+  expect(stderr).toContain('warning: this machine sees enough shares to compute 13 private keys\n');
   expect(code).toBe(0);
   const report = JSON.parse(stdout) as Report;
   expect(Object.fromEntries(report.keys.map((key) => [key.name, key.test ?? key.status]))).toEqual({

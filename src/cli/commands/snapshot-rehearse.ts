@@ -24,7 +24,7 @@ import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
 import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 import { fields, table } from '../terminal/text.ts';
-import { checkRestore, readList, warningsOf } from './snapshot-restore.ts';
+import { checkRestore, hostWarnings, readList } from './snapshot-restore.ts';
 import { COMPLETE_IT, manifestJson } from './texts/snapshot-text.ts';
 
 export interface RehearseFlags {
@@ -224,10 +224,8 @@ export async function rehearseSnapshot(
 
   const warnings = [...manifest.warnings];
   for (const restore of restores) {
-    // The final error reports an incomplete snapshot once for all hosts.
-    const complete = { ...snapshot, manifest: { ...manifest, problems: [] } };
-    const texts = warningsOf({ ...restore, snapshot: complete });
-    warnings.push(...texts.map((text) => `${nameOf(restore.state.peerId)}: ${text}`));
+    const name = nameOf(restore.state.peerId);
+    warnings.push(...hostWarnings(restore).map((text) => `${name}: ${text}`));
   }
   const progress = new Progress((line) => context.inform(line));
   resources.defer(() => progress.end());

@@ -163,7 +163,16 @@ function tlsKeyWarning(pem: Uint8Array): string {
   return `the TLS key with pin ${pin} may be forged; unless you recognize the digest or the pin, delete http.key in the data directory before you start the daemon, and give each API client a new token and certificate`;
 }
 
-export function warningsOf({
+function clusterWarnings({ snapshot: { manifest }, hosts }: SnapshotRestore): readonly string[] {
+  return [
+    ...manifest.problems.map((problem) => `the snapshot is incomplete: ${problem}`),
+    hosts !== undefined &&
+      manifest.files.versions > 0 &&
+      'content that was deleted or purged after the snapshot returns; repeat each `bzzz rm --purge`',
+  ].filter((text) => text !== false);
+}
+
+export function hostWarnings({
   snapshot,
   state,
   access,
@@ -174,10 +183,6 @@ export function warningsOf({
   const { state: proof, isOutdated = false } = snapshot.hostSeals.get(state.peerId) ?? {};
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
   return [
-    ...snapshot.manifest.problems.map((problem) => `the snapshot is incomplete: ${problem}`),
-    hosts !== undefined &&
-      snapshot.manifest.files.versions > 0 &&
-      'content that was deleted or purged after the snapshot returns; repeat each `bzzz rm --purge`',
     proof === 'disputed' && 'the TLS key and the API tokens may be forged, and are not restored',
     proof === 'unproven' &&
       'no key share vouches for the recovery list, the TLS key and the API tokens of this host',
@@ -236,7 +241,7 @@ export async function runRestore(
   };
   const review = hosts && reviewKeys(context, snapshot, hosts);
   if (review && !context.json) context.io.err.write(review.text);
-  warn(...(review?.warnings ?? []), ...warningsOf(restore));
+  warn(...(review?.warnings ?? []), ...clusterWarnings(restore), ...hostWarnings(restore));
   if (hosts !== undefined) await askConsent(context, cluster, flags.yes);
   else if (force) await confirm(context, flags.yes, () => restorePrompt(config.dataDir, cluster));
 
