@@ -532,6 +532,13 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     expects: 'AUTHORIZED',
     seed: 512,
   },
+  {
+    name: 'the advice for a protected key ignores its seals',
+    edits: [edit('mpc/redundancy/assessment.ts', 'return isProtected(facts)\n', 'return false\n')],
+    expects: 'RECOVERABLE',
+    seed: 473,
+  },
+
   // Guarded keys
   {
     name: "a guard accepts another host's request",

@@ -336,6 +336,7 @@ export function planOf(seed: number): Plan {
   const protection = isProtected ? rng.pick(PROTECTIONS) : 'never';
   const weights = (Object.keys(isProtected ? STEPS : BASIC_STEPS) as StepKind[]).map((kind) => {
     if (kind === 'setList' && protection === 'host by host') return [kind, 3] as const;
+    if (kind === 'predate' && protection !== 'before creation') return [kind, 0] as const;
     // Each kind has its own generator, so that a new kind changes only the seeds that enable it.
     const own = createRng(crc32(`${kind} ${seed}`));
     // A retirement leaves little to test in the rest of the seed.

@@ -3,7 +3,8 @@
  * advice get a working key back, without any help from the faulty hosts.
  */
 import type { Rng } from '../random.ts';
-import { hasThreshold, shareOf } from './census.ts';
+import type { Host } from '../sessions/host.ts';
+import { hasThreshold, isSealed, shareOf } from './census.ts';
 import { doctor, useKey } from './commands.ts';
 import { followRemedy, restoreHost } from './remedies.ts';
 import type { World } from './world.ts';
@@ -89,13 +90,25 @@ async function restoreKey(world: World): Promise<void> {
   for (const host of world.honest) await restoreHost(world, host);
 }
 
+/** Whether the running holders' newest recovery keys open a threshold of the seals on a host's disk. */
+function canUnlock(world: World, host: Host): boolean {
+  const { seals } = world.census.diskOf(host);
+  const key = world.entryOf(host)?.key;
+  if (key === undefined) return false;
+  const opens = (holder: Host): boolean =>
+    isSealed(seals, holder, key, world.recovery.keysOf(holder)[0]?.recipient);
+  return world.online.filter(opens).length >= key.threshold;
+}
+
 /**
- * The last resort if only seals are left: operators restore every host from one snapshot. If they
- * have none that their recovery keys open, they save one from a disk or a backup.
+ * The last resort if only seals are left that `recovery unlock` cannot reach: operators restore
+ * every host from one snapshot. If they have none that their recovery keys open, they save one from a
+ * disk or a backup.
  */
 async function restoreCluster(world: World): Promise<boolean> {
   const { census, snapshots, backups } = world;
-  if (census.haveShares(census.copies)) return false;
+  if (census.haveShares(census.copies) || world.online.some((host) => canUnlock(world, host)))
+    return false;
   const source = [...snapshots.files, ...census.copies].find((copy) => census.canOpen(copy));
   if (source === undefined) return false;
   world.say('-- operators restore the whole cluster');
