@@ -9,6 +9,7 @@ it('protected keys also withstand a thief and the loss of all shares for 80 seed
   lifecycleHolds({ from: 361, seeds: 80 }, [
     'impersonations',
     'snapshot restores',
+    'restores without the key',
     'shares unsealed',
     'rehearsals',
   ]));

@@ -10,7 +10,7 @@ import { misuse } from './attacks.ts';
 import { holds, shareOf, shareRows } from './census.ts';
 import { approveChanges, command, denyChanges, repairKey, reshareKey } from './commands.ts';
 import { rehearseRestore } from './rehearsal.ts';
-import { setListIfAdvised } from './remedies.ts';
+import { readKeyShow, setListIfAdvised } from './remedies.ts';
 import { names, type World } from './world.ts';
 
 /** How often operators run a command before they give up. */
@@ -48,9 +48,10 @@ async function insist(
     if (attempt === ATTEMPTS)
       world.fail('RECOVERABLE', `a threshold of honest holders cannot ${goal}`);
     world.advisedWaitMs = 0;
-    world.printed = [];
+    readKeyShow(world, world.online);
     await run();
-    await setListIfAdvised(world);
+    // A host that has just begun to protect the key asks for its operator's approval again.
+    if (await setListIfAdvised(world)) await approveChanges(world);
     // Holders that refused the change get it again later, and their operators then approve it.
     if (world.advisedWaitMs > 0 && !(await world.run(world.advisedWaitMs + 60_000, isDone)))
       await approveChanges(world);

@@ -24,6 +24,15 @@ export function adviceOf(world: World, host: Host): readonly Advice[] {
   return steps;
 }
 
+/** Starts over with the advice about the recovery list that `key show` prints on these hosts. */
+export function readKeyShow(world: World, hosts: readonly Host[]): void {
+  const hasProblem = hosts.some((host) => {
+    const shown = world.viewOf(host)?.redundancy?.protection;
+    return shown && [...shown.unlisted, ...shown.mismatched, ...shown.unsealed].length > 0;
+  });
+  world.printed = hasProblem ? ['run `bzzz recovery set FILE` with one list on every host'] : [];
+}
+
 const isPrinted = ({ printed }: World, advice: string): boolean =>
   printed.some((text) => text.includes(advice));
 
@@ -41,16 +50,7 @@ export async function setListIfAdvised(world: World): Promise<boolean> {
 
 /** Returns false if the host gives no advice, or the operators cannot follow it. */
 export async function followRemedy(world: World, by: Host): Promise<boolean> {
-  // `key show` prints this below the remedy.
-  const {
-    unlisted = [],
-    mismatched = [],
-    unsealed = [],
-  } = world.viewOf(by)?.redundancy?.protection ?? {};
-  const hasListProblem = [...unlisted, ...mismatched, ...unsealed].length > 0;
-  world.printed = hasListProblem
-    ? ['run `bzzz recovery set FILE` with one list on every host']
-    : [];
+  readKeyShow(world, [by]);
   for (const step of adviceOf(world, by)) {
     world.say(`${by.name} advises: ${step.text}`);
     world.printed.push(step.text);
