@@ -17,7 +17,7 @@ import {
 } from '../mpc/replacement/underway.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 
-export interface StepHost {
+interface StepHost {
   readonly peerId: PeerId;
   readonly isVoter: boolean;
   readonly isOnline: boolean;
