@@ -10,11 +10,11 @@ import { randomBytes } from 'node:crypto';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
-import { encodeInvitation, type Invitation, parseInvitation } from '../roster/invitation.ts';
+import { type Invitation, parseInvitation } from '../roster/invitation.ts';
 import { corruptData } from './corrupt-data.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
@@ -86,10 +86,6 @@ const alreadyInitialised = (paths: DataDirPaths, existing: Genesis): BzzzError =
 /**
  * Stores an invitation, which the daemon uses at its next start to request admission. Idempotent. A
  * new invitation for the same cluster replaces the old one.
- *
- * An unused invitation to a hardened cluster keeps its trust anchors, the checkpoint and the access
- * list. Its inviter may have kept the request that names them, and could have that request endorsed
- * after it has given this host forged ones.
  * @throws INVALID_INVITATION; ALREADY_INITIALISED if the directory belongs to another cluster.
  */
 export async function acceptInvitation(paths: DataDirPaths, text: string): Promise<Invitation> {
@@ -98,15 +94,7 @@ export async function acceptInvitation(paths: DataDirPaths, text: string): Promi
   if (existing !== undefined && existing.clusterId !== invitation.genesis.clusterId) {
     throw alreadyInitialised(paths, existing);
   }
-  const first = await loadInvitation(paths).catch((thrown: unknown) => {
-    // A new invitation is the remedy for a corrupt one.
-    if (toBzzzError(thrown).code !== 'INVALID_INVITATION') throw thrown;
-  });
-  const { checkpoint, accessList, hardened } = first || invitation;
-  const stored = first?.hardened
-    ? encodeInvitation({ ...invitation, checkpoint, accessList, hardened }, invitation.further)
-    : text;
-  const plain = utf8Bytes(stored.replace(/\s+/g, '').toLowerCase());
+  const plain = utf8Bytes(text.replace(/\s+/g, '').toLowerCase());
   await writePrivateFile(paths.invitation, plain, 'replace');
   if (existing === undefined) {
     await writePrivateFile(paths.genesis, invitation.genesis.bytes, 'create');

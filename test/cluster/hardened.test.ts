@@ -136,6 +136,13 @@ describe('a cluster that is hardened from the start', () => {
     await hasWarning(a, 'has other users or an outdated or forged roster');
     expect(await a.json(['roster', 'approve', node.peerId])).toMatchObject({ state: 'waiting' });
     await node.kill();
+    // A genuine invitation does not cure the host.
+    const { invitation } = await b.json<{ invitation: string }>(['invite']);
+    await node.json(['join', invitation]);
+    node.spawn();
+    await hasWarning(node, `roster approve ${node.peerId}`);
+    expect(await namesOn(a)).not.toContain(node.name);
+    await node.kill();
   });
 
   it('lets a compromised leader change no member and use no key', async () => {

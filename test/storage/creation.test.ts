@@ -16,7 +16,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { encodeInvitation, parseInvitation } from '../../src/roster/invitation.ts';
 import type { NodeFiles } from '../../src/storage/cluster.ts';
 import {
   acceptInvitation,
@@ -114,29 +113,6 @@ describe('init and join', () => {
     expect(await init()).toMatchObject({ cluster: 'lab', created: true });
     expect((await files()).invitation).toBeUndefined();
   });
-
-  it.each([true, false])(
-    'keep the anchors of a first invitation if hardened is %s',
-    async (hardened) => {
-      const parts = parseInvitation(await invitationTo('home'));
-      const invitation = (digit: number) => ({
-        ...parts,
-        addresses: [`/ip4/127.0.0.1/tcp/${digit}`],
-        checkpoint: { epoch: digit as never, head: new Uint8Array(32).fill(digit) },
-        accessList: `${digit}`.repeat(64),
-      });
-      const [first, second] = [invitation(1), invitation(2)];
-      await joinNode(dir, encodeInvitation({ ...first, hardened }));
-      await joinNode(dir, encodeInvitation(second));
-      const { checkpoint, accessList } = hardened ? first : second;
-      expect((await files()).invitation).toMatchObject({
-        addresses: second.addresses,
-        checkpoint,
-        accessList,
-        hardened: hardened || undefined,
-      });
-    },
-  );
 
   it('leave exactly one complete node when run concurrently', async () => {
     const text = await invitationTo('home');

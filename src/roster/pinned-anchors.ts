@@ -1,0 +1,45 @@
+/**
+ * Pins the trust anchors of the first invitation that a host uses with a hardened cluster, until
+ * the host is admitted. The inviter can keep the signed request that names genuine anchors. It could
+ * otherwise give the host forged ones in a second invitation, and then have the first request endorsed.
+ * @module
+ */
+import { z } from 'zod';
+import { field } from '../base/codec.ts';
+import type { KeyValue } from '../base/ports.ts';
+import { messageCodec } from '../base/rpc.ts';
+import { rosterField } from './fields.ts';
+import type { Invitation } from './invitation.ts';
+import type { Anchors } from './join-wire.ts';
+
+const ROW = 'anchors';
+
+const rowSchema = z.object({
+  checkpoint: z.object({ epoch: field.epoch, head: rosterField.hash }),
+  accessList: field.hash().exactOptional(),
+});
+const codec = messageCodec<Anchors>('pinned anchors', rowSchema, 256);
+
+/**
+ * Returns the invitation to use: a later one contributes only its tickets and addresses.
+ * @throws BAD_MESSAGE if the row is corrupt; DISK_FAILED.
+ */
+export async function withPinnedAnchors(
+  store: KeyValue,
+  invitation: Invitation | undefined,
+): Promise<Invitation | undefined> {
+  if (invitation === undefined) return undefined;
+  const row = await store.get(ROW);
+  if (row === undefined && !invitation.hardened) return invitation;
+  const { checkpoint, accessList } = row === undefined ? invitation : codec.decode(row);
+  if (row === undefined) {
+    const anchors = { checkpoint, ...(accessList && { accessList }) };
+    await store.put(ROW, codec.encode(anchors), { sync: true });
+  }
+  return { ...invitation, checkpoint, accessList, hardened: true };
+}
+
+/** Call it only when the host is a member of a roster that has reached the checkpoint. */
+export async function unpinAnchors(store: KeyValue): Promise<void> {
+  if ((await store.get(ROW)) !== undefined) await store.del(ROW);
+}

@@ -1,0 +1,32 @@
+/** A joining host keeps the trust anchors of its first invitation to a hardened cluster. */
+import { expect, it } from 'vitest';
+import type { Invitation } from '../../src/roster/invitation.ts';
+import { unpinAnchors, withPinnedAnchors } from '../../src/roster/pinned-anchors.ts';
+import { memoryKeyValue } from '../support/world.ts';
+
+const invitation = (digit: number, more: Partial<Invitation> = {}) =>
+  ({
+    addresses: [`/ip4/127.0.0.1/tcp/${digit}`],
+    checkpoint: { epoch: digit, head: new Uint8Array(32).fill(digit) },
+    accessList: `${digit}`.repeat(64),
+    hardened: true,
+    ...more,
+  }) as unknown as Invitation;
+
+it.each([{}, { accessList: undefined }])('pins them until the admission (%o)', async (more) => {
+  const store = memoryKeyValue();
+  const first = invitation(1, more);
+  expect(await withPinnedAnchors(store, first)).toEqual(first);
+  // The invitation file can be deleted in between.
+  expect(await withPinnedAnchors(store, undefined)).toBeUndefined();
+  for (const later of [invitation(2), invitation(3, { hardened: undefined })])
+    expect(await withPinnedAnchors(store, later)).toEqual({ ...first, addresses: later.addresses });
+  await unpinAnchors(store);
+  expect(await withPinnedAnchors(store, invitation(4))).toEqual(invitation(4));
+});
+
+it('pins nothing for an ordinary cluster', async () => {
+  const store = memoryKeyValue();
+  for (const one of [1, 2].map((digit) => invitation(digit, { hardened: undefined })))
+    expect(await withPinnedAnchors(store, one)).toEqual(one);
+});
