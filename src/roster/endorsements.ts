@@ -415,19 +415,24 @@ export class Endorsements {
     const signers = endorsements.map((one) => openEndorsement(view.clusterId, request, one));
     const endorsedBy = endorsers.filter((peer) => signers.includes(peer));
     const [first] = endorsedBy;
-    // A host could otherwise hide its waiting removal by pretending to leave.
-    if (first === undefined || need === 1) return;
     const at = clock.now();
     const others = this.pending().filter((one) => !isSameSubject(one.change, change));
+    const facts = { join, chain: roster.chain, nowMs: clock.wallMs(), hasAccessList };
+    if (change.kind === 'admit' && !hasGenuineAnchors(facts)) {
+      // Report it even without an endorsement, because an honest inviter refuses it too.
+      if (others.filter(({ isMisled }) => isMisled).length >= MAX_PENDING) return;
+      this.#pending = [...others, { change, endorsedBy, waitingFor: [], isMisled: true, prev, at }];
+      return;
+    }
+    // A host could otherwise hide its waiting removal by pretending to leave.
+    if (first === undefined || need === 1) return;
     if (endorsedBy.length < need) {
       // A host must not pass off the request for its removal as its own.
       if (first === peerOf(change) && others.length < this.pending().length) return;
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
-      const facts = { join, chain: roster.chain, nowMs: clock.wallMs(), hasAccessList };
-      const isMisled = change.kind === 'admit' && !hasGenuineAnchors(facts);
-      this.#pending = [...others, { change, endorsedBy, waitingFor, isMisled, prev, at }];
-      if (change.kind !== 'admit' || isMisled) return;
+      this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];
+      if (change.kind !== 'admit') return;
       const { peer: peerId, name, role } = change;
       this.#applicants = [
         ...this.applicants().filter((one) => one.peerId !== peerId),

@@ -261,6 +261,8 @@ describe('a host', () => {
     const { b, c, joinOf } = await setUp();
     await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
     await waits(c.roster.propose(...joinOf(cyd, eve, anchors)));
+    expect(b.endorsements.pending()).toMatchObject([{ isMisled: true }]);
+    expect(b.endorsements.applicants()).toEqual([]);
   });
 
   it('accepts a checkpoint from the time of a sole endorser only for a day', async () => {
