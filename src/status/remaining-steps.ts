@@ -259,9 +259,15 @@ function replacementSteps(view: ReplacementView, facts: StepFacts): readonly Ste
   const owners = requested
     ? [...left.flatMap((key) => (key.state === 'approval' ? key.waitingFor : [])), ...unlisted]
     : ownersFor(oldPeers, facts).filter((peer) => !approversOf(view).includes(peer));
+  // A compromised member can pair a genuine new host with a healthy one.
+  const isWanted =
+    requested ||
+    approversOf(view).includes(facts.self) ||
+    oldPeers.every((peer) => facts.hosts.some((one) => one.peerId === peer && one.isLost));
+  const doubt = isWanted ? '' : `another host asks to replace ${old}; only if you agree, `;
   const approve = step(
     namesOf(owners, facts),
-    `approve the replacement of ${old}, ${CHECK_ID}`,
+    `${doubt}approve the replacement of ${old}, ${CHECK_ID}`,
     `${replaceCommandWithIds(view, nameOf)} --no-wait`,
   );
   const approval = owners.length > 0 ? [approve] : [];

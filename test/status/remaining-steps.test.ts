@@ -143,6 +143,7 @@ describe('a replacement', () => {
     const reported = factsOf(replacement([cellar], {}, { requested: false }));
     expect(commandsOf(reported)[0]).toBe(`attic$ ${APPROVE}`);
     expect(remainingSteps(reported)).toMatchObject({ absent: [], arriving: [], risks: [] });
+    expect(remainingSteps(reported).steps[0]?.text).toContain('replace shed; only if you agree');
   });
 });
 

@@ -74,6 +74,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return run(
         `bzzz roster replace ${list(hosts)} ${hosts.map(() => 'NEW').join()}`,
         `choose or invite a new host, ${listing || 'then '}`,
+        unlock ? `; \`bzzz status --lost ${list(hosts)}\` lists a shorter way` : '',
       );
     case 'restore':
       if (on.length === 0 && unlock)
