@@ -135,7 +135,9 @@ export function hasGenuineAnchors({
   const { checkpoint, accessList } = join.anchors;
   const known = hashAt(chain, checkpoint.epoch);
   if (known === undefined || !equalBytes(known, checkpoint.head)) return false;
-  if (checkpoint.epoch < (chain.view.hardenedAt ?? 0)) return false;
+  // A host is a member at a checkpoint before its removal, and would unpin its anchors there.
+  const removedAt = chain.membership.removed.get(join.peer) ?? 0;
+  if (checkpoint.epoch < Math.max(chain.view.hardenedAt ?? 0, removedAt)) return false;
   const isForkable = chain.links.slice(checkpoint.epoch).some(({ entry: { body } }) => {
     const { change, endorsements = [], time } = body;
     const isLeaving = change.kind === 'remove' && change.reason === 'left';

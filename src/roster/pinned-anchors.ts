@@ -4,6 +4,7 @@
  * otherwise give the host forged ones in a second invitation, and then have the first request endorsed.
  * @module
  */
+
 import { z } from 'zod';
 import { field } from '../base/codec.ts';
 import type { KeyValue } from '../base/ports.ts';
@@ -11,6 +12,7 @@ import { messageCodec } from '../base/rpc.ts';
 import { rosterField } from './fields.ts';
 import type { Invitation } from './invitation.ts';
 import type { Anchors } from './join-wire.ts';
+import type { RosterService } from './service.ts';
 
 const ROW = 'anchors';
 
@@ -28,15 +30,28 @@ export async function withPinnedAnchors(
   store: KeyValue,
   invitation: Invitation | undefined,
 ): Promise<Invitation | undefined> {
-  if (invitation === undefined) return undefined;
-  const row = await store.get(ROW);
-  if (row === undefined && !invitation.hardened) return invitation;
-  const { checkpoint, accessList } = row === undefined ? invitation : codec.decode(row);
-  if (row === undefined) {
-    const anchors = { checkpoint, ...(accessList && { accessList }) };
-    await store.put(ROW, codec.encode(anchors), { sync: true });
-  }
+  const row = invitation && (await store.get(ROW));
+  if (invitation === undefined || row === undefined) return invitation;
+  const { checkpoint, accessList } = codec.decode(row);
   return { ...invitation, checkpoint, accessList, hardened: true };
+}
+
+/**
+ * Pins an invitation's anchors, unless some are pinned. Call it before the host signs a request, but
+ * after the roster has accepted the checkpoint, or an invitation from a fork could never be replaced.
+ * @throws DISK_FAILED.
+ */
+export async function pinAnchors(
+  store: KeyValue,
+  invitation: Invitation | undefined,
+  { status, view }: Pick<RosterService, 'status' | 'view'>,
+): Promise<void> {
+  const isHardened = view.hardenedAt !== undefined;
+  if (!invitation || !(invitation.hardened || isHardened) || (await store.get(ROW))) return;
+  // No endorser checks the list in an invitation that a member is given.
+  const accessList = isHardened && status === 'member' ? undefined : invitation.accessList;
+  const anchors = { checkpoint: invitation.checkpoint, ...(accessList && { accessList }) };
+  await store.put(ROW, codec.encode(anchors), { sync: true });
 }
 
 /** Call it only when the host is a member of a roster that has reached the checkpoint. */

@@ -265,6 +265,15 @@ describe('a host', () => {
     expect(b.endorsements.applicants()).toEqual([]);
   });
 
+  it('readmits a host only with a checkpoint that follows its removal', async () => {
+    const before = append(HARDENED, admit(eve), [ada, ben]);
+    const { b, c, joinOf } = await setUp(append(before, remove(eve), [ada, ben]));
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(c.roster.propose(...joinOf(cyd, eve, checkpointOf(before))));
+    await c.roster.propose(...joinOf(cyd, eve));
+    expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
+  });
+
   it('accepts a checkpoint from the time of a sole endorser only for a day', async () => {
     const alone = append(chainWith([]), HARDEN, [ada]);
     const chain = append(alone, admit(ben), [ada]);

@@ -1,7 +1,9 @@
 /** A joining host keeps the trust anchors of its first invitation to a hardened cluster. */
+
 import { expect, it } from 'vitest';
+import type { KeyValue } from '../../src/base/ports.ts';
 import type { Invitation } from '../../src/roster/invitation.ts';
-import { unpinAnchors, withPinnedAnchors } from '../../src/roster/pinned-anchors.ts';
+import { pinAnchors, unpinAnchors, withPinnedAnchors } from '../../src/roster/pinned-anchors.ts';
 import { memoryKeyValue } from '../support/world.ts';
 
 const invitation = (digit: number, more: Partial<Invitation> = {}) =>
@@ -13,20 +15,38 @@ const invitation = (digit: number, more: Partial<Invitation> = {}) =>
     ...more,
   }) as unknown as Invitation;
 
+/** Returns the invitation that a host with this roster uses. */
+async function start(
+  store: KeyValue,
+  given?: Invitation,
+  status = 'stranger',
+  hardenedAt?: number,
+) {
+  await pinAnchors(store, given, { status, view: { hardenedAt } } as never);
+  return withPinnedAnchors(store, given);
+}
+
 it.each([{}, { accessList: undefined }])('pins them until the admission (%o)', async (more) => {
   const store = memoryKeyValue();
   const first = invitation(1, more);
-  expect(await withPinnedAnchors(store, first)).toEqual(first);
+  expect(await start(store, first)).toEqual(first);
   // The invitation file can be deleted in between.
-  expect(await withPinnedAnchors(store, undefined)).toBeUndefined();
+  expect(await start(store, undefined)).toBeUndefined();
   for (const later of [invitation(2), invitation(3, { hardened: undefined })])
-    expect(await withPinnedAnchors(store, later)).toEqual({ ...first, addresses: later.addresses });
+    expect(await start(store, later)).toEqual({ ...first, addresses: later.addresses });
   await unpinAnchors(store);
-  expect(await withPinnedAnchors(store, invitation(4))).toEqual(invitation(4));
+  expect(await start(store, invitation(4))).toEqual(invitation(4));
 });
 
 it('pins nothing for an ordinary cluster', async () => {
   const store = memoryKeyValue();
   for (const one of [1, 2].map((digit) => invitation(digit, { hardened: undefined })))
-    expect(await withPinnedAnchors(store, one)).toEqual(one);
+    expect(await start(store, one)).toEqual(one);
+});
+
+it('gives a member of a hardened cluster no list, even after a forged removal', async () => {
+  const store = memoryKeyValue();
+  const given = invitation(1, { hardened: undefined });
+  for (const status of ['member', 'removed'])
+    expect(await start(store, given, status, 1)).toEqual(invitation(1, { accessList: undefined }));
 });
