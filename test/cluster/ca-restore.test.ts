@@ -9,6 +9,8 @@ import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 
 const WAIT_MS = 90_000;
+/** A recovery session that fails under load is retried only after it expires, which takes 60 s. */
+const RECOVERY_MS = 2 * WAIT_MS;
 
 let cluster: Cluster;
 let a: TestNode;
@@ -85,13 +87,14 @@ it('signs no list after the site is restored from a snapshot', async () => {
     await node.start();
   }
   for (const node of [a, b]) {
+    let restore: { done: boolean }[] = [];
     await until(
-      'the keys are recovered',
+      () => `${node.name} has recovered the keys: ${JSON.stringify(restore)}`,
       async () => {
-        const { restore } = await node.get<{ restore: { done: boolean }[] }>('/v1/resume');
+        ({ restore } = await node.get<{ restore: typeof restore }>('/v1/resume'));
         return restore.every(({ done }) => done);
       },
-      WAIT_MS,
+      RECOVERY_MS,
       250,
     );
   }

@@ -187,7 +187,7 @@ describe('a cluster that is hardened from the start', () => {
     expect(await a.json(['roster', 'deny', 'n3'])).toEqual({ withdrawn: [] });
     await a.json([...replace, '--yes', 'n3', '--no-wait']);
     expect(await namesOn(a)).toBe('n1,n2,n3,n4');
-    await hasWarning(b, `sudo bzzz roster remove ${m.peerId}`);
+    await hasWarning(b, `sudo bzzz roster replace n3 ${spare.peerId}`);
     await b.json(['roster', 'replace', 'n3', 'n4', '--yes', 'n3']);
     await hasVoters(a, 'n1,n2,n4');
     await m.kill();
