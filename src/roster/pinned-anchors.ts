@@ -48,13 +48,23 @@ export async function pinAnchors(
 ): Promise<void> {
   const isHardened = view.hardenedAt !== undefined;
   if (!invitation || !(invitation.hardened || isHardened) || (await store.get(ROW))) return;
-  // No endorser checks the list in an invitation that a member is given.
-  const accessList = isHardened && status === 'member' ? undefined : invitation.accessList;
+  // The host may be a member, even if it was told of its removal. No endorser would check the list.
+  const accessList = isHardened && status !== 'stranger' ? undefined : invitation.accessList;
   const anchors = { checkpoint: invitation.checkpoint, ...(accessList && { accessList }) };
   await store.put(ROW, codec.encode(anchors), { sync: true });
 }
 
-/** Call it only when the host is a member of a roster that has reached the checkpoint. */
-export async function unpinAnchors(store: KeyValue): Promise<void> {
-  if ((await store.get(ROW)) !== undefined) await store.del(ROW);
+/**
+ * Unpins the anchors once no request that names them can be endorsed any more: the host has reached
+ * the checkpoint, and is a member or was removed after it.
+ */
+export async function unpinAnchors(
+  store: KeyValue,
+  roster: Pick<RosterService, 'self' | 'status' | 'checkpointReached' | 'chain'>,
+): Promise<void> {
+  const { self, status, checkpointReached, chain } = roster;
+  const row = checkpointReached && status !== 'stranger' ? await store.get(ROW) : undefined;
+  if (row === undefined) return;
+  const removedAt = chain.membership.removed.get(self) ?? 0;
+  if (status === 'member' || removedAt > codec.decode(row).checkpoint.epoch) await store.del(ROW);
 }

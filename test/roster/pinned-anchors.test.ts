@@ -26,6 +26,11 @@ async function start(
   return withPinnedAnchors(store, given);
 }
 
+function unpin(store: KeyValue, status: string, removedAt = 0, checkpointReached = true) {
+  const chain = { membership: { removed: new Map([['self', removedAt]]) } };
+  return unpinAnchors(store, { self: 'self', status, checkpointReached, chain } as never);
+}
+
 it.each([{}, { accessList: undefined }])('pins them until the admission (%o)', async (more) => {
   const store = memoryKeyValue();
   const first = invitation(1, more);
@@ -34,7 +39,7 @@ it.each([{}, { accessList: undefined }])('pins them until the admission (%o)', a
   expect(await start(store, undefined)).toBeUndefined();
   for (const later of [invitation(2), invitation(3, { hardened: undefined })])
     expect(await start(store, later)).toEqual({ ...first, addresses: later.addresses });
-  await unpinAnchors(store);
+  await unpin(store, 'member');
   expect(await start(store, invitation(4))).toEqual(invitation(4));
 });
 
@@ -50,3 +55,18 @@ it('gives a member of a hardened cluster no list, even after a forged removal', 
   for (const status of ['member', 'removed'])
     expect(await start(store, given, status, 1)).toEqual(invitation(1, { accessList: undefined }));
 });
+
+it.each([
+  ['member', 0, false, true],
+  ['removed', 2, true, true],
+  ['removed', 3, false, true],
+  ['removed', 3, true, false],
+])(
+  'as %s (removal: %i, checkpoint reached: %s), keeps them: %s',
+  async (status, at, isReached, keeps) => {
+    const store = memoryKeyValue();
+    await start(store, invitation(2));
+    await unpin(store, status, at, isReached);
+    expect((await start(store, invitation(5)))?.checkpoint.epoch).toBe(keeps ? 2 : 5);
+  },
+);
