@@ -5,8 +5,10 @@
  * its effect. A step whose effect this host cannot see stays until a later one has been taken.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { counted, joinNames } from '../base/counted.ts';
+import { UNLOCK_COMMAND } from '../base/hints.ts';
 import type { Step } from '../base/step-text.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
 import {
@@ -70,7 +72,6 @@ export interface RemainingSteps {
   readonly risks: readonly Risk['id'][];
 }
 
-const UNLOCK = 'sudo bzzz recovery unlock -i - < KEY';
 const NEW_HOST = 'the new host';
 /** A compromised host can propose a replacement, and can give a host of its own any name. */
 const CHECK_ID = 'if `bzzz join` printed this peer ID on your new host';
@@ -155,12 +156,12 @@ function keySteps(facts: StepFacts): readonly Step[] {
   );
   const recover = `sudo bzzz key recover --all --participants ${namesOf(keys.participants, facts).join(',')}`;
   const survivors = [
-    step(others, 'if the host survived, unlock it with its recovery key', UNLOCK),
+    step(others, 'if the host survived, unlock it with its recovery key', UNLOCK_COMMAND),
     step(others, 'if the host survived, consent to the recovery of the keys', recover),
   ];
   return [
     ...(keys.needsUnlock
-      ? [step([nameOf(self)], 'unlock the host with its recovery key', UNLOCK)]
+      ? [step([nameOf(self)], 'unlock the host with its recovery key', UNLOCK_COMMAND)]
       : []),
     ...(others.length > 0 ? survivors : []),
     // Until then, the keys only wait for the steps above.
@@ -244,7 +245,11 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
 }
 
 const unlockStep = (hosts: readonly string[]): Step =>
-  step(hosts, 'unlock the host with its recovery key, so that it can receive shares', UNLOCK);
+  step(
+    hosts,
+    'unlock the host with its recovery key, so that it can receive shares',
+    UNLOCK_COMMAND,
+  );
 
 const approversOf = ({ decisions }: ReplacementView): readonly string[] =>
   decisions.flatMap(({ peerId, state }) => (state === 'approved' ? peerId : []));

@@ -28,6 +28,8 @@ it.each([
 it.each([
   ['the holders of the newest link were all restored', '47000558'],
   ['a stopped holder has lost its share since a recovery', '47001673'],
+  ["a thief's denied proposals have used up a host's quota", '77516'],
+  ['the same, with another plan', '77576'],
 ])('the advice makes a key usable if %s', async (_, seed) => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
   expect(code, output).toBe(0);

@@ -81,7 +81,7 @@ async function remove(context: Context, peer: string, yes: string | undefined): 
   context.result(done, (d) =>
     fields([
       ['removed at epoch', d.epoch],
-      ['keys that it holds', d.keysStillHeld.join(' ') || 'none'],
+      ['shares it still holds', d.keysStillHeld.join(' ') || 'none'],
     ]),
   );
   if (done.keysStillHeld.length > 0) {

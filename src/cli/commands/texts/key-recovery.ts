@@ -90,8 +90,12 @@ export function recoveryResultText(
   const lines = results.map(({ state, waitingFor, key }) => {
     const name = visible(key.name);
     if (state === 'waiting') return `Key ${name} is waiting for ${hostList(waitingFor, nameOf)}.`;
+    // A recovery confirms the key's rules, so a stop can only be the operator's own.
+    const verb = key.status === 'stopped' && !key.restored ? 'start' : 'show';
     const start =
-      key.status === 'active' ? '' : ` It is stopped on this host; run \`bzzz key start ${name}\`.`;
+      key.status === 'active'
+        ? ''
+        : ` It is ${key.status} on this host; run \`bzzz key ${verb} ${name}\`.`;
     return `Key ${name} is recovered: ${key.threshold} of ${key.parties.length}, epoch ${key.epoch}.${start}`;
   });
   const missing = results.flatMap(({ waitingFor }) => waitingFor);

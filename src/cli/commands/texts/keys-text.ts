@@ -77,9 +77,11 @@ export function statusText(key: KeyView, members: Names): string {
 function statusRows(key: KeyView, members: Names): readonly (readonly [string, string])[] {
   const { name, status, threshold } = key;
   if (key.restored) {
-    return [
-      ['restored', `waiting for ${threshold} other holders to confirm the key configuration`],
-    ];
+    const wait =
+      key.parties.length > threshold
+        ? `waiting for ${threshold} other holders to confirm`
+        : 'too few other holders exist to confirm';
+    return [['restored', `${wait} the key configuration`]];
   }
   const text = statusText(key, members);
   if (text === 'stopped' && status === 'retired') {
