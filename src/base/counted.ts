@@ -11,8 +11,8 @@ export const counted = (n: number, singular: string, plural = `${singular}s`): s
   `${n} ${n === 1 ? singular : plural}`;
 
 /** Joins names as in `attic, cellar and shed`. */
-export const joinNames = (names: readonly string[]): string =>
-  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+export const joinNames = (names: readonly string[], word: 'and' | 'or' = 'and'): string =>
+  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${word} ${names.at(-1)}`;
 
 /** Lists at most `max` names, as in `attic, cellar and 3 more`. */
 export const truncatedList = (names: readonly string[], max: number): string =>

@@ -192,7 +192,7 @@ describe('the next step', () => {
     const JOIN = ['join', await invitationTo('lab')];
     const first = await offline('c', ...JOIN);
     expect(lastLine(first)).toBe(
-      'next: start the daemon with `bzzz daemon` to finish joining the cluster',
+      'next: start the daemon with `bzzz daemon` to finish joining the cluster, then run `bzzz status` to check whether this host has been admitted',
     );
     const peerId = peerIdOf(first);
     await report({ peerId, role: null }, { peerId });

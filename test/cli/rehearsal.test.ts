@@ -30,6 +30,13 @@ describe('the verdict before any host starts', () => {
     });
   });
 
+  it('offers a choice if it does not need all the missing recovery keys', () => {
+    expect(verdict(saved, [])?.reason).toBe('needs 2 more recovery keys, from n1 and n2');
+    const entry = { ...saved.entry, key: { ...key, threshold: 1 } };
+    const sets = saved.sets.map((set) => ({ ...set, entry }));
+    expect(verdict({ entry, sets }, [])?.reason).toBe('needs 1 more recovery key, from n1 or n2');
+  });
+
   it('blames the snapshot if no recovery key would help', () => {
     expect(verdict({ ...saved, sets: [] })?.reason).toBe('the snapshot has too few of its shares');
   });

@@ -145,7 +145,7 @@ it('names the key and the file that two of three recovery keys do not restore', 
   expect(stdout).toMatch(/^all +ed25519 +failed +needs 1 more recovery key, from n3$/m);
   expect(stdout).toMatch(/^guarded +x25519 +works +proved .*, because it is guarded$/m);
   expect(stdout.match(/ works /g)).toHaveLength(12);
-  expect(stderr).toMatch(/cannot decrypt 1 file, .*for-n3/);
+  expect(stderr).toMatch(/cannot decrypt 1 file, .*recovery key: docs\/for-n3/);
   expect(stderr).toContain('cannot restore 1 key');
   expect(code).toBe(5);
   expect(await Promise.all(cluster.nodes.map(stateOf))).toEqual(before);
@@ -157,7 +157,7 @@ it('refuses too few keys, a foreign key and a damaged snapshot before it restore
   bytes.writeUInt8(bytes.readUInt8(2_000_000) ^ 1, 2_000_000);
   writeFileSync(`${snapshot}.bad`, bytes);
   for (const [file, hosts, cause] of [
-    [snapshot, ['n1', 'n1'], 'needs 1 more recovery key, from n2 and n3'],
+    [snapshot, ['n1', 'n1'], 'needs 1 more recovery key, from n2 or n3'],
     [snapshot, ['n1', 'x'], 'recovery key x.key does not open'],
     [`${snapshot}.bad`, ['n1', 'n2'], 'damaged'],
   ] as const) {

@@ -181,9 +181,10 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     if (isAdmitted) return `run ${bzzz('members')} to list the hosts in the cluster`;
     if (needsApproval)
       return `${joinerRemedy(joined.peerId)}; if this host replaces another, instead run \`sudo bzzz roster replace OLD ${joined.peerId}\` on each remaining host`;
+    const check = `run ${bzzz('status')} to check whether this host has been admitted`;
     return daemon === undefined && running === null
-      ? `start the daemon with ${start} to finish joining the cluster`
-      : `run ${bzzz('status')} to check whether this host has been admitted`;
+      ? `start the daemon with ${start} to finish joining the cluster, then ${check}`
+      : check;
   });
 }
 

@@ -21,6 +21,7 @@ import { failure, type Verdict, verdictInAdvance } from '../rehearsal/plan.ts';
 import { Sandbox } from '../rehearsal/sandbox.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';
+import { displayName } from '../terminal/file-arguments.ts';
 import { checkOneStdin } from '../terminal/input.ts';
 import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 import { fields, table } from '../terminal/text.ts';
@@ -230,10 +231,10 @@ export async function rehearseSnapshot(
   const progress = new Progress((line) => context.inform(line));
   resources.defer(() => progress.end());
   const files = await rehearse(snapshot, restores, { verdicts, warnings }, progress);
-  const { undecryptable } = files;
+  const undecryptable = files.undecryptable.map(displayName);
   if (undecryptable.length > 0) {
     warnings.push(
-      `these hosts cannot decrypt ${counted(undecryptable.length, 'file')}, so a restore also needs one of the readers: ${truncatedList(undecryptable, LISTED_NAMES)}`,
+      `these hosts cannot decrypt ${counted(undecryptable.length, 'file')}, so a restore also needs a reader's recovery key: ${truncatedList(undecryptable, LISTED_NAMES)}`,
     );
   }
   const failed = failedKeys();

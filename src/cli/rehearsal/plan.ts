@@ -49,8 +49,9 @@ export function verdictInAdvance(saved: SnapshotKey, restore: Restore): Verdict 
   }
   const others = set.seals.filter(({ holder }) => !hosts.includes(holder));
   const lacking = set.entry.key.threshold - (set.seals.length - others.length);
-  const names = joinNames(others.map(({ holder }) => restore.nameOf(holder)).sort());
-  return failure(`needs ${counted(lacking, 'more recovery key')}, from ${names}`);
+  const names = others.map(({ holder }) => restore.nameOf(holder)).sort();
+  const choice = joinNames(names, lacking < names.length ? 'or' : 'and');
+  return failure(`needs ${counted(lacking, 'more recovery key')}, from ${choice}`);
 }
 
 type Rules = Pick<KeyInfo, 'ca' | 'guard' | 'policy' | 'allow' | 'limits' | 'requesters'>;
