@@ -83,7 +83,8 @@ export function approvalRequired(pending: PendingChange, self: PeerId): BzzzErro
 
 /** The remedy for the joining host. It uses no text from a member, which could name another peer ID. */
 export const joinerRemedy = (self: string): string =>
-  `run \`sudo bzzz roster approve ${self}\` on a member other than the inviting host`;
+  `run \`sudo bzzz roster approve ${self}\` on a member other than the inviting host; ` +
+  `if this host replaces another, instead run \`sudo bzzz roster replace OLD ${self}\` on each remaining host`;
 
 export const joinerText = (self: string): string =>
   `this host is waiting for approval: ${joinerRemedy(self)}`;

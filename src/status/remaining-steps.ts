@@ -226,7 +226,7 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
     ),
     step(
       newHosts,
-      'join the cluster, with the daemon running',
+      'join the cluster, and start the daemon if it is not running',
       `sudo bzzz join INVITATION${hasRecoveryList ? ' --recovery hosts.txt' : ''}`,
     ),
   ];

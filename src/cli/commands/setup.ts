@@ -179,8 +179,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     if (isAdmitted && hasUsers)
       return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
     if (isAdmitted) return `run ${bzzz('members')} to list the hosts in the cluster`;
-    if (needsApproval)
-      return `${joinerRemedy(joined.peerId)}; if this host replaces another, instead run \`sudo bzzz roster replace OLD ${joined.peerId}\` on each remaining host`;
+    if (needsApproval) return joinerRemedy(joined.peerId);
     const check = `run ${bzzz('status')} to check whether this host has been admitted`;
     return daemon === undefined && running === null
       ? `start the daemon with ${start} to finish joining the cluster, then ${check}`
