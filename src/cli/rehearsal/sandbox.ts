@@ -9,7 +9,7 @@
  *   in memory. The folder that SIGKILL or a power failure leaves behind therefore has no secret.
  * @module
  */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Recorder } from '../../audit/recorder.ts';
 import { SILENT } from '../../backup/read-keys.ts';
@@ -50,6 +50,17 @@ const settingsOf = (dataDir: string): EffectiveConfig =>
     hostContext: { home: dataDir, xdgDataHome: undefined, hostName: 'rehearsal', terminal: false },
   });
 
+const ERASE_ATTEMPTS = 100;
+
+/**
+ * Other threads may still create and rename files. If one vanishes during the removal, `rmSync`
+ * stops without an error, so it is repeated. This thread starts no further writes meanwhile.
+ */
+function eraseFolder(folder: string): void {
+  for (let attempt = 0; attempt < ERASE_ATTEMPTS && existsSync(folder); attempt++)
+    rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+}
+
 /** Disposing of it stops the copies and deletes their files. So does a fatal signal. */
 export class Sandbox implements AsyncDisposable {
   readonly nodes: Node[] = [];
@@ -67,8 +78,7 @@ export class Sandbox implements AsyncDisposable {
       derived: [],
       read: async () => [Uint8Array.from(passphrase)],
     };
-    // LevelDB's threads may create a file during the removal.
-    const erase = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    const erase = (): void => eraseFolder(folder);
     const rethrow = (thrown: unknown): void => {
       if (isLateWrite(thrown)) return;
       erase();
