@@ -3,39 +3,36 @@
  * so it must not load any library.
  * @module
  */
+import { UNLOCK_COMMAND } from '../../base/hints.ts';
 import type { Preparation, ReplacementKeyView, ReplacementView } from '../api/replacements.ts';
 
 /** Whether the key will move if operators approve and hosts come online. */
 export const isUnderway = ({ state }: ReplacementKeyView): boolean =>
   state === 'approval' || state === 'offline' || state === 'moving';
 
+type Hosts = Pick<ReplacementView, 'hosts'>;
+type NameLookup = (peerId: string) => string;
+
+const listOf = ({ hosts }: Hosts, side: 'old' | 'new', nameOf: NameLookup): string =>
+  hosts.map((pair) => nameOf(pair[side])).join(',');
+
 /** The command with which an operator reviews and approves a replacement. */
-export function replaceCommand(
-  { hosts }: Pick<ReplacementView, 'hosts'>,
-  nameOf: (peerId: string) => string,
-): string {
-  const list = (side: 'old' | 'new'): string => hosts.map((pair) => nameOf(pair[side])).join(',');
-  return `bzzz roster replace ${list('old')} ${list('new')}`;
-}
+export const replaceCommand = (view: Hosts, nameOf: NameLookup): string =>
+  `bzzz roster replace ${listOf(view, 'old', nameOf)} ${listOf(view, 'new', nameOf)}`;
 
 /**
- * Like {@link replaceCommand}, for the owner and with the new hosts' peer IDs. Only this form approves an admission,
- * because a compromised host can give a host of its own any name.
+ * Like {@link replaceCommand}, for the owner and with the new hosts' peer IDs. Only this form
+ * approves an admission, because a compromised host can give a host of its own any name.
  */
-export const replaceCommandWithIds = (
-  view: Pick<ReplacementView, 'hosts'>,
-  nameOf: (peerId: string) => string,
-): string =>
-  replaceCommand(view, (peer) =>
-    view.hosts.some((pair) => pair.new === peer) ? peer : nameOf(peer),
-  ).replace('bzzz', 'sudo bzzz');
+export const replaceCommandWithIds = (view: Hosts, nameOf: NameLookup): string =>
+  `sudo bzzz roster replace ${listOf(view, 'old', nameOf)} ${listOf(view, 'new', String)}`;
 
 /** The command that the owner of a host must run before protected keys can move. */
 export function preparationCommand(
   { command, byApproval }: Preparation,
-  view: Pick<ReplacementView, 'hosts'>,
-  nameOf: (peerId: string) => string,
+  view: Hosts,
+  nameOf: NameLookup,
 ): string {
   if (byApproval) return replaceCommandWithIds(view, nameOf);
-  return `sudo bzzz ${command} ${command === 'recovery set' ? 'LIST' : '-i - < KEY'}`;
+  return command === 'recovery set' ? 'sudo bzzz recovery set LIST' : UNLOCK_COMMAND;
 }
