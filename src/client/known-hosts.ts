@@ -212,7 +212,7 @@ export function trustedLink({
 
 /** What a login has learned since it got its link. */
 export interface LearnedHosts {
-  /** These stand in for the hosts of the link. */
+  /** These replace the hosts of the link. */
   readonly linked: readonly HostAddress[];
   readonly known: readonly HostAddress[];
   /** Tombstones. A lying and an outdated witness together must not bring a removed host back. */

@@ -59,7 +59,7 @@ async function revokeOn(
     );
 
   if ((await confirmedStatus(ca)).isRetired) {
-    // Its holders may be gone for good, which must not fail every later removal.
+    // Its holders may be permanently lost, which must not fail every later removal.
     report.warnings.push(...searchProblems(ca, isComplete, []));
     const valid = others.filter(({ state }) => state !== 'revoked');
     if (valid.length > 0)

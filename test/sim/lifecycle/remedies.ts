@@ -1,7 +1,7 @@
 /**
  * Carries out the remedy that `key show` displays on a host, and the hints of the commands that fail.
  * The operators know nothing about the shares or the hosts' recovery lists. They know only which
- * hosts are gone for good, and which ones they do not trust.
+ * hosts are permanently lost, and which ones they do not trust.
  */
 import type { Remedy } from '../../../src/mpc/redundancy/assessment.ts';
 import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
