@@ -11,6 +11,7 @@ import { systemReason } from '../../../base/system-reason.ts';
 import { encodeBlockList, rootOf, splitIntoBlocks } from '../../../dht/blocks/list.ts';
 import { splitBySize } from '../../../ucxl/content.ts';
 import type { Problem } from './batch.ts';
+import { excludeFilter } from './exclude.ts';
 
 export interface LocalFile {
   /** The path to open. */
@@ -38,7 +39,7 @@ export const unreadable = (file: string, thrown: unknown): Problem => ({
 /**
  * Finds the regular files below a directory. It follows no symbolic links, because one could lead
  * to a private file elsewhere, and every host can read what is stored.
- * @param excluded names, or paths below the directory, in which `*` matches any part of a name.
+ * @param excluded patterns as in `.gitignore`.
  */
 export async function scanTree(
   root: string,
@@ -46,7 +47,7 @@ export async function scanTree(
   signal: AbortSignal,
 ): Promise<LocalTree> {
   const tree: LocalTree = { files: [], skipped: [], problems: [] };
-  const patterns = excluded.map(excludePattern);
+  const isExcluded = excludeFilter(excluded);
   const visit = async (file: string, relative: string): Promise<void> => {
     const info = relative === '' ? undefined : await lstat(file);
     if (info?.isFile()) {
@@ -60,12 +61,14 @@ export async function scanTree(
     }
   };
   const visitChildren = async (directory: string, prefix: string): Promise<void> => {
-    const names = await readdir(directory, { encoding: 'buffer' });
-    if (names.length === 0) tree.skipped.push({ file: directory, reason: 'is an empty directory' });
-    for (const name of names.sort(Buffer.compare)) {
+    const entries = await readdir(directory, { encoding: 'buffer', withFileTypes: true });
+    if (entries.length === 0)
+      tree.skipped.push({ file: directory, reason: 'is an empty directory' });
+    for (const entry of entries.sort((a, b) => Buffer.compare(a.name, b.name))) {
       signal.throwIfAborted();
+      const { name } = entry;
       const [file, relative] = [localPath(directory, `${name}`), `${prefix}${name}`];
-      if (patterns.some((pattern) => pattern.test(relative.normalize('NFC')))) continue;
+      if (isExcluded(entry.isDirectory() ? `${relative}/` : relative)) continue;
       if (isUtf8(name)) await tryVisit(file, relative);
       else tree.problems.push({ file, reason: 'has a name that is not valid UTF-8' });
     }
@@ -77,16 +80,6 @@ export async function scanTree(
     });
   await tryVisit(root, '');
   return tree;
-}
-
-/** As in `.gitignore`, a pattern with a slash before its end starts at the top of the tree. */
-function excludePattern(glob: string): RegExp {
-  const text = glob.normalize('NFC').replace(/\/+$/, '');
-  const source = text
-    .replace(/^\.?\//, '')
-    .replaceAll(/[.+?^${}()|[\]\\]/g, String.raw`\$&`)
-    .replaceAll(/\*+/g, '[^/]*');
-  return new RegExp(`${text.includes('/') ? '^' : '(?:^|/)'}${source}$`);
 }
 
 /** Computes the content hash that a file would get if it were stored unencrypted. */

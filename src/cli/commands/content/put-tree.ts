@@ -33,6 +33,7 @@ import {
   pathBelow,
   type StoredFile,
 } from './directories.ts';
+import { excludeMistakes } from './exclude.ts';
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
 
@@ -67,6 +68,8 @@ export async function putTree(
   requireNoProblems(context, 'BAD_USAGE', problems, 'fix the files, or skip them with --exclude');
 
   const { stored, warnings } = await storedFiles(context, client, directory, all);
+  const paths = files.map(({ relative }) => relative);
+  for (const text of excludeMistakes(source, upload.exclude, paths)) warnings.add(text);
   const unchanged = new Set<Item>();
   const encrypted: Problem[] = [];
   await forEachConcurrently(all, async (item) => {
