@@ -108,6 +108,14 @@ describe('put', () => {
     expect(stored).toEqual([]);
   });
 
+  it('stores nothing if the file is rewritten during the upload', async () => {
+    await truncate(file, 32 * MIB);
+    servePut(undefined, () => writeFile(file, 'new', { flag: 'r+' }));
+    const { code, stderr } = await cli(['put', ADDRESS, '--file', file]);
+    expect(stderr).toContain('changed while it was being read');
+    expect([code, stored]).toEqual([1, []]);
+  });
+
   it('shows an error that the daemon sends during the upload', async () => {
     await truncate(file, LIMITS.chunkedBytes);
     h.node.set('put', async (_, __, { size }) => {

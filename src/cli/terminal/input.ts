@@ -4,8 +4,7 @@
  * @module
  */
 
-import type { Stats } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -14,6 +13,7 @@ import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { limitText } from '../../base/size-text.ts';
 import { parseDuration } from '../../config/values.ts';
+import { type OpenFile, stableParts, stableStdin } from './stable-file.ts';
 
 /** The sources of a message. Exactly one must be given. */
 export interface MessageOptions {
@@ -95,13 +95,13 @@ export async function forEachChunk(
   onChunk: (chunk: Uint8Array) => void,
 ): Promise<void> {
   const source = await sourceOf(options, dash, stdin);
-  const read = async (stream: AsyncIterable<string | Buffer>): Promise<void> => {
-    for await (const chunk of stream) onChunk(Buffer.from(chunk));
+  const read = async (stream: AsyncIterable<Uint8Array>): Promise<void> => {
+    for await (const chunk of stream) onChunk(chunk);
   };
-  if (source === undefined) return read(stdin);
+  if (source === undefined) return read(stableStdin(stdin));
   if (typeof source !== 'string') return onChunk(source);
   return withFile(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), (file) =>
-    read(file.createReadStream()),
+    read(stableParts(file)),
   );
 }
 
@@ -133,7 +133,7 @@ export async function readInput(
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> {
   return withFile(path, max, tooLarge, (file) =>
-    collect(file.createReadStream(), max, () => tooLarge(path)),
+    collect(stableParts(file), max, () => tooLarge(path)),
   );
 }
 
@@ -142,7 +142,7 @@ export async function withFile<T>(
   path: string,
   max: number,
   tooLarge: (what: string) => BzzzError,
-  read: (file: FileHandle, info: Stats) => Promise<T>,
+  read: (file: OpenFile) => Promise<T>,
 ): Promise<T> {
   checkUnread(path);
   try {
@@ -151,7 +151,7 @@ export async function withFile<T>(
     if (info.isDirectory()) throw usage(`${path} is a directory`, 'specify a file');
     if (info.size > max) throw tooLarge(path);
     // A pipe has no size, so `read` must enforce the limit too.
-    return await read(file, info);
+    return await read({ name: path, fd: file.fd, info });
   } catch (thrown) {
     const code: ErrorCode = systemCode(thrown) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
     if (thrown instanceof BzzzError) throw thrown;
@@ -165,7 +165,7 @@ const readStdin = (
   stdin: AsyncIterable<string | Buffer>,
   max: number,
   tooLarge: (what: string) => BzzzError,
-): Promise<Uint8Array> => collect(stdin, max, () => tooLarge('stdin'));
+): Promise<Uint8Array> => collect(stableStdin(stdin), max, () => tooLarge('stdin'));
 
 /** Like {@link readInput}, but reads stdin if `path` is `-`. */
 export const readFileOrStdin = (
@@ -191,7 +191,7 @@ export async function readLine(stdin: AsyncIterable<string | Buffer>): Promise<s
 }
 
 async function collect(
-  stream: AsyncIterable<string | Buffer>,
+  stream: AsyncIterable<Uint8Array>,
   max: number,
   tooLarge: () => BzzzError,
 ): Promise<Uint8Array> {

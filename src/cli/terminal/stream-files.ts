@@ -4,8 +4,8 @@
  * @module
  */
 
-import { createReadStream, type Stats } from 'node:fs';
-import { access, constants, stat } from 'node:fs/promises';
+import type { Stats } from 'node:fs';
+import { access, constants, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
@@ -14,6 +14,7 @@ import { withByteProgress } from './byte-progress.ts';
 import type { Context } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
 import { failure, fileOptions } from './output-file.ts';
+import { stableParts, stableStdin } from './stable-file.ts';
 import { type Parts, statStream, writeStdout } from './standard-streams.ts';
 import { SLOW_MS } from './while-waiting.ts';
 
@@ -30,7 +31,6 @@ export interface Output {
   write(parts: Parts): Promise<number>;
 }
 
-const READ_BYTES = 262_144;
 const OTHER_FILE = 'specify another file with --out';
 
 /** Returns undefined if the path cannot be inspected. Opening it later reports the reason. */
@@ -42,7 +42,8 @@ export const inputName = (path: string): string => (isStdin(path) ? 'stdin' : pa
 
 /**
  * Reads a file, or stdin if `path` is `-`.
- * @throws NOT_FOUND, DISK_FAILED; BAD_USAGE if stdin has already supplied a secret.
+ * @throws NOT_FOUND; DISK_FAILED, also if the file changes; BAD_USAGE if stdin has already
+ * supplied a secret.
  */
 export async function* readParts(context: Context, path: string): AsyncGenerator<Uint8Array> {
   checkUnread(path);
@@ -55,12 +56,15 @@ export async function* readParts(context: Context, path: string): AsyncGenerator
     });
   }
   try {
-    const stream = isStdin(path)
-      ? context.io.stdin
-      : createReadStream(path, { highWaterMark: READ_BYTES });
-    if ('isTTY' in stream && stream.isTTY) context.inform('reading stdin; press Ctrl-D to end');
-    for await (const part of stream) yield typeof part === 'string' ? Buffer.from(part) : part;
+    if (isStdin(path)) {
+      const { stdin } = context.io;
+      if (stdin.isTTY) context.inform('reading stdin; press Ctrl-D to end');
+      return yield* stableStdin(stdin);
+    }
+    await using file = await open(path, 'r');
+    yield* stableParts({ name, fd: file.fd, info: await file.stat() });
   } catch (cause) {
+    if (cause instanceof BzzzError) throw cause;
     const code = systemCode(cause) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
     throw new BzzzError(code, `cannot read ${name}`, { cause, hint: 'check the path' });
   }

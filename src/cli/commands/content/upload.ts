@@ -6,11 +6,10 @@
  * @module
  */
 import { randomUUID } from 'node:crypto';
-import { fstatSync, read } from 'node:fs';
+import { fstatSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { SpoolFile } from '../../../dht/blocks/spool.ts';
@@ -18,6 +17,7 @@ import { spoolFiles } from '../../../storage/spool-file.ts';
 import type { Io } from '../../terminal/context.ts';
 import { limited, withFile } from '../../terminal/input.ts';
 import type { Upload } from '../../terminal/routes.ts';
+import { type OpenFile, stableParts, stableStdin } from '../../terminal/stable-file.ts';
 
 /** How input becomes stored content. */
 export interface Encoding {
@@ -43,7 +43,8 @@ const PART_BYTES = 1_048_576;
 /**
  * Calls `use` with the content of a file, or of stdin if `path` is undefined.
  * @param onRead receives the number of bytes that have been buffered.
- * @throws TOO_LARGE, before reading if the size is known; NOT_FOUND; DISK_FAILED.
+ * @throws TOO_LARGE, before reading if the size is known; NOT_FOUND; DISK_FAILED, also if the file
+ * changes.
  */
 export async function withUpload<T>(
   path: string | undefined,
@@ -53,19 +54,24 @@ export async function withUpload<T>(
   use: Use<T>,
 ): Promise<T> {
   const name = path ?? 'stdin';
-  const fromFile = (fd: number, start: number, size: number): Promise<T> =>
-    use({ size: encodedBytes(size), read: () => encode(fileParts(name, fd, start, size)) });
-  const fromStream = (stream: AsyncIterable<string | Buffer>): Promise<T> =>
+  const fromFile = (file: OpenFile, start: number): Promise<T> => {
+    const size = file.info.size - start;
+    return use({
+      size: encodedBytes(size),
+      read: () => encode(stableParts(file, { start, size })),
+    });
+  };
+  const fromStream = (stream: AsyncIterable<Uint8Array>): Promise<T> =>
     withBuffered(encode(limited(stream, maxBytes, () => tooLarge(name))), use, { onRead });
   if (path !== undefined) {
-    return withFile(path, maxBytes, tooLarge, (file, { size }) =>
-      size > PART_BYTES ? fromFile(file.fd, 0, size) : fromStream(file.createReadStream()),
+    return withFile(path, maxBytes, tooLarge, (file) =>
+      file.info.size > PART_BYTES ? fromFile(file, 0) : fromStream(stableParts(file)),
     );
   }
   const rest = await unreadPart(io.stdin);
-  if (rest === undefined || rest.size <= PART_BYTES) return fromStream(io.stdin);
+  if (rest === undefined || rest.size <= PART_BYTES) return fromStream(stableStdin(io.stdin));
   if (rest.size > maxBytes) throw tooLarge(name);
-  return fromFile(rest.fd, rest.start, rest.size);
+  return fromFile({ name, fd: rest.fd, info: rest.info }, rest.start);
 }
 
 /** Returns undefined unless stdin is a regular file whose offset is known. */
@@ -77,25 +83,7 @@ async function unreadPart(stdin: Io['stdin']) {
   // Node has no lseek. Without /proc, the file is read like a pipe.
   const text = await readFile(`/proc/self/fdinfo/${fd}`, 'utf8').catch(() => '');
   const start = Number(/^pos:\s*(\d+)/.exec(text)?.[1]);
-  return Number.isNaN(start) ? undefined : { fd, start, size: info.size - start };
-}
-
-async function* fileParts(name: string, fd: number, start: number, size: number) {
-  const buffer = Buffer.allocUnsafe(PART_BYTES);
-  const readAt = promisify(read);
-  for (let at = 0; at < size; ) {
-    const length = Math.min(PART_BYTES, size - at);
-    const { bytesRead } = await readAt(fd, buffer, 0, length, start + at).catch((cause) => {
-      throw new BzzzError('DISK_FAILED', `cannot read ${name}`, { cause });
-    });
-    if (bytesRead === 0) {
-      throw new BzzzError('DISK_FAILED', `${name} was truncated while it was being read`, {
-        hint: 'try again when no program is writing the file',
-      });
-    }
-    at += bytesRead;
-    yield buffer.subarray(0, bytesRead);
-  }
+  return Number.isNaN(start) ? undefined : { fd, info, start, size: info.size - start };
 }
 
 interface BufferOptions {
