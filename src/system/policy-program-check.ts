@@ -3,7 +3,8 @@
  * They run at startup and before each request.
  *
  * - The program must be runnable, because otherwise every request is refused.
- * - It must be able to refuse. An empty or damaged script would exit with 0.
+ * - It must be able to refuse. An empty or damaged script would exit with 0. A script without a
+ *   `#!` line is run by /bin/sh, as in release 0.3, and causes a warning.
  * - As with OpenSSH's StrictModes, nobody except this user and root may have write access to the
  *   file, or to any directory or symbolic link on its path.
  * @module
@@ -54,19 +55,37 @@ async function contentDefect(path: string, depth = 0): Promise<string | undefine
   if (depth === MAX_SCRIPTS) return 'has too many nested interpreters';
   const line = head.slice(0, FIRST_LINE_BYTES).split('\n', 1)[0] ?? '';
   const interpreter = await checkInterpreter(path, line);
-  const defect = scriptDefect(head);
+  const defect = scriptDefect(head, depth > 0);
   if (defect !== undefined || interpreter === undefined) return defect;
   const inner = await contentDefect(interpreter, depth + 1);
   return inner && `has the interpreter ${interpreter}, which ${inner}`;
 }
 
-/** Returns a warning if a policy program is configured and fails {@link checkPolicyProgram}. */
+/** Returns a warning if a policy program fails {@link checkPolicyProgram}, or lacks a `#!` line. */
 export async function policyProgramWarnings(path: string | undefined): Promise<readonly string[]> {
-  const defect = path && (await checkPolicyProgram(path).catch(errorText));
-  if (!defect) return [];
-  return [`${defect}; this host refuses to sign or decrypt until the file is fixed`];
+  if (!path) return [];
+  try {
+    const defect = await checkPolicyProgram(path);
+    if (defect !== undefined) return [`${defect}; ${REFUSES}`];
+    if (!(await lacksShebang(path))) return [];
+    return [
+      `policy program ${path} does not start with a #! line, so /bin/sh runs it; ${ADD_LINE}`,
+    ];
+  } catch (thrown) {
+    return [`${errorText(thrown)}; ${REFUSES}`];
+  }
 }
 
+const REFUSES = 'this host refuses to sign or decrypt until the file is fixed';
+const ADD_LINE = 'add one, such as #!/bin/sh';
+
+/** Whether the file is a script that names no interpreter. @throws BAD_CONFIG. */
+export async function lacksShebang(path: string): Promise<boolean> {
+  const head = await headOf(path);
+  return head !== undefined && !head.startsWith(ELF_MAGIC) && !SHEBANG.test(head);
+}
+
+const SHEBANG = /^#![ \t]*[^\s\0]/;
 const ELF_MAGIC = '\x7fELF';
 /** A script that is longer than this is assumed to contain commands. */
 const HEAD_BYTES = 65_536;
@@ -79,17 +98,25 @@ const NO_COMMAND = /^[\s\0]*(?:$|#|\/\/)/;
 /**
  * If the kernel cannot execute a file, it is passed to /bin/sh, which skips the commands that it
  * does not understand.
+ * @param isInterpreter an interpreter needs a `#!` line, or else /bin/sh runs the script without it.
  */
-function scriptDefect(head: string): string | undefined {
+function scriptDefect(head: string, isInterpreter: boolean): string | undefined {
   if (/^[\s\0]*$/.test(head)) return 'is empty';
   if (/^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)/.test(head)) {
     return 'starts with a byte order mark; save it as UTF-8 without one';
   }
-  if (/^\s+#!/.test(head)) return 'has a blank line or a space before its #! line';
-  if (!/^#![ \t]*[^\s\0]/.test(head)) return 'has no #! line; add one, such as #!/bin/sh';
+  const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
+  if (!SHEBANG.test(head)) {
+    // The kernel ignores such a line, which is harmless only if it asks for plain /bin/sh.
+    if (/^\s+#!(?![ \t]*\/bin\/sh[ \t]*\n)/.test(head)) {
+      return 'has a blank line or a space before its #! line';
+    }
+    if (isInterpreter) return `has no #! line; ${ADD_LINE}`;
+    if (isBlank) return 'has no commands';
+    return head.includes('\0') ? 'is neither a script nor an ELF binary' : undefined;
+  }
   // Any other interpreter can be the real program, as in `#!/usr/local/bin/check --strict`.
   if (!SCRIPT_INTERPRETER.test(head)) return undefined;
-  const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
   return isBlank ? 'has no commands after its #! line' : undefined;
 }
 

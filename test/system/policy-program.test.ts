@@ -226,9 +226,10 @@ describe('an external policy program', () => {
   it.each([
     ['', 'is empty'],
     ['\0\0\0\0', 'is empty'],
-    ['#', 'has no #! line'],
-    ['#!\nexit 0\n', 'has no #! line'],
-    ['exit 0\n', 'has no #! line'],
+    ['#', 'has no commands'],
+    ['#!\n\n# Allows only relea', 'has no commands'],
+    ['\x7fEL\0\nexit 0\n', 'is neither a script nor'],
+    ['\n#!/bin/sh -e\nfalse\ntrue\n', 'has a blank line or a space before'],
     ['\n#!/bin/bash\nif [[ a ]]; then exit 1; fi\n', 'has a blank line or a space before'],
     ['\ufeff#!/bin/sh\nexit 0\n', 'starts with a byte order mark'],
     ['#!/bin/sh', 'has no commands'],
@@ -248,6 +249,27 @@ describe('an external policy program', () => {
     await expect
       .poll(() => warn.mock.calls[0]?.[0], { timeout: 10_000 })
       .toEqual({ path, hint: naming });
+  });
+
+  it.each(['', '#!\n', '\n#!/bin/sh\n'])(
+    'that begins with %j decides, with a warning',
+    async (start) => {
+      const path = await program('');
+      await writeFile(path, `${start}grep -q '"requester":"ann"'\n`);
+      const hook = policyProgram(path, deps);
+      expect(await hook(question)).toEqual({ ok: true });
+      expect(await hook({ ...question, requester: 'eve' })).toMatchObject({ ok: false });
+      expect(await policyProgramWarnings(path)).toEqual([
+        expect.stringContaining('/bin/sh runs it'),
+      ]);
+    },
+  );
+
+  it('without a #! line is refused if /bin/sh skips one of its checks', async () => {
+    const path = await program('');
+    await writeFile(path, 'if function_of_zsh; then exit 1; fi\n');
+    const reason = expect.stringContaining('did not find one of its commands');
+    expect(await policyProgram(path, deps)(question)).toEqual({ ok: false, reason });
   });
 
   it('is refused if it is truncated while it runs, or has become writable by others', async () => {
