@@ -22,12 +22,14 @@ import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
 import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
 import { TAG_BYTES } from '../../mpc/protocols/decrypt/aead.ts';
 import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
+import { MAGIC, parseAgeHeader } from './age-header.ts';
 
-const MAGIC = 'age-encryption.org/';
 const BEGIN = '-----BEGIN AGE ENCRYPTED FILE-----';
 const END = '-----END AGE ENCRYPTED FILE-----';
-/** How much other text may precede the armor. */
+/** How far into a file the armor is looked for. */
 const MARGIN_BYTES = 4_096;
+/** age allows this much white space before and after the armor. */
+const MAX_BLANK = 1_024;
 /** Enough for 10,000 X25519 recipients. */
 const MAX_HEADER_BYTES = 1_048_576;
 const FILE_KEY_BYTES = 16;
@@ -39,6 +41,8 @@ const LINE_BYTES = (ARMOR_COLUMNS / 4) * 3;
 export interface AgeFile {
   /** The stanzas of the X25519 recipients. */
   readonly stanzas: readonly Stanza[];
+  /** The distinct types of the other stanzas, such as `ssh-ed25519`. */
+  readonly otherTypes: readonly string[];
   /**
    * Authenticates the header, and reads the rest of the input. Call it only once.
    * @throws NOT_DECRYPTABLE during iteration.
@@ -71,33 +75,27 @@ export async function readAgeFile(input: ChunkReader, name: string): Promise<Age
   const start = await input.peek(MARGIN_BYTES);
   if (!startsAgeFile(start)) return undefined;
   const reader = isBinaryAgeFile(start) ? input : new ChunkReader(dearmor(input, name));
-  const text = latin1(await reader.peek(MAX_HEADER_BYTES));
-  if (text.startsWith(`${MAGIC}v1\r`)) {
-    throw damaged(name, 'it is a binary age file whose line endings were converted');
+  const header = parseAgeHeader(await reader.peek(MAX_HEADER_BYTES));
+  if ('version' in header) {
+    throw new BzzzError('NOT_DECRYPTABLE', `${name} is an age file of version ${header.version}`, {
+      why: 'bzzz reads only version v1 of the format',
+      hint: 'decrypt it with the program that wrote it',
+    });
   }
-  const footer = /\n--- ([A-Za-z0-9+/]{43})\n/.exec(text);
-  if (footer === null || !text.startsWith(`${MAGIC}v1\n`)) {
-    throw damaged(name, 'its age header is truncated, malformed or not of version 1');
-  }
-  const header = await reader.take(footer.index + footer[0].length);
-  if (latin1(header).includes('\n-> scrypt ')) {
+  if ('defect' in header) throw damaged(name, header.defect);
+  await reader.take(header.length);
+  const types = new Set(header.stanzas.map(({ args: [type = ''] }) => type));
+  if (types.has('scrypt')) {
     throw new BzzzError('NOT_DECRYPTABLE', `${name} is encrypted with a passphrase`, {
       why: 'such an age file has no recipients, so no key can decrypt it',
       hint: 'run `age --decrypt FILE`, which asks for the passphrase',
     });
   }
-  // Other stanzas need no parsing, because the MAC covers them.
-  const stanzas = [
-    ...latin1(header).matchAll(/^-> X25519 ([A-Za-z0-9+/]{43})\n([A-Za-z0-9+/]{43})$/gm),
-  ].map(([, share = '', body = '']) => ({
-    share: Buffer.from(share, 'base64'),
-    body: Buffer.from(body, 'base64'),
-  }));
   return {
-    stanzas,
+    stanzas: header.x25519,
+    otherTypes: [...types].filter((type) => type !== 'X25519'),
     async *decrypt(fileKey) {
-      const mac = headerMac(fileKey, header.subarray(0, footer.index + '\n---'.length));
-      if (!timingSafeEqual(mac, Buffer.from(footer[1] ?? '', 'base64'))) {
+      if (!timingSafeEqual(headerMac(fileKey, header.authenticated), header.mac)) {
         throw damaged(name, 'its age header was modified');
       }
       const key = derive(fileKey, await reader.take(NONCE_BYTES), 'payload');
@@ -226,36 +224,55 @@ function armorLines({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
   return text;
 }
 
+const otherData = (name: string, why: string): BzzzError =>
+  new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
+    why,
+    hint: `save the text from ${BEGIN} to ${END} in a file of its own`,
+  });
+
 /**
- * Decodes the armor. Unlike age, it accepts UTF-16, indentation, email quoting and any line length.
- * That is safe, because every decoded byte is authenticated.
+ * Decodes the armor as strictly as age does, after undoing what an editor or a mail program does to
+ * a whole text: UTF-16, a byte order mark, and the same indentation or quoting on every line.
  */
 async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8Array> {
   const decoder = new TextDecoder(utf16Of(await input.peek(2)) ?? 'utf-8');
   const read = async (): Promise<string> =>
     decoder.decode(await input.take(CHUNK_BYTES), { stream: true });
   let text = await read();
-  text = text.slice(text.indexOf(BEGIN) + BEGIN.length);
-  for (;;) {
-    const end = text.indexOf('-');
-    const digits = (end < 0 ? text : text.slice(0, end)).replaceAll(/[\s>]+/g, '');
-    if (/[^A-Za-z0-9+/=]/.test(digits)) throw damaged(name, 'its armor is not valid base64');
-    if (end >= 0) {
-      const rest = text.slice(end) + (await read());
-      if (!rest.startsWith(END)) break;
-      if (/[^\s>]/.test(rest.slice(END.length)) || !(await input.isAtEnd())) {
-        throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
-          why: 'more data follows the end of the age file',
-          hint: `save the text up to the line ${END} in a file of its own`,
-        });
-      }
-      yield Buffer.from(digits, 'base64');
-      return;
-    }
-    if (await input.isAtEnd()) break;
-    const whole = digits.length - (digits.length % 4);
-    yield Buffer.from(digits.slice(0, whole), 'base64');
-    text = digits.slice(whole) + (await read());
+  const before = text.slice(0, Math.max(0, text.indexOf(BEGIN)));
+  const prefix = before.slice(before.lastIndexOf('\n') + 1);
+  const isBlank = (margin: string): boolean =>
+    margin.length <= MAX_BLANK && !(prefix.includes('>') ? /[^\s>]/ : /\S/).test(margin);
+  if (!isBlank(before)) throw otherData(name, 'other text precedes the age file');
+  text = text.slice(before.length + BEGIN.length);
+
+  // `text` always starts with the ending of the previous line.
+  const newLine = String.raw`\r?\n${prefix}`;
+  const fullLines = new RegExp(
+    String.raw`^(?:${newLine}[A-Za-z0-9+/]{${ARMOR_COLUMNS}}(?=\r?\n))*`,
+  );
+  for (let isLast = false; !isLast; ) {
+    const lines = fullLines.exec(text)?.[0] ?? '';
+    yield Buffer.from(lines.replaceAll(/[\s>]+/g, ''), 'base64');
+    // More than two lines are left only if the first of them is not a full line.
+    isLast = text.length - lines.length > 2 * MAX_BLANK || (await input.isAtEnd());
+    text = text.slice(lines.length) + (await read());
   }
-  throw damaged(name, `it is truncated or damaged: the armor does not end with ${END}`);
+  const ending = String.raw`^(?:${newLine}(\S{1,${ARMOR_COLUMNS}}))??${newLine}${END}`;
+  const [matched, last = ''] = new RegExp(ending).exec(text) ?? [];
+  const bytes = Buffer.from(last, 'base64');
+  if (matched === undefined && !text.includes(END) && (await input.isAtEnd())) {
+    throw damaged(name, `it is truncated or damaged: the armor does not end with ${END}`);
+  }
+  if (matched === undefined || bytes.toString('base64') !== last) {
+    throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
+      why: `its armor is not canonical base64 in lines of ${ARMOR_COLUMNS} columns`,
+      hint: 'use another copy of the file, or restore its original lines',
+    });
+  }
+  const after = text.slice(matched.length);
+  if (!/^\r?(?:\n|$)/.test(after) || !isBlank(after) || !(await input.isAtEnd())) {
+    throw otherData(name, 'more data follows the end of the age file');
+  }
+  yield bytes;
 }

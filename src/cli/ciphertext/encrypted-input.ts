@@ -130,12 +130,15 @@ export class EncryptedInput implements AsyncDisposable {
     return new BzzzError('NOT_DECRYPTABLE', message, { why, hint });
   }
 
-  async #unwrap(key: DecryptionKey, { stanzas }: AgeFile): Promise<Uint8Array> {
+  async #unwrap(key: DecryptionKey, { stanzas, otherTypes }: AgeFile): Promise<Uint8Array> {
     if (key.suite !== 'x25519') throw this.#wrongKey(key, 'an age file needs an x25519 key');
     const fileKey = await key.unwrap(stanzas);
     if (fileKey !== undefined) return fileKey;
     const recipients = counted(stanzas.length, 'X25519 recipient');
-    throw this.#wrongKey(key, `the age file has ${recipients}, and none matches the key`);
+    // Plugins and rage add random stanzas, which would only confuse.
+    const known = otherTypes.filter((type) => /^(?:ssh|mlkem|piv|p256)[\w-]{0,20}$/.test(type));
+    const others = known.length === 0 ? '' : `; only age can decrypt it for ${known.join(' or ')}`;
+    throw this.#wrongKey(key, `the age file has ${recipients}, and none matches the key${others}`);
   }
 
   async #open(key: DecryptionKey, ciphertext: SavedCiphertext): Promise<Uint8Array> {

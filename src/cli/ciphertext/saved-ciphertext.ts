@@ -6,6 +6,7 @@
 
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { foreignKind } from '../../formats/files/file-kind.ts';
 import { pastedText, unquoted } from '../../formats/files/pasted-text.ts';
 import {
   type Ciphertext,
@@ -90,6 +91,10 @@ export function readSavedCiphertext(
   const saved = bytes[0] === VERSION ? undefined : readText(bytes);
   const [first, ...more] = saved?.values.map((value) => Buffer.from(value, 'base64')) ?? [bytes];
   if (first === undefined || bytes.length > MAX_SAVED_BYTES) {
+    const kind = foreignKind(pastedText(bytes));
+    if (kind !== undefined) {
+      throw fail(`it is ${kind}`, 'specify an age file, or a ciphertext that bzzz created');
+    }
     throw fail(
       bytes.length === 0
         ? 'it is empty'

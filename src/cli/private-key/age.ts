@@ -6,8 +6,10 @@ import { Decrypter } from 'age-encryption';
 import { errorText } from '../../base/errors.ts';
 import { decodeKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
 import { Secret } from '../../mpc/secret.ts';
+import { parseAgeHeader } from '../ciphertext/age-header.ts';
 import {
   damaged,
+  otherFormat,
   type PrivateKey,
   type Source,
   stub,
@@ -28,19 +30,29 @@ export function readAgeIdentity(line: string, source: Source): PrivateKey {
   return { curve: 'X25519', secret: new Secret(bytes) };
 }
 
-/** Returns the start of an age file, which has the version and the type of the first recipient. */
-const headOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes.subarray(0, 32));
+/** The limit of `age-encryption`, as a power of two. `age -p` uses 18. */
+const MAX_WORK_FACTOR = 20;
 
 /** Decrypts an age file that is not armored. The caller wipes the result. */
 export async function decryptAgeFile(bytes: Uint8Array, source: Source): Promise<Secret> {
-  const recipient = /^-> (\w{4})/m.exec(headOf(bytes))?.[1];
-  if (recipient === undefined) throw damaged(source, 'its age header is incomplete');
-  if (!'scrypt'.startsWith(recipient)) {
+  const header = parseAgeHeader(bytes);
+  if ('version' in header) throw otherFormat(source, `an age file of version ${header.version}`);
+  if ('defect' in header) throw damaged(source, header.defect);
+  const [type, , workFactor] = header.stanzas[0]?.args ?? [];
+  if (type !== 'scrypt') {
     throw unusable(
       source,
       'is encrypted to an age recipient',
       'only files that are encrypted with a passphrase can be decrypted here',
       'pipe the output of `age -d -i IDENTITY FILE` into `bzzz key import -`',
+    );
+  }
+  if (Number(workFactor) > MAX_WORK_FACTOR) {
+    throw unusable(
+      source,
+      'cannot be decrypted',
+      `its scrypt work factor exceeds the limit of ${MAX_WORK_FACTOR}`,
+      'pipe the output of `age -d FILE` into `bzzz key import -`',
     );
   }
   return withPassphrase(source, async (passphrase) => {

@@ -4,8 +4,8 @@
  * @module
  */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
-import { systemCode } from '../../base/errors.ts';
-import { type DerValue, readSequence, TAG } from '../../formats/der.ts';
+import { type BzzzError, systemCode } from '../../base/errors.ts';
+import { type DerValue, oidText, readSequence, TAG } from '../../formats/der.ts';
 import { base64Lines } from '../../formats/files/armour.ts';
 import { Secret } from '../../mpc/secret.ts';
 import {
@@ -75,6 +75,60 @@ function checkIterations(bytes: Uint8Array, source: Source): void {
   );
 }
 
+/** Returns the object identifiers of a key's algorithm, or of its encryption. */
+function algorithmsOf(encoded: Uint8Array, depth = 0): readonly string[] {
+  return (readSequence(encoded, 10) ?? []).flatMap((value) => {
+    if (value.tag === TAG.oid) return oidText(value.content) ?? [];
+    return value.tag === sequence && depth <= KDF_DEPTH
+      ? algorithmsOf(value.encoded, depth + 1)
+      : [];
+  });
+}
+
+/** The parts of an encryption scheme that OpenSSL is known to implement. */
+const KNOWN_ENCRYPTION = [
+  /^1\.2\.840\.113549\.1\.5\.1[23]$/, // PBKDF2 and PBES2
+  /^1\.3\.6\.1\.4\.1\.11591\.4\.11$/, // scrypt
+  /^1\.2\.840\.113549\.2\.(?:[7-9]|1[0-3])$/, // HMAC with SHA-1 and SHA-2
+  /^2\.16\.840\.1\.101\.3\.4\.1\.[24]?[1-4]$/, // AES in ECB, CBC, OFB and CFB mode
+  /^1\.2\.840\.113549\.(?:3\.7|1\.12\.1\.[34])$/, // Triple DES
+  /^1\.2\.(?:392\.200011\.61\.1\.1\.1\.[2-4]|410\.200046\.1\.1\.(?:2|7|12))$/, // Camellia and ARIA
+];
+/** PBES1, DES and RC2, for which {@link parse} gives better advice. */
+const OBSOLETE = /^1\.(?:2\.840\.113549\.(?:1\.5\.\d+|1\.12\.1\.\d|3\.2)|3\.14\.3\.2\.7)$/;
+const AES_GCM = /^2\.16\.840\.1\.101\.3\.4\.1\.[24]?6$/;
+/** OpenSSL gives scrypt at most 32 MiB, which this product of N, r and p can exceed. */
+const SCRYPT = { oid: '1.3.6.1.4.1.11591.4.11', maxCost: 262_144 };
+
+/** OpenSSL fails in the same way for a wrong passphrase and for a scheme that it cannot use. */
+function schemeProblem(bytes: Uint8Array, source: Source): BzzzError | undefined {
+  const problem = (why: string): BzzzError =>
+    unusable(
+      source,
+      'cannot be decrypted',
+      why,
+      'export the key again from the program that wrote it, with PBKDF2 and AES-CBC',
+    );
+  const algorithms = algorithmsOf(bytes);
+  const unknown = algorithms.find((oid) => !KNOWN_ENCRYPTION.some((known) => known.test(oid)));
+  if (unknown !== undefined && !OBSOLETE.test(unknown)) {
+    const name = AES_GCM.test(unknown) ? 'AES-GCM' : `the algorithm ${unknown}`;
+    return problem(`it is encrypted with ${name}, which is not supported`);
+  }
+  if (!algorithms.includes(SCRYPT.oid) || iterationsOf(bytes) < SCRYPT.maxCost) return undefined;
+  return problem('its scrypt parameters need more memory than OpenSSL allows');
+}
+
+/** X25519, Ed25519, and elliptic curve keys on P-256 or secp256k1. */
+const KNOWN_KEY = /^1\.(?:3\.101\.11[02]|2\.840\.10045\.(?:[12]\.1|3\.1\.7)|3\.132\.0\.10)$/;
+
+function unreadableKey(bytes: Uint8Array, source: Source): BzzzError {
+  const unknown = algorithmsOf(bytes).find((oid) => !KNOWN_KEY.test(oid));
+  return unknown === undefined
+    ? damaged(source, 'OpenSSL cannot read the key in it')
+    : unsupportedType(source, `an unsupported type (${unknown}) of`);
+}
+
 /** By the names that `node:crypto` reports for key types and named curves. */
 const CURVES: ReadonlyMap<string, Curve> = new Map([
   ['ed25519', 'Ed25519'],
@@ -110,11 +164,13 @@ export async function readOpenSslKey(
   checkIterations(bytes, source);
   const headers = dekInfo === undefined ? '' : `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${dekInfo}\n\n`;
   const pem = `-----BEGIN ${label}-----\n${headers}${base64Lines(bytes, 64)}-----END ${label}-----\n`;
-  const key =
-    dekInfo !== undefined || label === 'ENCRYPTED PRIVATE KEY'
-      ? await withPassphrase(source, (passphrase) => parse(pem, passphrase, source))
-      : parse(pem, new Uint8Array(), source);
-  if (key === undefined) throw damaged(source, 'OpenSSL cannot read the key in it');
+  const isEncrypted = dekInfo !== undefined || label === 'ENCRYPTED PRIVATE KEY';
+  const problem = label === 'ENCRYPTED PRIVATE KEY' ? schemeProblem(bytes, source) : undefined;
+  const open = (passphrase: Uint8Array) => parse(pem, passphrase, source, problem);
+  // A key can also be encrypted with the empty passphrase, for which nobody is asked.
+  let key = open(new Uint8Array());
+  if (key === undefined && !isEncrypted) throw unreadableKey(bytes, source);
+  key ??= await withPassphrase(source, open, problem);
   const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? 'unknown';
   const curve = CURVES.get(type);
   if (curve === undefined)
@@ -128,13 +184,19 @@ export async function readOpenSslKey(
 }
 
 /** Returns undefined for a wrong passphrase or a damaged key, which OpenSSL cannot tell apart. */
-function parse(pem: string, passphrase: Uint8Array, source: Source): KeyObject | undefined {
+function parse(
+  pem: string,
+  passphrase: Uint8Array,
+  source: Source,
+  problem: BzzzError | undefined,
+): KeyObject | undefined {
   const view = Buffer.from(passphrase.buffer, passphrase.byteOffset, passphrase.length);
   try {
     return createPrivateKey({ key: pem, passphrase: view });
   } catch (thrown) {
     if (!/^ERR_OSSL_(?:EVP_UNSUPPORTED|UNSUPPORTED_ENCRYPTION)/.test(systemCode(thrown)))
       return undefined;
+    if (problem !== undefined) throw problem;
     throw unusable(
       source,
       'cannot be decrypted',

@@ -5,8 +5,9 @@
  */
 
 import { fileText } from '../../base/file-text.ts';
-import { TAG } from '../../formats/der.ts';
+import { readSequence, TAG } from '../../formats/der.ts';
 import { type Block, readArmour } from '../../formats/files/armour.ts';
+import { foreignKind } from '../../formats/files/file-kind.ts';
 import { reveal } from '../../mpc/secret.ts';
 import { isBinaryAgeFile } from '../ciphertext/age-file.ts';
 import { ageIdentitiesIn, decryptAgeFile, readAgeIdentity } from './age.ts';
@@ -16,13 +17,16 @@ import {
   damaged,
   FORMATS_HINT,
   notPrivate,
+  otherFormat,
   type PrivateKey,
   type Source,
   severalKeys,
+  stub,
   unusable,
 } from './types.ts';
 
 const AGE_LABEL = 'AGE ENCRYPTED FILE';
+const READABLE_LABEL = /^(?:(?:(?:OPENSSH|ENCRYPTED|EC|RSA|DSA) )?PRIVATE KEY|AGE ENCRYPTED FILE)$/;
 
 interface Contents {
   readonly text: string;
@@ -60,6 +64,7 @@ export async function readPrivateKey(bytes: Uint8Array, source: Source): Promise
     const [[block], [identity]] = [keys, identities];
     if (identity !== undefined) return readAgeIdentity(identity, source);
     if (block === undefined) throw whyNoKey(bytes, contents, source);
+    if (!READABLE_LABEL.test(block.label)) throw unknownLabel(block.label, source);
     if (block.bytes === undefined)
       throw damaged(source, 'the key lacks its BEGIN or END line, or is not valid base64');
     if (block.label === 'OPENSSH PRIVATE KEY') return await readOpenSshKey(block.bytes, source);
@@ -74,6 +79,12 @@ export async function readPrivateKey(bytes: Uint8Array, source: Source): Promise
   }
 }
 
+function unknownLabel(label: string, source: Source): Error {
+  if (/SIGSTORE|COSIGN/.test(label)) return otherFormat(source, 'a cosign key');
+  if (label.startsWith('TSS2 ')) return stub(source, 'a TPM key file');
+  return otherFormat(source, `a PEM file of the type ${label}`, FORMATS_HINT);
+}
+
 /** Patterns for the text or the labels of files that are mistaken for a private key. */
 const PUBLIC_FILES: readonly (readonly [RegExp, string])[] = [
   [/CERTIFICATE REQUEST/, 'a certificate request'],
@@ -82,7 +93,7 @@ const PUBLIC_FILES: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** The same for private keys in other formats, with the way to import them. */
-const OTHER_FORMATS: readonly (readonly [RegExp, string, string])[] = [
+const OTHER_FORMATS: readonly (readonly [RegExp, string, hint?: string])[] = [
   [
     /^PuTTY-User-Key-File/,
     'a PuTTY key',
@@ -93,7 +104,16 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string, string])[] = [
     'a PKCS#12 archive',
     'pipe the output of `openssl pkcs12 -in FILE -nocerts -nodes` into `bzzz key import -`',
   ],
-  [/^PGP PRIVATE KEY BLOCK$/m, 'an OpenPGP key', 'create a new key with `bzzz key create`'],
+  [/^PGP PRIVATE KEY BLOCK$/m, 'an OpenPGP key'],
+  [
+    /^---- BEGIN SSH2 ENCRYPTED PRIVATE KEY/m,
+    'an ssh.com key',
+    'convert it with `ssh-keygen -i -f FILE`',
+  ],
+  [/^untrusted comment: .*secret key/m, 'a minisign or signify key'],
+  [/"kty"\s*:/, 'a JSON Web Key', 'convert the private key to PKCS#8'],
+  [/"kdfparams"\s*:/, 'an Ethereum keystore', 'convert the private key to PKCS#8 or SEC 1'],
+  [/^\s*(?:0x)?[\da-f]{64}\s*$/i, 'a bare hexadecimal value', FORMATS_HINT],
   [
     /"signing_share"/,
     'a FROST key package',
@@ -104,11 +124,16 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string, string])[] = [
 function whyNoKey(bytes: Uint8Array, { text, blocks }: Contents, source: Source): Error {
   const clues = [...blocks.map(({ label }) => label), text].join('\n');
   for (const [pattern, what, hint] of OTHER_FORMATS)
-    if (pattern.test(clues))
-      return unusable(source, `is ${what}`, 'bzzz cannot read that format', hint);
+    if (pattern.test(clues)) return otherFormat(source, what, hint);
   for (const [pattern, what] of PUBLIC_FILES)
     if (pattern.test(clues)) return notPrivate(source, what);
   if (clues.trim() === '') return unusable(source, 'is empty', 'it has no content', FORMATS_HINT);
+  const kind = foreignKind(text);
+  if (kind !== undefined) return otherFormat(source, kind, FORMATS_HINT);
+  const label = blocks[0]?.label;
+  if (label !== undefined) return unknownLabel(label, source);
+  if (readSequence(bytes, Number.POSITIVE_INFINITY) !== undefined)
+    return otherFormat(source, 'a DER file of an unknown type', FORMATS_HINT);
   if (bytes[0] === TAG.sequence && (bytes.includes(TAG.oid) || bytes.includes(TAG.integer)))
     return damaged(source, 'it starts like a DER file, but is not a complete key');
   return unusable(

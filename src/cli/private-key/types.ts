@@ -31,11 +31,17 @@ export interface Source {
 export const FORMATS_HINT =
   'specify an OpenSSH, PKCS#8 or SEC 1 private key, or an age identity file';
 
+const NEW_KEY = 'create a new key with `bzzz key create`';
+
 export const unusable = ({ name }: Source, problem: string, why: string, hint: string): BzzzError =>
   new BzzzError('BAD_USAGE', `${name} ${problem}`, { why, hint });
 
 export const damaged = (source: Source, why: string): BzzzError =>
   unusable(source, 'is truncated or damaged', why, 'use another copy of the key file');
+
+/** For an intact file. @param what has an article, as in `a PuTTY key`. */
+export const otherFormat = (source: Source, what: string, hint = NEW_KEY): BzzzError =>
+  unusable(source, `is ${what}`, 'bzzz cannot read that format', hint);
 
 /** @param type has an article, as in `an RSA`. */
 export const unsupportedType = ({ name }: Source, type: string): BzzzError =>
@@ -58,7 +64,7 @@ export const stub = (source: Source, what: string): BzzzError =>
     source,
     `is ${what}, not a private key`,
     'the file only refers to a key that is stored elsewhere and cannot be extracted',
-    'create a new key with `bzzz key create`',
+    NEW_KEY,
   );
 
 export const severalKeys = (source: Source, count: number): BzzzError =>
@@ -72,11 +78,13 @@ export const severalKeys = (source: Source, count: number): BzzzError =>
 /**
  * Tries each encoding of the passphrase, and wipes them all.
  * @param decrypt returns undefined for a wrong passphrase.
+ * @param otherCause is thrown instead of WRONG_PASSPHRASE, if the file suggests it.
  * @throws WRONG_PASSPHRASE.
  */
 export async function withPassphrase<T>(
   source: Source,
   decrypt: (passphrase: Uint8Array) => T | undefined | Promise<T | undefined>,
+  otherCause?: BzzzError,
 ): Promise<T> {
   const passphrases = await source.passphrases();
   try {
@@ -87,6 +95,7 @@ export async function withPassphrase<T>(
   } finally {
     for (const passphrase of passphrases) passphrase.fill(0);
   }
+  if (otherCause !== undefined) throw otherCause;
   throw new BzzzError('WRONG_PASSPHRASE', `wrong passphrase for ${source.name}`, {
     why: 'the key is encrypted with a different passphrase, or the file was modified',
     hint: 'use the passphrase of the key file',

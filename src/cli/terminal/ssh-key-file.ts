@@ -104,6 +104,8 @@ function readLine(line: string, where: string): Uint8Array | string {
   );
 }
 
+const SUPPORTED_TYPE = /^(?:sk-)?(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d+)(?:@openssh\.com)?$/;
+
 function decodeKey(base64: string, where: string): Uint8Array {
   const blob = new Uint8Array(Buffer.from(base64, 'base64'));
   if (isSupportedSshKey(blob)) return blob;
@@ -118,6 +120,8 @@ function decodeKey(base64: string, where: string): Uint8Array {
   const supported = `the supported types are ${SUPPORTED_SSH_KEYS}`;
   if (type === 'ssh-dss')
     throw invalid(`${where} is a DSA key, which is insecure`, supported, CREATE);
+  if (/^[a-z][\w@.-]{4,63}$/.test(type) && !SUPPORTED_TYPE.test(type))
+    throw invalid(`${where} is a key of the unsupported type ${type}`, supported, CREATE);
   throw invalid(
     `the key in ${where} is damaged or not supported`,
     supported,

@@ -24,8 +24,25 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^untrusted comment: .*\r?\n\S{56}\s*$/, 'a minisign or signify public key'],
   [/^untrusted comment: .*public key/, 'a minisign or signify public key'],
   [/^untrusted comment: /, 'a minisign or signify signature'],
+  [/^(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/, 'an age file'],
   [/^\{/, 'a JSON document'],
 ];
+
+/** Encrypted files and archives. Binary ones were decoded as Windows-1252. */
+const FOREIGN_KINDS: readonly (readonly [RegExp, string])[] = [
+  [/^-----BEGIN PGP MESSAGE/, 'an OpenPGP message'],
+  [/^(?:Salted__|U2FsdGVkX1)/, 'the output of `openssl enc`'],
+  [/^\$ANSIBLE_VAULT;/, 'an Ansible Vault file'],
+  [/^\p{Cc}\u2039\p{Cc}/u, 'a gzip file'],
+  [/^PK\p{Cc}{2}/u, 'a ZIP archive'],
+  [/^\xfe\xed\xfe\xed/, 'a Java keystore'],
+];
+
+/** Names the format of another program's encrypted file or archive, if it is a common one. */
+export function foreignKind(text: string): string | undefined {
+  const head = text.trimStart().slice(0, 64);
+  return FOREIGN_KINDS.find(([pattern]) => pattern.test(head))?.[1];
+}
 
 /**
  * Returns a description such as `a minisign signature`.
@@ -37,6 +54,6 @@ export function fileKind(text: string, size: number): string {
   const head = text.trimStart().slice(0, 4_096);
   const syntaxError = head.startsWith('{') ? jsonSyntaxError(text) : undefined;
   if (syntaxError !== undefined) return `invalid JSON (${syntaxError})`;
-  const known = KINDS.find(([pattern]) => pattern.test(head))?.[1];
+  const known = KINDS.find(([pattern]) => pattern.test(head))?.[1] ?? foreignKind(head);
   return known ?? (size === 64 ? 'a raw 64-byte signature' : 'in an unrecognized format');
 }

@@ -5,6 +5,7 @@
  */
 import { createPublicKey } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
+import { oidText, readSequence, TAG } from '../der.ts';
 import { readSshKeys, withoutSshComment } from './allowed-signers.ts';
 import { readArmour } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
@@ -87,6 +88,9 @@ function readBare(text: string): readonly (PlainKey | string)[] {
   return bytes?.length === 32 ? [{ publicKey: bytes, isBare: suite === undefined }] : [];
 }
 
+/** Ed25519, and elliptic curve keys. */
+const SUPPORTED_OIDS = ['1.3.101.112', '1.2.840.10045.2.1'];
+
 /** @returns an Ed25519 key, the type name of another key, or undefined if the key is damaged. */
 function readPem(bytes: Uint8Array = new Uint8Array()): PlainKey | string | undefined {
   try {
@@ -98,7 +102,10 @@ function readPem(bytes: Uint8Array = new Uint8Array()): PlainKey | string | unde
     const { x = '' } = key.export({ format: 'jwk' });
     return { publicKey: new Uint8Array(Buffer.from(x, 'base64url')) };
   } catch {
-    // The caller reports the damaged file.
-    return undefined;
+    // OpenSSL also fails for an intact key of an algorithm that it does not know.
+    const [algorithm] = readSequence(bytes, 2) ?? [];
+    const [id] = (algorithm && readSequence(algorithm.encoded, 2)) ?? [];
+    const oid = id?.tag === TAG.oid ? oidText(id.content) : undefined;
+    return oid === undefined || SUPPORTED_OIDS.includes(oid) ? undefined : oid;
   }
 }

@@ -104,6 +104,57 @@ describe('an age file', () => {
       });
     }
   });
+
+  it('is rejected if age would reject its header', async () => {
+    const { file, open } = await ageFile(1);
+    const edits: readonly (readonly [RegExp, string])[] = [
+      [/-> other/, '->  other'],
+      [/-> other X25519/, '->'],
+      [/-> other/, '-> oth\xe9r'],
+      [/-> other/, 'text\n-> other'],
+      [/\n\n->/, '\n->'],
+      [/(-> other.*\n.*)\n/, '$1'],
+      [/\n\n->/, '\nAB\n->'],
+      [/\n\n->/, '\nAA==\n->'],
+      [/(-> X25519 .*)/, '$1 more'],
+      [/(-> X25519 .*)./, '$1B'],
+      [/(-> X25519 .*\n)..../, '$1'],
+      [/(--- .{42})./, '$1B'],
+      [/(--- .{43})/, '$1 '],
+    ];
+    for (const [from, to] of edits) {
+      const edited = Buffer.from(file.toString('latin1').replace(from, to), 'latin1');
+      await expect(open(edited), `${from}`).rejects.toMatchObject({
+        why: expect.stringContaining('header is malformed'),
+      });
+    }
+    const later = Buffer.from(file.toString('latin1').replace('v1', 'v2'), 'latin1');
+    await expect(open(later)).rejects.toThrow('x.age is an age file of version v2');
+  });
+
+  it('is rejected if age would reject its armor', async () => {
+    const { file, open } = await ageFile(2);
+    const text = armor.encode(file);
+    expect(text).toContain('=');
+    for (const edited of [
+      `Hello,\n${text}`,
+      text.replace('\n', '\n\n'),
+      text.replace('\n', '\n '),
+      text.replace(/(\n.{64})\n/, '$1'),
+      text.replace(/(\n.{60})/, '$1\n'),
+      text.replace(/(\n.{64})/, '$1 '),
+      text.replaceAll('=', ''),
+      text.replace(/.=/, 'B='),
+      text.replace('\n-----END', '\n\n-----END'),
+    ]) {
+      await expect(open(Buffer.from(edited)), edited).rejects.toMatchObject({
+        why: expect.stringMatching(/not canonical|other text precedes/),
+      });
+    }
+    for (const edited of [`\n \t\n${text} \n`, text.trimEnd(), text.replaceAll(/^/gm, '    ')]) {
+      expect(await open(Buffer.from(edited))).toHaveLength(2);
+    }
+  });
 });
 
 describe('a saved ciphertext', () => {
@@ -142,6 +193,8 @@ describe('a saved ciphertext', () => {
   it.each([
     ['it is empty', ''],
     ['not an age file or a ciphertext', 'hello'],
+    ['an OpenPGP message', '-----BEGIN PGP MESSAGE-----\n'],
+    ['openssl enc', 'Salted__12345678'],
     ['truncated', ciphertext.slice(0, 80)],
     ['2 ciphertexts', `${ciphertext}\nvault:v1:AQID`],
   ])('is rejected with "%s"', (why, text) => {

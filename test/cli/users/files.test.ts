@@ -56,6 +56,7 @@ describe('SSH public keys', () => {
 
   it.each([
     ['is a DSA key', keyLine('ada', 'ssh-dss')],
+    ['unsupported type ssh-ed448', `ssh-ed448 ${btoa('\0\0\0\x09ssh-ed448\0\0\0\x01k')}`],
     ['damaged or not supported', keyLine('ada').slice(0, 60)],
     ["is not a user's key", `cert-authority ${keyLine('ada')}`],
     ['line 2 of f is not an SSH public key', `${ADA}\nhello`],
