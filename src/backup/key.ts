@@ -11,7 +11,8 @@ import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Random } from '../base/ports.ts';
 import { deriveKek, KDF, type KdfParameters } from '../mpc/keys/kdf.ts';
-import { takeKey } from '../mpc/keys/sharefile.ts';
+import { normalizedPassphrase } from '../mpc/keys/passphrase.ts';
+import { takeKey, wipe } from '../mpc/keys/sharefile.ts';
 
 export const MAGIC = 'bzzz backup';
 
@@ -32,7 +33,7 @@ export interface BackupKey {
 }
 
 /**
- * Derives the key for a new backup, which takes about half a second.
+ * Derives the key for a new backup from the normalized passphrase, which takes about half a second.
  * @param passphrase the caller must wipe it.
  * @throws BAD_REQUEST if the passphrase is shorter than 8 bytes.
  */
@@ -48,7 +49,14 @@ export async function newBackupKey(passphrase: Uint8Array, random: Random): Prom
     );
   }
   const kdf: KdfParameters = { ...KDF, salt: new Uint8Array(random.bytes(16)) };
-  return { kdf, key: await deriveBackupKey(passphrase, kdf) };
+  const normalized = normalizedPassphrase(passphrase);
+  try {
+    // Earlier releases counted invisible characters, so a passphrase may need them to be long enough.
+    const chosen = normalized.length < MIN_PASSPHRASE_BYTES ? passphrase : normalized;
+    return { kdf, key: await deriveBackupKey(chosen, kdf) };
+  } finally {
+    wipe(normalized);
+  }
 }
 
 /**

@@ -2,15 +2,20 @@
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { encryptV1 } from '../../src/backup/format-v1.ts';
+import { deriveBackupKey } from '../../src/backup/key.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
+import { KDF } from '../../src/mpc/keys/kdf.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { streamOf } from '../../src/ucxl/content.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from '../cli/harness.ts';
-import { fileOf, items } from './contents.ts';
+import { fileOf, head, items } from './contents.ts';
 
 const WORDS = 'fünf zufällige Wörter';
 const SAVED: Readonly<Record<string, Uint8Array>> = {
   'by PowerShell as utf8': utf8Bytes(`\ufeff${WORDS}\r\n`),
+  'with spaces that make it long enough': utf8Bytes('short   \n'),
   'in a code page of Windows': Buffer.from(`${WORDS}\r\n`, 'latin1'),
 };
 
@@ -47,11 +52,23 @@ describe('a backup', () => {
     expect((await run('restore', at('b'))).code).toBe(0);
   });
 
+  it.each([
+    [`${WORDS.normalize('NFD')} \n\n`, WORDS],
+    [WORDS, `${WORDS.normalize('NFD')} \n\n`],
+  ])('that was made with %j decrypts with %j', async (made, typed) => {
+    await save(utf8Bytes(made));
+    expect((await run('backup', at('b'))).code).toBe(0);
+    await save(utf8Bytes(typed));
+    expect((await run('restore', at('b'))).code).toBe(0);
+  });
+
   it('from an older release decrypts, whether or not it was made with the byte order mark', async () => {
-    await save(utf8Bytes(`\ufeff${WORDS}\r\n`));
+    await save(utf8Bytes(`\ufeff${WORDS} \r\n`));
     // The old command stripped the byte order mark, but a script that sent the raw file did not.
-    for (const text of [WORDS, `\ufeff${WORDS}`]) {
-      await writeFile(at('b'), await fileOf(items(), { words: utf8Bytes(text) }));
+    for (const text of [`${WORDS} `, `\ufeff${WORDS} `]) {
+      const kdf = { ...KDF, salt: systemRandom.bytes(16) };
+      const key = await deriveBackupKey(utf8Bytes(text), kdf);
+      await writeFile(at('b'), encryptV1(head(), items(), { kdf, key }, systemRandom)!);
       const restored = await run('restore', at('b'));
       expect(restored.code, restored.stderr).toBe(0);
       await rm(at('restored'), { recursive: true });

@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { armor, Encrypter } from 'age-encryption';
 import { afterAll, describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -228,6 +229,62 @@ describe.skipIf(lacks('openssl'))('keys from openssl', () => {
   });
 });
 
+it('reads a key with the empty passphrase, without asking for it', async () => {
+  const { privateKey } = generateKeyPairSync('ed25519');
+  const file = privateKey.export({
+    format: 'pem',
+    type: 'pkcs8',
+    cipher: 'aes-256-cbc',
+    passphrase: '',
+  });
+  expect(file).toContain('ENCRYPTED');
+  const passphrases = () => Promise.reject(new Error('asked'));
+  const { secret } = await readPrivateKey(Buffer.from(file), { name: 'FILE', passphrases });
+  expect(Buffer.from(reveal(secret)).toString('base64url')).toBe(
+    privateKey.export({ format: 'jwk' }).d,
+  );
+});
+
+describe('an intact file in another format is not called damaged', () => {
+  const zeros = der(TAG.octetString, new Uint8Array(16));
+  const sequence = (...values: Uint8Array[]) => der(TAG.sequence, ...values);
+  const numbers = (...hex: string[]) => hex.map((one) => derInteger(Buffer.from(one, 'hex')));
+  const encrypted = (kdf: string, costs: string[], cipher: string) => {
+    const derivation = sequence(derOid(kdf), sequence(zeros, ...numbers(...costs)));
+    const scheme = sequence(derivation, sequence(derOid(cipher), zeros));
+    return sequence(sequence(derOid('1.2.840.113549.1.5.13'), scheme), zeros);
+  };
+  const ageFile = (version: string, stanza: string) =>
+    `age-encryption.org/${version}\n-> ${stanza}\n\n--- ${'A'.repeat(43)}\n`;
+
+  it.each([
+    ['is a cosign key', pem('ENCRYPTED SIGSTORE PRIVATE KEY', utf8Bytes('{"kdf":{}}'))],
+    ['is a TPM key file', pem('TSS2 PRIVATE KEY', zeros)],
+    ['of the type NEBULA X25519 PRIVATE KEY', pem('NEBULA X25519 PRIVATE KEY', zeros)],
+    ['of the type DH PARAMETERS', pem('DH PARAMETERS', zeros)],
+    ['is a JSON Web Key', '{"kty":"OKP","d":"AA"}'],
+    ['is a minisign or signify key', 'untrusted comment: minisign encrypted secret key\nAAAA\n'],
+    ['is a gzip file', gzipSync('key')],
+    ['DER file of an unknown type', sequence(derOid('1.2.3'), zeros)],
+    ['unsupported type (1.2.3.4)', sequence(...numbers('00'), sequence(derOid('1.2.3.4')), zeros)],
+    ['with AES-GCM', encrypted('1.2.840.113549.1.5.12', ['01'], '2.16.840.1.101.3.4.1.46')],
+    ['the algorithm 1.2.3.4', encrypted('1.2.3.4', ['01'], '2.16.840.1.101.3.4.1.42')],
+    [
+      'more memory',
+      encrypted('1.3.6.1.4.1.11591.4.11', ['010000', '08', '01'], '2.16.840.1.101.3.4.1.42'),
+    ],
+    ['age file of version v2', ageFile('v2', 'X25519')],
+    ['to an age recipient', ageFile('v1', 'ssh-ed25519 a b')],
+    ['work factor exceeds', ageFile('v1', `scrypt ${'A'.repeat(22)} 22`)],
+  ])('and the error says "%s"', async (expected, file) => {
+    const text = await read(file).then(
+      String,
+      ({ message, why }: BzzzError) => `${message}: ${why}`,
+    );
+    expect(text).toContain(expected);
+  });
+});
+
 it('refuses a PKCS#8 key with an excessive key derivation before it asks for the passphrase', async () => {
   const zeros = der(TAG.octetString, new Uint8Array(16));
   const algorithm = (id: string, parameters: Uint8Array) =>
@@ -297,6 +354,10 @@ describe('`key import` fails before it connects to a daemon', () => {
     plain: privateKey.export(encoding),
     locked: privateKey.export({ ...encoding, cipher: 'aes-256-cbc', passphrase: PASSPHRASE }),
     wrong: 'other\n',
+    padded: `${PASSPHRASE.normalize('NFD')} \n\n`,
+    // As `openssl -passout file:lines` encrypts it.
+    exact: privateKey.export({ ...encoding, cipher: 'aes-256-cbc', passphrase: ' word \r' }),
+    lines: ' word \r\nsecond line\r\n',
     large: 'x'.repeat(300_000),
     share: '{"signing_share":"00"}',
   };
@@ -312,6 +373,8 @@ describe('`key import` fails before it connects to a daemon', () => {
     ['share', ['--threshold=2'], 'is a FROST key package'],
     ['locked', ['--threshold=2'], 'specify --passphrase-file'],
     ['locked', ['--threshold=2', '--passphrase-file', path('wrong')], 'wrong passphrase'],
+    ['locked', ['--threshold=2', '--suite=p256', '--passphrase-file', path('padded')], 'Ed25519'],
+    ['exact', ['--threshold=2', '--suite=p256', '--passphrase-file', path('lines')], 'Ed25519'],
     ['large', ['--threshold=2'], 'is too large'],
     ['absent', ['--threshold=2'], 'not found'],
   ])('with the file %s and %j', async (name, options, expected) => {

@@ -50,6 +50,7 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
     const printed = await type(a, steps('import:private'), `${PASSPHRASE}\n`);
     expect(printed).toMatch(ORIGIN);
     expect(printed).toMatch(/id_ed25519 still contains the full private key/);
+    expect(printed).toMatch(/only signs: it cannot decrypt files that age, SOPS or agenix/);
     expect(printed).toContain(authorized.split(' ')[1]);
     const socket = (await bzzz(a, 'agent', '--quiet')).stdout.trim();
     expect(await sshd.login(socket, 'echo in')).toMatchObject({ code: 0, stdout: 'in\n' });

@@ -43,11 +43,13 @@ const rows = (s: Summary): readonly (readonly [string, string])[] => [
 ];
 
 async function backup(context: Context, file: string, options: Options): Promise<void> {
-  const [{ readPassphrase }, { writeBackup }, { summaryOf }] = await Promise.all([
-    import('../../mpc/keys/keyfile.ts'),
-    import('../../backup/file-io.ts'),
-    import('../../backup/contents.ts'),
-  ]);
+  const [{ readPassphraseBytes }, { exactPassphrase }, { writeBackup }, { summaryOf }] =
+    await Promise.all([
+      import('../../mpc/keys/keyfile.ts'),
+      import('../../mpc/keys/passphrase.ts'),
+      import('../../backup/file-io.ts'),
+      import('../../backup/contents.ts'),
+    ]);
   // Fail early. `writeBackup` also refuses to overwrite a file.
   if (await exists(file)) {
     throw new BzzzError('CONFLICT', `${file} already exists`, {
@@ -55,9 +57,11 @@ async function backup(context: Context, file: string, options: Options): Promise
       hint: 'specify a different file name',
     });
   }
-  const passphrases = await readPassphrase(options.passphraseFile);
+  const content = await readPassphraseBytes(options.passphraseFile);
+  // The daemon normalizes it, as it does for every client.
+  const passphrase = exactPassphrase(content);
   const client = await context.client({ waitForStart: true });
-  const call = { ...bodyOf(passphrases), timeoutMs: context.timeoutMs ?? BACKUP_MS };
+  const call = { ...bodyOf(passphrase), timeoutMs: context.timeoutMs ?? BACKUP_MS };
   const summary = await writeBackup({
     path: file,
     parts: fileFrom(client, call, true),
@@ -67,7 +71,7 @@ async function backup(context: Context, file: string, options: Options): Promise
       opened.close();
       return summaryOf(opened.head, opened.shares);
     },
-  }).finally(() => wipe(passphrases));
+  }).finally(() => wipe([content, passphrase]));
   const { keys = [], damaged = [], warnings = [] } = await confirmStored(client, summary);
   context.result(
     { ...summary, file, keys, damaged, warnings },
@@ -82,9 +86,7 @@ async function backup(context: Context, file: string, options: Options): Promise
  * Sends the passphrase as JSON if it is valid UTF-8, and otherwise as raw bytes. JSON is preferred
  * because older releases of the daemon reject raw bytes.
  */
-function bodyOf([
-  passphrase = new Uint8Array(0),
-]: readonly Uint8Array[]): RouteInput<'POST /v1/backup'> {
+function bodyOf(passphrase: Uint8Array): RouteInput<'POST /v1/backup'> {
   try {
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     return { json: { passphrase: decoder.decode(passphrase) } };

@@ -3,10 +3,11 @@
  * local daemon, which splits it among the holders.
  * @module
  */
-import { toHex } from '../../base/bytes.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
-import { readPassphrase } from '../../mpc/keys/keyfile.ts';
+import { readPassphraseBytes } from '../../mpc/keys/keyfile.ts';
+import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
 import { reveal, Secret } from '../../mpc/secret.ts';
 import type { SuiteName } from '../../mpc/types.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
@@ -35,6 +36,19 @@ const SUITES_BY_CURVE: Readonly<Record<Curve, readonly [SuiteName, ...SuiteName[
   X25519: ['x25519'],
   'P-256': ['ecdsa-p256', 'p256'],
   secp256k1: ['ecdsa-secp256k1', 'secp256k1-tr', 'secp256k1'],
+};
+
+const NO_KEY_AGREEMENT =
+  'only signs: it cannot decrypt data that was encrypted to it, do key agreement (ECDH), or serve a program that needs the key file';
+
+/** The uses of a key file that the imported key does not replace. */
+const LIMITS_BY_CURVE: Readonly<Record<Curve, string>> = {
+  Ed25519:
+    'only signs: it cannot decrypt files that age, SOPS or agenix encrypted to the SSH key, so encrypt those to another key first; nor can it serve a program that needs the key file',
+  X25519:
+    'decrypts only age files, through bzzz or age-plugin-bzzz: it cannot serve a program that needs the key file, or do other key agreement',
+  'P-256': NO_KEY_AGREEMENT,
+  secp256k1: NO_KEY_AGREEMENT,
 };
 
 export interface PrivateImportOptions extends Omit<NewKeyOptions, 'threshold'> {
@@ -82,7 +96,7 @@ export async function importPrivateKey(
   const warnings = [
     isTemporary((await context.settings()).config.dataDir)
       ? `keep ${original}, because key ${name} will be deleted with this temporary cluster`
-      : `${original} still contains the full private key, which works without the holders and their rules; check that key ${name} works and back up the cluster, then delete the file and its copies, or move them offline`,
+      : `${original} still contains the full private key, which works without the holders and their rules; check that key ${name} works and back up the cluster, then delete the file and its copies, or move them offline. Before you do, note that key ${name} ${LIMITS_BY_CURVE[curve]}`,
     ...(isExposed ? [`${sourceName(file)} has permissions that let other users read it`] : []),
   ];
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
@@ -137,8 +151,15 @@ async function readKeyFile(
     name,
     async passphrases() {
       isExposed = false;
-      if (passphraseFile !== undefined) return readPassphrase(passphraseFile);
-      return [await askPassphrase(context, name)];
+      if (passphraseFile === undefined) return askPassphrase(context, name);
+      const content = await readPassphraseBytes(passphraseFile);
+      using _owned = new Secret(content);
+      // `openssl -passout file:` takes the first line, including a carriage return.
+      const line = content.slice(0, Math.max(0, content.indexOf(0x0a)));
+      const candidates = passphraseCandidates(content);
+      if (!candidates.some((one) => equalBytes(one, line))) return [...candidates, line];
+      line.fill(0);
+      return candidates;
     },
   });
   return { ...key, isExposed };

@@ -68,12 +68,8 @@ async function passphrase(context: Context, options: Options): Promise<void> {
 
 /** Returns the content of a passphrase file, which the caller wipes. */
 async function readNewPassphrase(file: string): Promise<Uint8Array> {
-  const { readPassphrase } = await import('../../mpc/keys/keyfile.ts');
-  const candidates = await readPassphrase(isStdin(file) ? file : resolve(file));
-  // The last candidate is the file without its line ending.
-  const content = Buffer.concat([...candidates.slice(-1), utf8Bytes('\n')]);
-  for (const candidate of candidates) candidate.fill(0);
-  return content;
+  const { readPassphraseBytes } = await import('../../mpc/keys/keyfile.ts');
+  return readPassphraseBytes(isStdin(file) ? file : resolve(file));
 }
 
 async function changeForService(context: Context, config: Config, options: Options): Promise<void> {
@@ -111,11 +107,15 @@ async function changeForService(context: Context, config: Config, options: Optio
       : [
           `${options.tpm ? 'this host has no usable TPM, so ' : ''}the passphrase is encrypted only with /var/lib/systemd/credential.secret; that protects a copy of ${config.dataDir} alone, but not a stolen disk or a backup of the whole system`,
         ]),
-    ...(isOnDisk ? [`the service does not need ${file}; remove it from this host`] : []),
+    ...(isOnDisk
+      ? [
+          `the service does not need ${file}; store it offline, and then remove it from this host unless a backup job reads it`,
+        ]
+      : []),
     ...(old === undefined
       ? []
       : [
-          `the service no longer reads ${old}; delete it, and remove keys.passphrase_file from ${config.configFile}`,
+          `the service no longer reads ${old}; move it offline, because earlier copies of the data directory and any backups made with it still need it, and remove keys.passphrase_file from ${config.configFile}`,
         ]),
     ...(await oldDataWarnings(config.dataDir)),
   ];
@@ -188,7 +188,7 @@ const oldDataWarnings = async (dir: string): Promise<readonly string[]> =>
     .filter((name) => /^replaced-\d+$/.test(name))
     .map(
       (name) =>
-        `${resolve(dir, name)} may contain unencrypted keys; delete it if you no longer need it`,
+        `${resolve(dir, name)} may contain unencrypted keys; delete it if you no longer need it, but it may have the only copy of shares and files that are newer than the restored backup`,
     );
 
 /** Adds the subcommand to the `key` command. */

@@ -62,7 +62,7 @@ export async function openBackupFile(
   const version = await checkBackupFile(file);
   const passphrases =
     passphraseFile === undefined
-      ? [await askPassphrase(context, file)]
+      ? await askPassphrase(context, file)
       : await readPassphrase(passphraseFile);
   try {
     return await decryptBackup(fileSource(file), passphrases);

@@ -186,7 +186,7 @@ export async function openServicePassphrase(uid: number): Promise<string | undef
   if (failure !== undefined) {
     throw new BzzzError('KEYSTORE_LOCKED', `cannot decrypt the passphrase in ${DROP_IN_PATH}`, {
       why: failure,
-      hint: 'specify your offline copy with --key-passphrase-file FILE, or delete that drop-in to restore without a passphrase',
+      hint: 'specify your offline copy with --key-passphrase-file FILE, or move that drop-in away to restore without a passphrase; keep it, because the old data directory needs it',
     });
   }
   const path = `/run/bzzz-${randomBytes(8).toString('hex')}`;

@@ -96,7 +96,7 @@ export async function requireSafeOverwrite(
   if (!context.interactive || context.json) {
     throw new BzzzError('CONFLICT', `${path} already exists`, {
       why,
-      hint: 'specify another file with --out, or delete the existing file first',
+      hint: 'specify another file with --out, or move the existing file away first',
     });
   }
   await requireName(context, undefined, overwritePrompt(path, found));

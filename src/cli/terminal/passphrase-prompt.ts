@@ -6,16 +6,21 @@ import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
 
 /**
- * Asks for the passphrase of `file`. The caller wipes the result.
+ * Asks for the passphrase of `file`.
+ * @returns its possible encodings ({@link passphraseCandidates}), which the caller wipes.
  * @throws BAD_USAGE without a terminal; INTERRUPTED on Ctrl-C or Ctrl-D.
  */
-export async function askPassphrase(context: Context, file: string): Promise<Uint8Array> {
+export async function askPassphrase(
+  context: Context,
+  file: string,
+): Promise<readonly Uint8Array[]> {
   const typed = await askSecret(context, `Passphrase for ${visible(file)}: `);
-  if (typed !== undefined) return utf8Bytes(typed);
+  if (typed !== undefined) return passphraseCandidates(utf8Bytes(typed));
   throw new BzzzError('BAD_USAGE', `a passphrase is required for ${file}`, {
     why: 'there is no terminal on which to ask for it',
     hint: 'specify --passphrase-file FILE',

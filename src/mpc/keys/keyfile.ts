@@ -51,6 +51,14 @@ export interface KeySource {
  * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
 export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
+  const bytes = await readPassphraseBytes(path);
+  const candidates = passphraseCandidates(bytes);
+  wipe(bytes);
+  return candidates;
+}
+
+/** Like {@link readPassphrase}, but returns the content of the file, which the caller wipes. */
+export async function readPassphraseBytes(path: string): Promise<Uint8Array> {
   const bytes = await readPrivate(path, 'passphrase file', MAX_PASSPHRASE_BYTES);
   if (bytes === undefined) {
     throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} not found`, {
@@ -59,23 +67,19 @@ export async function readPassphrase(path: string): Promise<readonly Uint8Array[
     });
   }
   const candidates = passphraseCandidates(bytes);
-  wipe(bytes);
-  if (candidates.length > 0) return candidates;
+  wipe(...candidates);
+  if (candidates.length > 0) return bytes;
   throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
     why: 'the file must contain the passphrase and nothing else',
     hint: 'check that the path points to the passphrase file',
   });
 }
 
-/**
- * A KEK source backed by a passphrase file. The file's raw bytes come first, so new shares are
- * encrypted under them. The first release tries no other encoding, and an operator may downgrade to
- * that release with this data directory.
- */
+/** A KEK source backed by a passphrase file. */
 export const passphraseFile = (path: string): KeySource => ({
   kind: 'passphrase',
   path,
-  read: async () => (await readPassphrase(path)).toReversed(),
+  read: () => readPassphrase(path),
 });
 
 /** A KEK source backed by a key file: 32 random bytes with mode 0600, created at first startup. */

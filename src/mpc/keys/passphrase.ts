@@ -9,11 +9,13 @@
  * | Notepad as "UTF-8 with BOM", PowerShell 5 | EF BB BF    | CR LF             |
  * | Notepad as "UTF-16", PowerShell's `>`     | FF FE       | CR LF in UTF-16   |
  *
- * All of these yield the same passphrase. The undecoded bytes are a second candidate, because
- * existing shares may be encrypted under them.
+ * All of these yield the same passphrase. New data is encrypted under its normalized form, which can
+ * be typed again from paper. The exact text and the undecoded bytes are further candidates, because
+ * earlier releases and other tools encrypt under them.
  * @module
  */
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import { fileText } from '../../base/file-text.ts';
 
 const BYTE_ORDER_MARKS = [
   { encoding: 'utf-8', mark: Uint8Array.of(0xef, 0xbb, 0xbf) },
@@ -21,17 +23,55 @@ const BYTE_ORDER_MARKS = [
   { encoding: 'utf-16be', mark: Uint8Array.of(0xfe, 0xff) },
 ] as const;
 
+/** White space, a byte order mark, or a zero-width character that was copied from a document. */
+const INVISIBLE = /[\s\u200b\u200e\u200f\u2060]/;
+
 /**
- * Returns the distinct byte strings that a passphrase file could mean. The first is the text in
- * UTF-8, without byte order mark or line ending. Existing data may be encrypted under any of them.
- * @param file the content of the passphrase file.
+ * Returns the distinct byte strings that a passphrase file could mean. The first is for new data.
+ * Existing data may be encrypted under any of them.
+ * @param file the content of the passphrase file, or a typed line.
  * @returns an empty list for an empty file. The caller wipes the candidates and `file`.
  */
 export function passphraseCandidates(file: Uint8Array): readonly Uint8Array[] {
-  const raw = withoutLineEnd(file);
-  const text = decodeWithBom(file);
-  const decoded = text === undefined || equalBytes(text, raw) ? [] : [text];
-  return [...decoded, raw].filter(({ length }) => length > 0);
+  const exact = exactPassphrase(file);
+  const all = [
+    normalizedPassphrase(exact),
+    exact,
+    withoutLineEnd(file),
+    normalizedPassphrase(exact, 'NFD'),
+    // Windows-1252, or UTF-16 without a mark. It is not first, because random bytes look the same.
+    utf8Bytes(trimmed(fileText(file)).normalize('NFC')),
+  ];
+  const distinct = all.filter(
+    (one, at) => one.length > 0 && all.findIndex((other) => equalBytes(one, other)) === at,
+  );
+  for (const one of all) if (!distinct.includes(one)) one.fill(0);
+  return distinct;
+}
+
+/** Returns a file's text in UTF-8, without byte order mark or line ending. The caller wipes it. */
+export const exactPassphrase = (file: Uint8Array): Uint8Array =>
+  decodeWithBom(file) ?? withoutLineEnd(file);
+
+/**
+ * Removes invisible characters from both ends, and normalizes the text (RFC 8265 §4.2 also uses NFC).
+ * @returns a copy, which the caller wipes. Bytes that are not UTF-8 are unchanged.
+ */
+export function normalizedPassphrase(bytes: Uint8Array, form: 'NFC' | 'NFD' = 'NFC'): Uint8Array {
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return utf8Bytes(trimmed(text).normalize(form));
+  } catch {
+    // The passphrase is binary, and every byte of it counts.
+    return new Uint8Array(bytes);
+  }
+}
+
+function trimmed(text: string): string {
+  let [start, end] = [0, text.length];
+  while (start < end && INVISIBLE.test(text.charAt(start))) start++;
+  while (start < end && INVISIBLE.test(text.charAt(end - 1))) end--;
+  return text.slice(start, end);
 }
 
 /** Removes one trailing LF, CR LF or CR. */

@@ -315,11 +315,18 @@ describe('the passphrase', () => {
     }
   });
 
-  it('with a byte order mark encrypts new shares so that the first release can decrypt them', async () => {
-    await openStore(undefined, await file('\ufeffcorrect horse'));
-    const bytes = utf8Bytes('\ufeffcorrect horse');
-    const former: KeySource = { kind: 'passphrase', path: 'former', read: async () => [bytes] };
-    await openStore(undefined, former);
+  it('encrypts new shares in the form that can be typed again', async () => {
+    await openStore(undefined, await file('\ufeffcafe\u0301 horse \n\n'));
+    await openStore(undefined, await file('caf\u00e9 horse'));
+  });
+
+  it('unlocks shares that an earlier release encrypted under its exact bytes', async () => {
+    const text = '\ufeffcafe\u0301 horse \n';
+    const read = async () => [utf8Bytes(text)];
+    const store = await openStore(undefined, { kind: 'passphrase', path: 'former', read });
+    await store.putPending(sid, stored(), fine);
+    const again = await openStore(undefined, await file(`${text}\n`));
+    expect(reveal((await again.pending(sid))!.share.signingShare)).toEqual(secret);
   });
 
   it('is rejected if its file is readable by others, empty or missing', async () => {

@@ -12,8 +12,22 @@ describe('passphraseCandidates', () => {
     for (const end of ['', '\n', '\r\n', '\r']) {
       expect(candidates(utf8Bytes(`word${end}`))).toEqual([words]);
     }
-    expect(candidates(utf8Bytes('word\n\n'))).toEqual([[...words, 0x0a]]);
-    expect(candidates(utf8Bytes(' word '))).toEqual([[0x20, ...words, 0x20]]);
+  });
+
+  it.each(['word\n', 'word ', ' word', '\r\nword\t', 'word\u00a0', '\u200bword'])(
+    'returns %j without its invisible characters first, and then as it is',
+    (text) => {
+      expect(candidates(utf8Bytes(`${text}\n`))).toEqual([words, [...utf8Bytes(text)]]);
+    },
+  );
+
+  it('returns both Unicode forms, with the composed one first', () => {
+    const forms = [utf8Bytes('caf\u00e9'), utf8Bytes('cafe\u0301')];
+    for (const form of forms) expect(candidates(form)).toEqual(forms.map((one) => [...one]));
+  });
+
+  it('keeps a passphrase that is only white space', () => {
+    expect(candidates(utf8Bytes('  \n'))).toEqual([[0x20, 0x20]]);
   });
 
   it('returns the decoded text and the raw bytes if there is a byte order mark', () => {
@@ -25,9 +39,15 @@ describe('passphraseCandidates', () => {
     expect(candidates(other)).toEqual([words, [...other.subarray(0, -1)]]);
   });
 
-  it('returns only the raw bytes if no valid text follows the byte order mark', () => {
-    expect(candidates(Uint8Array.of(0xff, 0xfe, 0x41))).toEqual([[0xff, 0xfe, 0x41]]);
-    expect(candidates(Uint8Array.of(0xff, 0xfe, 0x00, 0xd8))).toEqual([[0xff, 0xfe, 0x00, 0xd8]]);
+  it('returns the raw bytes first if they are not valid text', () => {
+    for (const bytes of [
+      [0xff, 0xfe, 0x41],
+      [0xff, 0xfe, 0x00, 0xd8],
+      [0x20, 0xe9, 0x20],
+    ]) {
+      expect(candidates(Uint8Array.from(bytes))[0]).toEqual(bytes);
+    }
+    expect(candidates(Uint8Array.of(0xe9))).toEqual([[0xe9], [...utf8Bytes('\u00e9')]]);
     expect(candidates(utf8Bytes('\ufeff'))).toEqual([[0xef, 0xbb, 0xbf]]);
   });
 
