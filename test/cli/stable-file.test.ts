@@ -1,7 +1,6 @@
 /** Every reader of a user's file notices that the file changes. */
 import {
   appendFileSync,
-  createReadStream,
   mkdtempSync,
   readFileSync,
   renameSync,
@@ -41,7 +40,7 @@ async function drain(parts: AsyncIterable<Uint8Array>, onPart: OnPart): Promise<
 
 async function redirected(use: (stdin: Readable) => Promise<void>): Promise<void> {
   await using handle = await open(file);
-  await use(createReadStream('', { fd: handle.fd, autoClose: false }));
+  await use(handle.createReadStream({ autoClose: false }));
 }
 
 const put = (path: string | undefined, input: Readable, onPart: OnPart) =>
