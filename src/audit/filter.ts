@@ -7,7 +7,7 @@ import { BzzzError } from '../base/errors.ts';
 import { series } from '../ucxl/address.ts';
 import { parse } from '../ucxl/parse.ts';
 import type { KeyFilter } from './key-references.ts';
-import { loginOf } from './labels.ts';
+import { usersOf } from './labels.ts';
 import type { AuditRow, Outcome } from './row.ts';
 
 /** An omitted field matches every row. */
@@ -39,11 +39,11 @@ export interface AuditFilter {
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
 
-const isByClient = ({ actor, details }: AuditRow, name: string): boolean =>
-  [name, `token ${name}`, `login ${name}`].includes(actor) ||
-  details?.login === name ||
-  details?.user === name ||
-  [`token ${name}`, `user ${name}`].includes(String(details?.claimedClient));
+const isByClient = (row: AuditRow, name: string): boolean =>
+  [name, `token ${name}`].includes(row.actor) ||
+  usersOf(row).includes(name) ||
+  row.details?.user === name ||
+  [`token ${name}`, `user ${name}`].includes(String(row.details?.claimedClient));
 
 /** Also matches a serial number that is written with colons, as `openssl x509 -text` prints it. */
 export function hasText({ details = {} }: AuditRow, text: string): boolean {
@@ -100,7 +100,8 @@ export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
 export function matches(row: AuditRow, wanted: AuditFilter): boolean {
   const timeMs = Date.parse(row.time);
   const { sinceMs, untilMs, before, actor, action, key, peer, address, outcome } = wanted;
-  const isBy = (user: string | undefined): boolean => user !== undefined && loginOf(row) === user;
+  const isBy = (user: string | undefined): boolean =>
+    user !== undefined && usersOf(row).includes(user);
   return (
     (sinceMs === undefined || timeMs >= sinceMs) &&
     (untilMs === undefined || timeMs < untilMs) &&

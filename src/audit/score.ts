@@ -112,7 +112,8 @@ export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   keysWithoutBackup: {
     each: 5,
     max: 10,
-    remedy: 'bzzz backup FILE --passphrase-file FILE',
+    remedy:
+      'run `bzzz snapshot save FILE` or, without recovery keys, `bzzz backup FILE --passphrase-file FILE`',
     text: (n) => `the shares of ${counted(n, 'key')} have not been backed up`,
   },
   oldMembers: {

@@ -21,5 +21,3 @@ export const stepWarnings = (steps: readonly Step[]): readonly string[] =>
     const run = step.command === null ? '' : `: run \`${step.command}\``;
     return `step ${i + 1} of ${steps.length}, ${stepText(step)}${run}`;
   });
-
-export const isStepWarning = (warning: string): boolean => /^step \d+ of \d+, /.test(warning);

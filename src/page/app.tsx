@@ -6,7 +6,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
-import { isStepWarning } from '../base/step-text.ts';
+import type { LocalRequests } from '../client/local-approvals.ts';
 import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
@@ -35,7 +35,7 @@ import { SignatureList, ThisHost, Warnings } from './state.tsx';
 import { Text } from './text.tsx';
 import { isLocalLogin } from './token.ts';
 import { TokensView } from './tokens.tsx';
-import { UserApprovals } from './user-approvals.tsx';
+import { UserApprovals, useUserRequests } from './user-approvals.tsx';
 import { OwnPermissions, UsersView } from './users.tsx';
 
 interface Props {
@@ -58,6 +58,13 @@ const NAVIGATION = {
 /** A user cannot answer for a host, whose unverified texts could imitate a request to approve. */
 const hostQuestions = ({ questions }: Snapshot): Snapshot['questions'] =>
   isLocalLogin() ? [] : questions;
+
+/** Counts the pending approvals that the overview page lists. */
+const pendingCount = (overview: Snapshot, { requests }: LocalRequests): number =>
+  requests.length +
+  hostQuestions(overview).length +
+  overview.replacements.filter((one) => one.pending).length +
+  (overview.memberChanges?.length ?? 0);
 
 const focusTitle = (): void => document.querySelector('h1')?.focus({ preventScroll: true });
 
@@ -108,12 +115,11 @@ export function App({ connector, refused }: Props): JSX.Element {
       },
     [connector, overview],
   );
-  const pending = overview
-    ? hostQuestions(overview).length + overview.replacements.filter((one) => one.pending).length
-    : 0;
+  const forUser = useUserRequests();
+  const pending = overview ? pendingCount(overview, forUser) : 0;
   useEffect(() => {
     if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
-  }, [overview, load.state]);
+  }, [overview, pending, load.state]);
   const views = Object.entries(NAVIGATION).filter(([view]) =>
     view === 'tokens' ? overview?.caller?.isOwner : mayOpen(overview?.user ?? null, view),
   );
@@ -172,6 +178,7 @@ export function App({ connector, refused }: Props): JSX.Element {
               key={href(route.view, route.id)}
               route={route}
               overview={cluster.overview}
+              forUser={forUser}
               announce={announce}
             />
           </ClusterContext.Provider>
@@ -201,10 +208,12 @@ function showInTab({ tone, text }: Label): void {
 function View(props: {
   readonly route: Route;
   readonly overview: Snapshot;
+  readonly forUser: LocalRequests;
   /** Announces a text to screen readers. */
   readonly announce: (text: string) => void;
 }): JSX.Element {
-  const { route, overview, announce } = props;
+  const { route, overview, forUser, announce } = props;
+  const { steps = [] } = overview;
   const { connector, nameOf } = useCluster();
   const [offline, setOffline] = useState<ReadonlySet<string>>(new Set());
   const toggle = (peerId: string): void => {
@@ -219,7 +228,7 @@ function View(props: {
       return (
         <>
           <Title text={overview.cluster} />
-          {isLocalLogin() && <UserApprovals announce={announce} />}
+          <UserApprovals of={forUser} announce={announce} />
           <PendingApprovals
             questions={hostQuestions(overview)}
             now={overview.at}
@@ -233,15 +242,14 @@ function View(props: {
           <Warnings
             title="Pending changes of the members"
             warnings={overview.memberChanges ?? []}
-          />
-          <Warnings
-            title="Remaining steps"
-            warnings={overview.warnings.filter(({ text }) => isStepWarning(text))}
             isComplete
           />
+          <Warnings title="Remaining steps" warnings={steps} isComplete />
           <Warnings
             title="Warnings"
-            warnings={overview.warnings.filter(({ text }) => !isStepWarning(text))}
+            warnings={overview.warnings.filter(
+              ({ text }) => !steps.some((step) => step.text === text),
+            )}
           />
           <div class="columns">
             <div>

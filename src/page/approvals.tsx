@@ -3,13 +3,16 @@
  * from this host's operator.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { callerName } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import { LIMITS } from '../base/limits.ts';
 import { unidentifiedWarning } from '../base/named-token.ts';
 import type { Connector } from '../client/types.ts';
+import { Caller } from './caller.tsx';
 import { Failure, missingScope } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { type DetailRows, Details } from './details.tsx';
@@ -126,12 +129,7 @@ function Row({
   return (
     <li>
       <p>
-        {question.requestedBy !== undefined && (
-          <>
-            <Text of={question.requestedBy} /> on{' '}
-          </>
-        )}
-        <span class="name">{nameOf(asker)}</span> requests{' '}
+        <Requester label={question.requestedBy} host={nameOf(asker)} /> requests{' '}
         {message === null ? (
           <>
             {purpose} for key <span class="name">{key}</span>
@@ -193,6 +191,19 @@ function Row({
     </li>
   );
 }
+
+/** Emphasizes the person or program. Without a label, the host itself is the requester. */
+export const Requester = (props: {
+  readonly label: string | undefined;
+  readonly host: string;
+}): JSX.Element =>
+  props.label === undefined ? (
+    <Caller of={{ name: props.host }} />
+  ) : (
+    <>
+      <Caller of={callerName(props.label, 'reported')} /> on <Text of={props.host} />
+    </>
+  );
 
 export function Note({ text }: { readonly text: string | undefined }): JSX.Element | null {
   if (text === undefined) return null;

@@ -3,11 +3,21 @@
  * a key and a host. Reading the log needs the scope `operate`.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { actionMeaning, explainedDetails } from '../audit/labels.ts';
+import { loginNameOf } from '../access/types.ts';
+import {
+  actionMeaning,
+  callerBehind,
+  changedUsersText,
+  evidenceOf,
+  explainedDetails,
+} from '../audit/labels.ts';
+import { callerText } from '../base/caller-text.ts';
 import type { Connector, Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
+import { Caller } from './caller.tsx';
 import { HostLink, Loaded, missingScope, useCluster, useQuery } from './cluster.tsx';
 import { isLimited, type Overview, withNames } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
@@ -74,7 +84,11 @@ export function AuditView({ query }: Route): JSX.Element {
   return (
     <>
       <Title text="Audit log">
-        <p class="soft">Events on {nameOf(overview.self)}. Each host keeps its own log.</p>
+        <p class="soft">
+          This log covers only {nameOf(overview.self)}, because each host keeps its own. For the
+          signatures and decryptions of all hosts, run{' '}
+          <code class="selectable">bzzz audit --cluster</code>.
+        </p>
       </Title>
       {missingScope(page.error) === undefined && <Filters query={query} />}
       <Card title="Events">
@@ -156,7 +170,7 @@ export function RecentEvents(props: {
   readonly filter: { readonly key: string } | { readonly peer: string } | Record<string, never>;
   readonly signatures: Overview['signatures'];
 }): JSX.Element | null {
-  const { connector, overview } = useCluster();
+  const { connector, overview, nameOf } = useCluster();
   const url = href('audit', '', props.filter);
   const since = new Date(Date.parse(overview.at) - EXCERPT.days * DAY_MS).toISOString();
   const query = { ...props.filter, since, limit: String(EXCERPT.rows) };
@@ -179,6 +193,7 @@ export function RecentEvents(props: {
   }
   return (
     <Card title={props.title} action={<a href={url}>Show in audit log</a>}>
+      <p class="soft">Only the events that {nameOf(overview.self)} recorded.</p>
       <Loaded query={events}>
         {(rows) => <Events rows={rows} none={`No events in the last ${EXCERPT.days} days.`} />}
       </Loaded>
@@ -215,7 +230,9 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
   const { seq, time, action, key, peer, address, outcome, details = {} } = row;
   const actor = row.actor === 'self' ? overview.self : row.actor;
   const path = address && (pathOfAddress(address) ?? address);
-  const note = details.reason || details.message || details.what || details.name;
+  const behind = callerBehind(row);
+  const note =
+    changedUsersText(row) || details.reason || details.message || details.what || details.name;
   const all = explainedDetails({ entry: seq, ...details }, ', ').map(([name, value]) => [
     name,
     withNames(value, nameOf),
@@ -239,10 +256,14 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
           {meaning && <p class="soft sentence">{meaning}</p>}
         </td>
         <td class="actor">
-          {PEER_ID.test(actor) ? <HostLink peerId={actor} /> : <Text of={actor} />}
-          {details.login && (
+          {PEER_ID.test(actor) ? (
+            <HostLink peerId={actor} />
+          ) : (
+            <Text of={callerText(actor, evidenceOf(row))} />
+          )}
+          {behind && loginNameOf(actor) === undefined && (
             <p class="soft">
-              <Text of={`for ${details.login} (${details.attribution})`} />
+              for <Caller of={behind} />
             </p>
           )}
         </td>

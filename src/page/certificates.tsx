@@ -8,7 +8,7 @@ import { sizeText } from '../base/size-text.ts';
 import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Inventory } from './inventory.tsx';
-import { type Authority, ago, authorityLabel, byName } from './labels.ts';
+import { type Authority, authorityLabel, byName, revocationListText } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
 import { href, type Route } from './route.ts';
 import { Text } from './text.tsx';
@@ -66,7 +66,7 @@ function Status({ of: { ca, chain, list, usage } }: { readonly of: Authority }):
       of={{
         Type: KINDS[ca.kind],
         Expires: chain && <Time of={chain.until} />,
-        'Revocation list': list && `${list.entries} revoked, dated ${ago(list.from, at)}`,
+        'Revocation list': list && revocationListText(list, at),
         Inventory: `${counted(usage.rows, 'certificate')}, ${sizeText(usage.bytes)}, ${Math.floor(100 * usage.fraction)}% of quota`,
       }}
     />

@@ -3,8 +3,10 @@
  * renders only the first matches.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import type { Connector, Routes } from '../client/types.ts';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
@@ -27,8 +29,8 @@ const STATES: Readonly<Record<Entry['state'], Label>> = {
 };
 
 function requesterOf({ source, by }: Entry): string {
-  if (source === 'manual') return `Requested by ${by.replace(/^login /, '') || 'an operator'}`;
-  if (source === 'acme') return `Requested by ACME account ${by.slice(0, 8)}`;
+  if (source === 'manual') return `Requested by ${callerText(by, 'reported') || 'an operator'}`;
+  if (source === 'acme') return `Requested by ${callerText(`acme ${by.slice(0, 8)}`)}`;
   return source === 'import' ? 'Imported' : 'Requested for the listener';
 }
 

@@ -8,7 +8,7 @@ import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
-import { keyTypeText } from '../mpc/keys/key-labels.ts';
+import { CA_NAMES, keyTypeText } from '../mpc/keys/key-labels.ts';
 import {
   BACKUP_TEXTS,
   PROTECTION_TEXTS,
@@ -75,6 +75,12 @@ export function KeyView({ id, query }: Route): JSX.Element {
       <Title text={key.value?.name ?? id} parents={[{ text: 'Keys', href: href('keys') }]}>
         {row && <Badge {...availabilityLabel(row, new Set())} />}
         {key.value?.status === 'retired' && <Badge tone="bad" text="Retired" />}
+        {key.value?.ca && (
+          <p class="soft">
+            This key is an {CA_NAMES[key.value.ca.kind]}.{' '}
+            <a href={href('certificates', key.value.keyId)}>Show its certificates</a>
+          </p>
+        )}
       </Title>
       <Loaded query={key}>
         {(value) => (

@@ -2,8 +2,11 @@
  * Pure functions that turn the daemon's cluster overview into the labels of the web UI.
  * @module
  */
+
+import { callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
+import { CLOCK_SKEW_MS } from '../ca/types.ts';
 import { WARN_AT } from '../ca/warning-thresholds.ts';
 import type { Routes } from '../client/types.ts';
 import {
@@ -52,7 +55,7 @@ export const ownShareProblem = ({ own }: KeyRow): string =>
 export function signedInText(caller: string): string {
   if (caller === 'owner') return "Signed in as the daemon's owner";
   if (caller === 'group') return "Signed in as a member of the daemon's group";
-  return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${caller}`;
+  return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${callerText(caller)}`;
 }
 
 /** Whether a user sees only some keys and files. */
@@ -92,6 +95,15 @@ export function authorityLabel(authority: Authority, now: string): Label {
   ];
   const [, tone = 'good', text = 'Up to date'] = problems.find(([applies]) => applies) ?? [];
   return { tone, text };
+}
+
+/** A list is backdated for verifiers with slow clocks, so its own date overstates its age. */
+export function revocationListText(
+  { entries, from }: NonNullable<Authority['list']>,
+  now: string,
+): string {
+  const signedAt = new Date(Date.parse(from) + CLOCK_SKEW_MS).toISOString();
+  return `${entries} revoked, updated ${ago(signedAt, now)}`;
 }
 
 type Token = Routes['GET /v1/tokens']['result'][number];

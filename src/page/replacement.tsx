@@ -3,8 +3,10 @@
  * to a new host. Unlike a single key change, it can be approved with the scope `replace`.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { deciderText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Failure, type Query, useCluster } from './cluster.tsx';
@@ -88,7 +90,7 @@ export function ReplacementCard(props: {
           'Waiting for': joinNames(waitingFor),
           Decisions: latest.decisions.map(({ peerId, state, by, reason: why }) => (
             <div key={peerId}>
-              <Text of={`${state} by ${by} on ${nameOf(peerId)}${why && `: ${why}`}`} />
+              <Text of={`${state} by ${deciderText(by, nameOf(peerId))}${why && `: ${why}`}`} />
             </div>
           )),
         }}

@@ -2,8 +2,12 @@
  * Three sections of the web UI: warnings, recent signatures, and the health of this host.
  * @module
  */
+
 import type { JSX } from 'preact';
+import { loginCaller } from '../access/types.ts';
 import { componentName } from '../base/backend-names.ts';
+import { callerName } from '../base/caller-text.ts';
+import { Caller } from './caller.tsx';
 import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { ago, type NameLookup, type Overview, span, type Tone, withNames } from './labels.ts';
@@ -63,19 +67,17 @@ export function SignatureList({ signatures }: Pick<Overview, 'signatures'>): JSX
   return (
     <>
       <ul>
-        {shown.map(({ time, key, asker, user, purpose, what, outcome, reason }) => (
+        {shown.map(({ time, key, asker, user, attribution, purpose, what, outcome, reason }) => (
           <li key={time + key}>
             <div class="row">
               <span>
                 {user && (
                   <>
-                    <span class="name">
-                      <Text of={user} />
-                    </span>{' '}
-                    via{' '}
+                    <Caller of={callerName(loginCaller(user), attribution ?? 'reported')} /> via{' '}
                   </>
                 )}
-                <span class="name">{nameOf(asker)}</span> requested a signature with key{' '}
+                <span class={user ? '' : 'name'}>{nameOf(asker)}</span> requested a signature with
+                key{' '}
                 <span class="name">
                   <Text of={key} />
                 </span>

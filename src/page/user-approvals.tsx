@@ -3,17 +3,19 @@
  * `bzzz ui`, which decodes them and signs the approvals.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { callerText } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import type { LocalRequest, LocalRequests, LocalReview } from '../client/local-approvals.ts';
 import { decodeError } from '../client/responses.ts';
-import { Answer, Note, useStableRows } from './approvals.tsx';
+import { Answer, Note, Requester, useStableRows } from './approvals.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { ago, errorText, span } from './labels.ts';
-import { storedBearer } from './token.ts';
+import { isLocalLogin, storedBearer } from './token.ts';
 
 const POLL_MS = 2_000;
 
@@ -28,7 +30,8 @@ async function callLocal<T>(path: string, reason?: string): Promise<T> {
   return response.json();
 }
 
-function useRequests(): LocalRequests {
+/** Polls for the requests. There are none unless the page belongs to a login. */
+export function useUserRequests(): LocalRequests {
   const [state, setState] = useState<LocalRequests>({ requests: [], hosts: [], failures: [] });
   useEffect(() => {
     let isStopped = false;
@@ -39,7 +42,7 @@ function useRequests(): LocalRequests {
       );
       setTimeout(poll, POLL_MS);
     };
-    void poll();
+    if (isLocalLogin()) void poll();
     return () => {
       isStopped = true;
     };
@@ -47,8 +50,13 @@ function useRequests(): LocalRequests {
   return state;
 }
 
-export function UserApprovals({ announce }: { readonly announce: Announce }): JSX.Element {
-  const { requests, hosts, failures } = useRequests();
+export function UserApprovals({
+  of: { requests, hosts, failures },
+  announce,
+}: {
+  readonly of: LocalRequests;
+  readonly announce: Announce;
+}): JSX.Element {
   const rows = useStableRows(requests, announce);
   return (
     <>
@@ -100,7 +108,7 @@ function Row({
   return (
     <li>
       <p>
-        {requestedBy} on <span class="name">{escapeText(host)}</span> requests a{' '}
+        <Requester label={requestedBy} host={host} /> requests a{' '}
         {isDecryption ? 'decryption' : 'signature'} with key <span class="name">{key}</span>{' '}
         <small>
           {ago(since, now)}, expires in {span(now, until)}
@@ -120,7 +128,7 @@ function Row({
       <p class="soft">This request needs {counted(needs, 'more approval')}. One denial ends it.</p>
       {review?.needsFile && <Command text={`bzzz session approve ${sessionId} --file FILE`} />}
       <Answer
-        from={requestedBy}
+        from={callerText(requestedBy)}
         keyName={key}
         mayApprove={review?.needsFile === false}
         isOver={isOver}

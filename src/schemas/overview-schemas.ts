@@ -41,6 +41,7 @@ const keyRow = z.strictObject({
   suite: z.string().optional(),
   policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
   guard: z.strictObject({ approvals: count }).optional(),
+  ca: z.enum(['x509', 'ssh']).optional().meta({ description: 'Set for a managed CA' }),
   formats: z.array(z.string()).optional().meta({
     description: "Message formats that the key's rules allow. Absent if the key has no rules.",
   }),
@@ -92,6 +93,9 @@ const signatureRow = z.strictObject({
   key: z.string(),
   asker: z.string(),
   user: z.string().optional().meta({ description: 'User who made the request' }),
+  attribution: z.enum(['verified', 'reported']).optional().meta({
+    description: "`verified` if this host checked that user's signature",
+  }),
   purpose: z.string(),
   what: z
     .string()
@@ -131,11 +135,17 @@ export const overview = z.strictObject({
     rows: z.array(keyRow),
   }),
   questions: z.array(pendingApproval),
+  userRequests: count
+    .optional()
+    .meta({ description: 'Number of requests on this host that wait for approval by users' }),
   hosts: z.array(host),
   /** Former members, which keys and signatures may still mention. */
   removedHosts: z.array(z.strictObject({ peerId, name: z.string() })).optional(),
   leader: z.strictObject({ peerId, term: count, since: time }).nullable(),
   warnings: z.array(warning),
+  steps: z.array(warning).optional().meta({
+    description: 'The warnings that are remaining steps of a restore or a host replacement',
+  }),
   memberChanges: z
     .array(warning)
     .optional()

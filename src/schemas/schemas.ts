@@ -37,6 +37,15 @@ export const address = text(LIMITS.addressBytes);
 
 const backend = z.enum(BACKENDS);
 
+const pendingCounts = z.strictObject({
+  users: count.meta({ description: 'Signatures and decryptions that wait for users' }),
+  operator: count.meta({ description: "Those that wait for this host's operator" }),
+  keys: count.meta({ description: "Key changes that wait for this host's operator" }),
+  replacements: count.meta({ description: "Host replacements that wait for this host's operator" }),
+  members: count.meta({ description: 'Membership changes that wait for the owner of any host' }),
+});
+export type PendingCounts = ViewOf<typeof pendingCounts>;
+
 const backupStatus = z.strictObject({
   /** When this host's last confirmed backup was made; null if there is none. */
   createdAt: time.nullable(),
@@ -94,6 +103,7 @@ export const status = z.strictObject({
     unchecked: count.meta({ description: 'Items whose replicas this host has not checked yet' }),
   }),
   backup: backupStatus,
+  pendingApprovals: pendingCounts.optional().meta({ description: 'Absent if nothing waits' }),
   restBlockedBy: z.array(peerId).meta({
     description:
       'Connected hosts, including this one, that keep an idle leader from slowing its heartbeats',

@@ -2,6 +2,7 @@
  * Formats the report of what depends on a key as rows, for the command line and the web UI. Pure.
  * @module
  */
+import { callerText } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
 import { escapeText } from '../base/escape.ts';
@@ -45,7 +46,8 @@ export function usageDetails(
   const last = usage.requesters[0]?.lastAt;
   const never = usage.searched.length === 0 ? 'unknown' : `no ${noun} in the searched audit logs`;
   const requesters = usage.requesters.map(({ peerId, count, lastAt, clients }) => {
-    const who = clients.length === 0 ? '' : ` (${clients.join(', ')})`;
+    const who =
+      clients.length === 0 ? '' : ` (${clients.map((one) => callerText(one)).join(', ')})`;
     return `${nameOf(peerId)}${who}: ${counted(count, noun)}, last ${ago(lastAt)}`;
   });
   const credentials = usage.credentials.map(

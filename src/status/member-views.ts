@@ -8,7 +8,7 @@ import type { PeerId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { decodeLeaderCertificate } from '../election/record/certificate.ts';
-import { replaceCommandWithIds } from '../mpc/replacement/underway.ts';
+import { memberChangesOf, replaceCommandWithIds } from '../mpc/replacement/underway.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
@@ -101,12 +101,14 @@ export function pendingChangesOf({
   roster,
 }: Node): readonly PendingChangeView[] {
   const nameOf = (peer: string): string => network.names.reference(peer as PeerId);
-  // One approval of a replacement covers both the admission and the removal.
   const replacementOf = (change: Change): string | undefined => {
-    const side = change.kind === 'admit' ? 'new' : change.kind === 'remove' ? 'old' : undefined;
     const found = party.replacements
       .upcoming()
-      .find(({ hosts }) => side && hosts.some((pair) => pair[side] === peerOf(change)));
+      .find((one) =>
+        memberChangesOf(one).some(
+          (its) => its.change === change.kind && its.peerId === peerOf(change),
+        ),
+      );
     return found && replaceCommandWithIds(found, nameOf);
   };
   return endorsements.pending().flatMap((pending) => {

@@ -19,6 +19,7 @@ import { ACCESS_PROBLEMS } from './access-facts.ts';
 import { dueUsers, EXPIRY_STATES, staleKeys } from './access-risks.ts';
 import { caProblemsOf } from './ca-facts.ts';
 import { keysAtRisk } from './key-risks.ts';
+import { countPending, pendingApprovalsOf } from './pending-approvals.ts';
 import { accessOf, keysOf, riskFacts } from './risk-facts.ts';
 import { differingSettings } from './settings-drift.ts';
 
@@ -364,8 +365,14 @@ export const METRICS: readonly MetricDefinition[] = [
   ),
   gauge(
     'approvals_waiting',
-    'Number of pending approvals on this host',
+    "Number of pending approvals that wait for this host's operator",
     ({ party }) => party.pendingApprovals,
+  ),
+  gauge(
+    'approvals_pending',
+    'Number of all pending approvals on this host, including those by users and of membership changes',
+    (node) => new Map(Object.entries(countPending(pendingApprovalsOf(node)))),
+    'kind',
   ),
   gauge('last_backup_timestamp_seconds', 'Unix time of the last backup', ({ backups }) =>
     seconds(backups.last?.createdAtMs),

@@ -4,6 +4,7 @@
  * holders of every key.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
@@ -15,8 +16,9 @@ import { shortNameOf } from '../roster/reference.ts';
 import { policyProgramWarnings } from '../system/policy-program-check.ts';
 import { accessNotes } from './access-risks.ts';
 import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
+import { pendingApprovalsOf } from './pending-approvals.ts';
 import { restBlockers } from './rest-blockers.ts';
-import { type RiskFacts, riskFacts } from './risk-facts.ts';
+import type { RiskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
 import { progressOf } from './step-facts.ts';
 import { tokenNotes } from './token-warnings.ts';
@@ -43,9 +45,8 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     node.gaps(),
     node.party.checkHolders(CHECK_MS),
   ]);
-  const facts = roster.status === 'member' ? riskFacts(node) : undefined;
   const progress = progressOf(node);
-  const { steps, absent } = progress;
+  const { steps, absent, facts } = progress;
   // Scripts may wait for these findings, and they agree with the steps.
   const risks = progress.risks.filter((id) => !KEPT_FINDINGS.includes(id));
   return {
@@ -76,7 +77,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     accessNotes: facts ? accessNotes(facts) : [],
     checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
     warnings: [
-      ...otherWarnings(node, node.liveSettings.current, progress),
+      ...otherWarnings(node, node.liveSettings.current, progress, pendingApprovalsOf(node)),
       ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),
     ],
   };

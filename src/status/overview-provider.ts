@@ -3,8 +3,10 @@
  * overview for `bzzz top` and the web UI.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { stepWarnings } from '../base/step-text.ts';
 import type { Config } from '../config/config.ts';
 import { olderThan } from '../mpc/keys/key-age.ts';
 import { isReady } from '../net/peer-status.ts';
@@ -16,6 +18,7 @@ import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { limitedOverview, type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentAuditEvents } from './overview/recent-events.ts';
+import { pendingApprovalsOf } from './pending-approvals.ts';
 import { progressOf } from './step-facts.ts';
 import { memberChangeWarnings, warningsOf } from './warnings.ts';
 
@@ -34,10 +37,14 @@ export function overviewProvider(
   return async (find, maySeeKey) => {
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
-    const sessions = party.sessions.waiting();
+    const pending = pendingApprovalsOf(node);
     const progress = progressOf(node);
     // Omit the warning about pending approvals, because the overview lists them separately.
-    const warnings = warningsOf(node, config(), progress, 0);
+    const warnings = warningsOf(node, config(), progress, {
+      ...pending,
+      sessions: [],
+      replacements: [],
+    });
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
       .map(({ peerId }) => peerId);
@@ -58,9 +65,11 @@ export function overviewProvider(
       silentMs: (peerId) =>
         silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),
       keys: party.keySummaries(),
-      sessions,
+      sessions: pending.sessions,
+      userRequests: pending.userRequests,
+      steps: stepWarnings(progress.steps),
       warnings,
-      memberChanges: memberChangeWarnings(node, progress),
+      memberChanges: memberChangeWarnings(pending, progress),
       auditEvents: await events.newest(),
       health: healthOf(node),
       metrics: backends.metrics(),

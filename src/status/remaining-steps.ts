@@ -13,6 +13,7 @@ import type { Step } from '../base/step-text.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
 import {
   isUnderway,
+  memberChangesOf,
   preparationCommand,
   replaceCommand,
   replaceCommandWithIds,
@@ -111,10 +112,8 @@ export function remainingSteps(facts: StepFacts): RemainingSteps {
     absent: [...lost, ...confirmed.map(({ old }) => old), ...(roster?.waitingFor ?? [])],
     arriving: [...confirmed.map((pair) => pair.new), ...newcomers],
     covered: [
-      ...replaced.map((peerId) => ({ change: 'remove', peerId }) as const),
-      ...[...replacements.flatMap((view) => view.hosts.map((pair) => pair.new)), ...newcomers].map(
-        (peerId) => ({ change: 'admit', peerId }) as const,
-      ),
+      ...replacements.flatMap(memberChangesOf),
+      ...newcomers.map((peerId) => ({ change: 'admit', peerId }) as const),
     ],
     risks: [
       ...(changesHolders ? BACKUP_RISKS : []),

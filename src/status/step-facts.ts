@@ -21,7 +21,10 @@ import { pendingRosterRestore } from './restore-progress.ts';
 import { type RiskFacts, riskFacts, SETTLE_MS, sinceAdmissionMs } from './risk-facts.ts';
 import type { Explained } from './risks.ts';
 
-export interface Progress extends RemainingSteps, Explained {}
+export interface Progress extends RemainingSteps, Explained {
+  /** The facts behind the steps, which the warnings reuse. Absent unless this host is a member. */
+  readonly facts?: RiskFacts;
+}
 
 const NONE: Progress = {
   steps: [],
@@ -35,8 +38,10 @@ const NONE: Progress = {
 /** @param lost hosts that the caller declares lost, in addition to those that a recovery left out. */
 export function progressOf(node: Node, lost: readonly PeerId[] = []): Progress {
   if (node.roster.status !== 'member') return NONE;
+  const facts = riskFacts(node);
   return {
-    ...remainingSteps(stepFacts(node, riskFacts(node), lost)),
+    ...remainingSteps(stepFacts(node, facts, lost)),
+    facts,
     isRestoring: (keyId) => node.party.restoration.includes(keyId as KeyId),
   };
 }

@@ -57,7 +57,7 @@ it("lists another holder's unsigned rows as possibly issued, in pages", async ()
   const attribution = { source: 'manual', via: world.mallory.peerId, by: 'login eve' } as const;
   for (const name of ['a.lab', 'b.lab']) await inventory.reserve(testCa().leaf(name), attribution);
   const { stdout } = await cli('cert ls --user eve');
-  expect(stdout).toMatch(/^kept .* possibly-issued +login eve +a\.lab$/m);
+  expect(stdout).toMatch(/^kept .* possibly-issued +eve \(reported\) +a\.lab$/m);
 
   const page = (after: string | null) =>
     world.target.call<CertificatePage>('GET', `/v1/ca/kept/certificates?limit=1&after=${after}`);
@@ -105,7 +105,7 @@ it('confines a root to its names, also after a change of the rules', async () =>
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
   expect(changed.stderr).toContain("allow *.example, but the root's name constraints do not");
   const { tags } = world.target.node.network;
-  const supports = vi.spyOn(tags, 'supports').mockReturnValue(false);
+  const supports = vi.spyOn(tags, 'support').mockReturnValue('unknown');
   const mixed = await cli('cert init mixed --names *.lab --name-constraints --out -');
   supports.mockRestore();
   expect(mixed.stderr).toContain('require bzzz 0.5 or later on every member');

@@ -3,6 +3,8 @@ import { expect, it } from 'vitest';
 import { toAuditEvent } from '../../src/audit/event-mapping.ts';
 import { matches } from '../../src/audit/filter.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
+import { cellsOf } from '../../src/cli/commands/audit.ts';
+import type { Context } from '../../src/cli/terminal/context.ts';
 import { clientClaim } from '../../src/mpc/sessions/origin.ts';
 import type { SignedProposal } from '../../src/mpc/types.ts';
 import { ada, ben } from '../roster/support.ts';
@@ -47,6 +49,9 @@ it.each([
   [{ actor: ben.peerId, details: { claimedClient: 'login ada' } }, false],
   [{ actor: 'owner', details: { user: 'ada' } }, false],
   [{ actor: 'token ada' }, false],
+  [{ actor: 'self', action: 'user.added', details: { name: 'bob', signedBy: ['ada'] } }, true],
+  [{ actor: 'self', action: 'access.changed', details: { signedBy: ['max', 'ada'] } }, true],
+  [{ actor: 'self', action: 'user.added', details: { name: 'ada', signedBy: ['adam'] } }, false],
 ])('whether %j is by the user ada: %s', (row, expected) => {
   for (const filter of [{ user: 'ada' }, { actor: ada.peerId, orUser: 'ada' }])
     expect(matches(row as unknown as AuditRow, filter)).toBe(expected);
@@ -60,3 +65,30 @@ it.each(['session.completed', 'session.refused', 'audit.result', 'key.decrypted'
     expect(toAuditEvent(kind, { sessionId: 'ab', ...user }, lookup)?.details).toMatchObject(user);
   },
 );
+
+it.each([
+  ['self', 'user.added', { name: 'bob', signedBy: ['ada'] }, 'self (ada, verified)', 'bob'],
+  ['self', 'user.added', { name: 'ada', signedBy: [] }, 'self', 'ada'],
+  [
+    'self',
+    'access.changed',
+    { signedBy: ['ada', 'max'], added: [], removed: ['bob'] },
+    'self (ada and max, verified)',
+    'removed bob',
+  ],
+  ['attic', 'key.signed', { login: 'ada', attribution: 'verified' }, 'attic (ada, verified)', ''],
+  ['attic', 'key.signed', { login: 'ada', attribution: 'reported' }, 'attic (ada, reported)', ''],
+  ['attic', 'key.signed', { claimedClient: 'login ada' }, 'attic (ada, claimed)', ''],
+  ['attic', 'key.signed', { claimedClient: 'user ada' }, 'attic (Unix user ada)', ''],
+  ['attic', 'session.approved', { sessionId: 'ab', by: 'token ada' }, 'attic (token ada)', ''],
+  ['owner', 'key.sign', { user: 'ada' }, 'owner (Unix user ada)', ''],
+  ['login ada', 'key.sign', {}, 'ada (reported)', ''],
+])('the table names the caller of %s %s %j', (actor, action, details, caller, subject) => {
+  const cells = (quiet: boolean) => {
+    const row = { actor, action, details } as unknown as AuditRow;
+    const [line = []] = cellsOf({ quiet } as Context, [row], String);
+    return [line[2], line[5]];
+  };
+  expect(cells(false)).toEqual([caller, subject]);
+  expect(cells(true)).toEqual([actor, '']);
+});

@@ -632,7 +632,12 @@ describe('human-readable output', () => {
         ]) {
           const { stdout } = await run(args);
           const table = stdout.slice(stdout.lastIndexOf('\n\n') + 1);
-          for (const line of table.split('\n')) expect(line.length, line).toBeLessThanOrEqual(100);
+          // The rules of keys are never shortened.
+          for (const line of table.split('\n'))
+            expect(
+              line.replace(/ +(?:RULES|signs any message)$/, '').length,
+              line,
+            ).toBeLessThanOrEqual(100);
         }
       },
     );

@@ -1,6 +1,11 @@
-/** The text output for keys that cannot sign. */
+/** The text output of `key show` and `key ls`. */
 import { expect, it } from 'vitest';
-import { keyText, type Names, statusText } from '../../src/cli/commands/texts/keys-text.ts';
+import {
+  keysText,
+  keyText,
+  type Names,
+  statusText,
+} from '../../src/cli/commands/texts/keys-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { KEY, PEER_A, PEER_B } from '../api/fake-node.ts';
@@ -30,4 +35,16 @@ it('a key that only this host has retired is stopped, and can be started again',
   const ending: KeyView = { ...KEY, status: 'retired', waitingFor: [PEER_B] };
   expect(keyText(context, ending, ALL)).toMatch(/^status +stopped\n.*`bzzz key start release`/m);
   expect(keyText(context, { ...KEY, status: 'retired' }, ALL)).toMatch(/^status +retired$/m);
+});
+
+it('the list shows rules, guards and CAs after the columns that scripts read', () => {
+  const ca: KeyView = { ...KEY, ca: { kind: 'ssh' }, allow: ['ssh-cert:principal=deploy'] };
+  const guarded: KeyView = { ...KEY, allow: ['jws:aud=wiki'], guard: { approvals: 2 } };
+  const lines = keysText([ca, guarded], ALL, false).trimEnd().split('\n');
+  expect(lines.map((line) => line.split(/ {2,}/).slice(4))).toEqual([
+    ['PUBLIC KEY', 'RULES'],
+    ['cdcdcdcd..', 'is an SSH CA'],
+    ['cdcdcdcd..', 'signs only JSON web tokens, only for users (guarded), with 2 approvals'],
+  ]);
+  expect(keysText([{ ...KEY, name: 'ca' }], ALL, false)).toContain(` ${KEY.publicKey}  signs`);
 });

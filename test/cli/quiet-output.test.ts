@@ -66,7 +66,7 @@ it('`audit --follow` adds neither the Unix user nor the name of a token', async 
   const { audit } = h.node;
   onTestFinished(() => void h.node.set('audit', audit));
   h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
-  expect(await output('audit')).toMatch(/ owner \(ada\) +token\.create +ok +deploy\n/);
+  expect(await output('audit')).toMatch(/ owner \(Unix user ada\) +token\.create +ok +deploy\n/);
   await expect
     .poll(follow('audit --follow --quiet'), WAIT)
     .toMatch(/ owner +token\.create +ok *\n/);

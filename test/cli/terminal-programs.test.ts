@@ -1,13 +1,16 @@
-/** `top` and `edit` on a pseudo-terminal, and the layout of `top`. */
+/** `top` and `edit` on a pseudo-terminal, and the layout of `top` and `status`. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { overviewScreen } from '../../src/cli/commands/texts/overview-text.ts';
+import { stepWarnings } from '../../src/base/step-text.ts';
+import { statusText } from '../../src/cli/commands/node.ts';
+import { overviewScreen, overviewText } from '../../src/cli/commands/texts/overview-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
 import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
-import { PEER_A } from '../api/fake-node.ts';
+import type { StatusResponse } from '../../src/schemas/schemas.ts';
+import { PEER_A, SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { PAGE } from '../ucxl/versions/support.ts';
 import { serveVersions } from './versioned-node.ts';
@@ -120,7 +123,7 @@ describe('the layout of top', () => {
     expect(screen(overviewWith(0), 80, 24).join('\n')).toMatch(/key-0.*more lines.*HOST.*host-2/s);
   });
 
-  it('says that a decryption key can decrypt, and shows its rules if they fit', () => {
+  it('says that a decryption key can decrypt, and keeps its rules on a wide row', () => {
     const plain = overviewWith(0, 1);
     const rows = plain.keys.rows.map((row) => ({
       ...row,
@@ -131,13 +134,69 @@ describe('the layout of top', () => {
     const keyLine = (columns: number) =>
       screen(overview, columns, 40).find((line) => line.startsWith('key-0'));
     expect(keyLine(400)).toMatch(/ can decrypt, 1 spare holder .* decrypts any ciphertext$/);
-    expect(keyLine(80)).not.toContain('ciphertext');
+    expect(keyLine(80)).toMatch(/^(?=.{80}$).* decrypts/);
+    expect(overviewText(overview, new Map(), 80, 80)).toMatch(/RULES\n.*any ciphertext\n/);
+  });
+
+  it("shows users their own pending approvals, and only counts the operator's", () => {
+    const sessionId = 'c'.repeat(40);
+    const approval = {
+      ...({ state: 'waiting', key: 'two', purpose: '', requester: PEER_A } as const),
+      ...{ requestedBy: 'login bob', messageHash: 'ab', messageSize: 5 },
+    };
+    const userApprovals = { sessions: [{ ...SESSION, sessionId, approval }], skipped: ['shed'] };
+    const text = overviewText({ ...overviewWith(2), userApprovals }, new Map(), 100, 100);
+    expect(text.match(/^\? .*/gm)).toEqual([
+      expect.stringMatching(`two, requested by bob \\(reported\\) on .*approve ${sessionId}$`),
+    ]);
+    expect(text).toMatch(/2 requests are waiting for the operator.*\n.*approvals of shed\n/);
+  });
+
+  it('tells an operator how many requests wait for users', () => {
+    expect(overviewText({ ...empty, userRequests: 1 }, new Map(), 100, 100)).toContain(
+      '1 request is waiting for approval by users',
+    );
+  });
+
+  it('marks whether the user of a signature is verified', () => {
+    const row = { time: empty.at, key: 'k', asker: PEER_A, purpose: '', what: null, reason: null };
+    const signatures = ([{ attribution: 'verified' }, {}] as const).map(
+      (one) => ({ ...row, ...one, outcome: 'ok', user: 'ada' }) as const,
+    );
+    expect(overviewText({ ...empty, signatures }, new Map(), 100, 100)).toMatch(
+      /by ada \(verified\) via .*\n.*by ada \(reported\) via/,
+    );
   });
 
   it('cuts and folds between characters, of which wide ones take two columns', () => {
     expect(clip('a界🙂🙂b', 6)).toBe('a界..');
     expect(clip('a界🙂b', 6)).toBe('a界🙂b');
     expect(fold('🙂'.repeat(8), 9, '+ ')).toEqual(['🙂🙂🙂🙂', '+ 🙂🙂🙂', '+ 🙂']);
+  });
+});
+
+describe('the text of status', () => {
+  const textWith = async (more: Partial<StatusResponse>): Promise<string> =>
+    statusText({ ...(await h.node.status()), ...more } as StatusResponse, []);
+  const backup = { createdAt: null, missing: [], outdated: [], snapshotAt: '2026-03-01' };
+
+  it('reports no backup only if snapshots do not cover the shares either', async () => {
+    expect(await textWith({ backup })).toMatch(/^backup +covered by snapshots$/m);
+    expect(await textWith({ backup: { ...backup, missing: ['ca'] } })).toMatch(/^backup +none$/m);
+    expect(await textWith({ backup, components: [] })).not.toContain('backup');
+  });
+
+  it('counts the pending approvals of each kind', async () => {
+    const pendingApprovals = { users: 2, operator: 0, keys: 0, replacements: 0, members: 1 };
+    expect(await textWith({ pendingApprovals })).toMatch(
+      /^to approve +2 requests for users, 1 membership change$/m,
+    );
+  });
+
+  it('prints a remaining step once, although the warnings repeat it', async () => {
+    const steps = [{ hosts: ['attic'], text: 'unlock it', command: null }];
+    const text = await textWith({ steps, warnings: [...stepWarnings(steps), 'sad'] });
+    expect(text.match(/unlock it|sad/g)).toEqual(['sad', 'unlock it']);
   });
 });
 

@@ -169,7 +169,9 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
     for (const name of names) await page.getByRole('link', { name, exact: true }).first().click();
   };
   const admin = await openUi(browser, 'admin');
-  await admin.getByText(/ada via \S+ requested a signature with key guarded/).waitFor();
+  await admin
+    .getByText(/ada \(verified\) via \S+ requested a signature with key guarded/)
+    .waitFor();
   await follow(admin, 'Users');
   await admin.getByText(/^Expired /).waitFor();
   await inspectView('users', admin);

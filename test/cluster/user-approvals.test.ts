@@ -199,8 +199,17 @@ it('follows the guide, with SSH keys and a prompt', async () => {
   const id = await signing.prints(ID);
   const listed = await sh('alice', steps('approvals:approve', { ID: id }), saved);
   expect(listed).toContain(
-    `pending approval: bzzz session approve ${id}\n  key release, requested by login ci on n`,
+    `pending approval: bzzz session approve ${id}\n  key release, requested by ci (reported) on n`,
   );
+  expect(await sh('alice', 'bzzz top --once', saved)).toMatch(
+    new RegExp(
+      `requested by ci \\(reported\\) on n.*: bzzz session approve ${id}\n.*build 42`,
+      's',
+    ),
+  );
+  expect(await sh('admin', 'bzzz top --once')).not.toContain(id);
+  const metrics = cluster.nodes.map((node) => node.control(30_000).text('GET', '/metrics'));
+  expect((await Promise.all(metrics)).join('')).toContain('approvals_pending{kind="users"} 1');
   expect(listed).toMatch(/"build 42".*tool-1\.2\.tar\.gz/s);
   await signing.prints(/checked the build log\nwaiting for approval from bob;/);
   await sh('bob', `bzzz session show ${id} --out copy; cmp copy SHA256SUMS`, saved);
@@ -212,7 +221,7 @@ it('follows the guide, with SSH keys and a prompt', async () => {
   expect(prompt).toMatch(/tool-1\.2\.tar\.gz.*Sign this with key release\?/s);
   expect(await signing.ended).toEqual({
     code: 0,
-    text: expect.stringContaining('approved by login bob on n'),
+    text: expect.stringContaining('approved by bob on n'),
   });
   expect(await sh('admin', steps('approvals:audit'))).toMatch(/alice.*bob/);
 });

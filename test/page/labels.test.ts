@@ -11,6 +11,7 @@ import {
   keySummary,
   missingHostsText,
   neededText,
+  revocationListText,
   signedInText,
   summary,
   tokenLabel,
@@ -125,10 +126,15 @@ describe('the labels of the web UI', () => {
     ]);
   });
 
+  it('give the age of a revocation list without its backdating', () => {
+    const list = { number: '1', entries: 3, from: '2026-03-01T11:48:00Z', until: '2026-03-08' };
+    expect(revocationListText(list, '2026-03-01T12:00:00Z')).toBe('3 revoked, updated 2m ago');
+  });
+
   it('name the caller, and the state of a token', () => {
     expect(['token ci', 'user ada'].map(signedInText)).toEqual([
       'Signed in with token ci',
-      'Signed in as user ada',
+      'Signed in as Unix user ada',
     ]);
     const statuses = ['active', 'rotated', 'expired'] as const;
     const expiresAt = '2026-03-01T00:01:00Z';

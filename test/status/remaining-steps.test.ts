@@ -1,7 +1,7 @@
 /** The steps that `bzzz status` lists during a restore or a host replacement. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { isStepWarning, stepWarnings } from '../../src/base/step-text.ts';
+import { stepWarnings } from '../../src/base/step-text.ts';
 import type { ReplacementKeyView, ReplacementView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
@@ -147,14 +147,13 @@ describe('a replacement', () => {
   });
 });
 
-it('prints only valid commands, and repeats them in warnings that clients recognize', async () => {
+it('prints only valid commands, and repeats them in warnings', async () => {
   const steps = [RESTORING, REJOINING, ORDINARY].flatMap((facts) => remainingSteps(facts).steps);
   for (const command of steps.flatMap((step) => step.command ?? [])) {
     const words = command.replace(/^(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
     expect(await usageError(words), command).toBeUndefined();
   }
   const warnings = stepWarnings(steps);
-  expect(warnings.every(isStepWarning)).toBe(true);
   expect(warnings[5]).toMatch(/^step 6 of \d+, on attic: .*2 tokens.*: run `sudo bzzz resume`$/);
 });
 

@@ -109,13 +109,11 @@ export function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' |
  * @throws NOT_SUPPORTED.
  */
 export function checkConstraintSupport(
-  { roster, network }: Node,
+  { roster, endorsements }: Node,
   { ca }: Pick<r.CreateKeyRequest, 'ca'>,
 ): void {
   if (ca?.kind !== 'x509' || !ca.nameConstraints || roster.view.hardenedAt !== undefined) return;
-  const outdated = [...roster.view.members.keys()].filter(
-    (peer) => !network.tags.supports(peer, 'harden/1'),
-  );
+  const outdated = endorsements.unreadyToHarden();
   if (outdated.length === 0) return;
   throw new BzzzError(
     'NOT_SUPPORTED',

@@ -26,6 +26,7 @@ import { diagnosisOf } from '../../status/doctor-response.ts';
 import { healthOf } from '../../status/health.ts';
 import { peersOf } from '../../status/member-views.ts';
 import { nodeFacts } from '../../status/node-facts.ts';
+import { countPending, pendingApprovalsOf } from '../../status/pending-approvals.ts';
 import { restBlockers } from '../../status/rest-blockers.ts';
 import { clusterSettings } from '../../status/settings-drift.ts';
 import { progressOf } from '../../status/step-facts.ts';
@@ -78,6 +79,8 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
   const { view, self } = roster;
   const leader = leadership.isEnabled ? leadership.election.leader() : undefined;
   const progress = progressOf(node, lost === undefined ? [] : resolveLost(node, lost));
+  const pending = pendingApprovalsOf(node);
+  const counts = countPending(pending);
   return {
     version: deps.version,
     versions: countVersions(node),
@@ -99,11 +102,12 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
     recordStoreUsed: Math.floor(1_000 * node.records.space.fullness.part) / 1_000,
     storage: storageStatus(node),
     backup: backupStatus(node),
+    ...(Object.values(counts).some((n) => n > 0) && { pendingApprovals: counts }),
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
     ...(progress.steps.length > 0 && { steps: progress.steps }),
     warnings: [
-      ...warningsOf(node, config, progress),
+      ...warningsOf(node, config, progress, pending),
       ...programWarnings,
       ...emptyGuardWarnings(context.settings.effective),
       ...logWarnings(logLosses),
@@ -197,7 +201,7 @@ const getStatus = operation({
     if (limitedReader(grant) === undefined) return status;
     // Every client needs the host's identity and state. These fields name keys, tokens and files.
     const backup = { createdAt: null, missing: [], outdated: [] };
-    const { steps: _, ...visible } = status;
+    const { steps: _, pendingApprovals: _hidden, ...visible } = status;
     return { ...visible, backup, components: [], warnings: [] };
   },
 });

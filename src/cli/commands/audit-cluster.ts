@@ -3,10 +3,11 @@
  * prints one row for each signature or decryption.
  * @module
  */
+
 import { z } from 'zod';
-import { loginNameOf } from '../../access/types.ts';
 import { type ClusterOperation, MERGED_OUTCOMES } from '../../audit/cluster/merge.ts';
 import { type ClusterQuery, type HostLog, searchCluster } from '../../audit/cluster/search.ts';
+import { callerText } from '../../base/caller-text.ts';
 import { field } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
@@ -197,14 +198,11 @@ export function operationsText(
   isFull: boolean,
 ): string {
   const names = (hosts: readonly string[]): string => hosts.map(nameOf).join(', ');
-  const short = (caller: string): string => loginNameOf(caller) ?? caller;
   const rows = operations.map((one) => {
     const { disputed, outcome, approvedBy, results, entries } = one;
     const who = one.callers.map(({ caller, attribution, hosts }) => {
-      if (disputed) return `${short(caller)} (${attribution} by ${names(hosts)})`;
-      return loginNameOf(caller) === undefined
-        ? short(caller)
-        : `${short(caller)} (${attribution})`;
+      if (disputed) return `${callerText(caller)} (${attribution} by ${names(hosts)})`;
+      return callerText(caller, attribution);
     });
     const hosts = one.hosts.map(
       (its) => nameOf(its.host) + (its.outcome === outcome ? '' : ` (${its.outcome})`),
@@ -212,7 +210,7 @@ export function operationsText(
     const hash = entries.find((entry) => entry.hash !== undefined)?.hash;
     const code = outcome === 'ok' ? undefined : entries.findLast((entry) => entry.code)?.code;
     const approvers = approvedBy.map(
-      (name) => short(name) + (one.disputedApprovers.includes(name) ? ' (DISPUTED)' : ''),
+      (name) => callerText(name) + (one.disputedApprovers.includes(name) ? ' (DISPUTED)' : ''),
     );
     const what = [
       one.what,

@@ -3,7 +3,7 @@
  * that a filter matches nothing and may be misspelled.
  * @module
  */
-import { loginOf } from '../../audit/labels.ts';
+import { usersOf } from '../../audit/labels.ts';
 import type { AuditPage } from '../../audit/schemas.ts';
 import { quoted } from '../../base/escape.ts';
 import { nearest } from '../../config/nearest.ts';
@@ -86,7 +86,7 @@ function unmatchedFilters(
   const actions = [...new Set(rows.map((row) => row.action))];
   const keys = [...new Set(rows.flatMap((row) => row.key ?? []))];
   const names = members.flatMap(({ name }) => name ?? []);
-  const users = [...new Set(rows.flatMap((row) => loginOf(row) ?? []))];
+  const users = [...new Set(rows.flatMap(usersOf))];
   const isActor = (who: string): boolean =>
     matchesMember(members, who) ||
     users.includes(who) ||

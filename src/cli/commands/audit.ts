@@ -3,10 +3,19 @@
  * archive` and `audit score`.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import { actionMeaning, explainedDetails } from '../../audit/labels.ts';
+import { loginNameOf } from '../../access/types.ts';
+import {
+  actionMeaning,
+  callerBehind,
+  changedUsersText,
+  evidenceOf,
+  explainedDetails,
+} from '../../audit/labels.ts';
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
+import { callerText } from '../../base/caller-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Named } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -85,7 +94,7 @@ const widthOf = ({ full, tableWidth }: Context): number =>
   full ? Number.POSITIVE_INFINITY : tableWidth;
 
 /** With `--full`, the details are appended as `name=value` pairs, without a column heading. */
-const cellsOf = (
+export const cellsOf = (
   context: Context,
   rows: readonly AuditRow[],
   nameOf: NameLookup,
@@ -100,14 +109,14 @@ const cellsOf = (
     ...(context.full ? [detailsText(context, row)] : []),
   ]);
 
-/** Adds the approver, client or Unix user, as in `cellar (token alice)`. Scripts get the bare actor. */
-function actorText({ quiet }: Context, { actor, details }: AuditRow, nameOf: NameLookup): string {
-  if (details?.attribution !== undefined && !quiet)
-    return `${nameOf(actor)} (${details.login}, ${details.attribution})`;
-  // `by` has other meanings in other actions.
-  const client = actor === 'self' ? undefined : details?.claimedClient;
-  const person = client ?? (details?.sessionId === undefined ? details?.user : details.by);
-  return person === undefined || quiet ? nameOf(actor) : `${nameOf(actor)} (${person})`;
+/** Adds the caller behind the actor, as in `cellar (ada, verified)`. Scripts get the bare actor. */
+function actorText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): string {
+  if (quiet) return nameOf(row.actor);
+  const isUser = loginNameOf(row.actor) !== undefined;
+  if (isUser) return callerText(row.actor, evidenceOf(row));
+  const actor = nameOf(row.actor);
+  const { name, evidence } = callerBehind(row) ?? {};
+  return name === undefined ? actor : `${actor} (${name}${evidence ? `, ${evidence}` : ''})`;
 }
 
 /** Explains an obscure action, as in `token.make (create token)`. Scripts get the bare action. */
@@ -116,10 +125,12 @@ function actionText({ quiet }: Context, { action }: AuditRow): string {
   return meaning === undefined ? action : `${action} (${meaning})`;
 }
 
-/** Scripts get no token name, because earlier releases print none. */
+/** Scripts get no name of a token or user, because earlier releases print none. */
 function subjectText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): string {
   const { action, key, peer, address = '', details } = row;
   if (action.startsWith('token.') && !quiet) return String(details?.name ?? details?.id ?? '');
+  const users = quiet ? undefined : changedUsersText(row);
+  if (users !== undefined) return users;
   // Not for other actions, whose subject scripts may compare with the key's name.
   if (action === 'key.contributed' && !quiet) {
     const ids = ['serial', 'number', 'jti', 'nonce', 'part'].flatMap((name) =>

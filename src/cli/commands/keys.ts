@@ -24,14 +24,14 @@ import {
   THRESHOLD,
 } from '../terminal/key-options.ts';
 import { printNextStep } from '../terminal/next-step.ts';
-import { table, visible } from '../terminal/text.ts';
+import { visible } from '../terminal/text.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyExchange } from './key-exchange.ts';
 import { addKeyLifecycle } from './key-lifecycle.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { keyText, memberNames, redundancyText, statusText } from './texts/keys-text.ts';
+import { keysText, keyText, memberNames, redundancyText } from './texts/keys-text.ts';
 
 interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;
@@ -42,14 +42,15 @@ async function defaultSize(
   client: ControlClient,
   { parties, participants, composition }: ReturnType<typeof optionalKeyFields>,
 ) {
-  const { defaultHolders, majorityOf } = await import('../../client/checks/key-defaults.ts');
+  const { defaultHolders } = await import('../../client/checks/key-defaults.ts');
+  const { majority } = await import('../../roster/entry.ts');
   const given =
     parties ??
     participants?.length ??
     (composition && Object.values(composition).reduce((a, b) => a + b, 0));
-  if (given !== undefined) return { threshold: majorityOf(given) };
+  if (given !== undefined) return { threshold: majority(given) };
   const holders = await defaultHolders(client);
-  return { ...holders, threshold: majorityOf(holders.parties) };
+  return { ...holders, threshold: majority(holders.parties) };
 }
 
 /** No user has a permission for a new key, not even the administrator who created it. */
@@ -119,18 +120,7 @@ async function listKeys(context: Context): Promise<void> {
   const members = await memberNames(context, client);
   context.result(
     list,
-    (all) =>
-      table(
-        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY'],
-        all.map((k) => [
-          k.name,
-          k.suite,
-          `${k.threshold}/${k.parties.length}`,
-          statusText(k, members),
-          k.publicKey,
-        ]),
-        context.full ? 1_000 : undefined,
-      ),
+    (all) => keysText(all, members, context.full),
     (all) => all.map(({ keyId }) => keyId),
   );
   if (context.json || context.quiet) return;

@@ -8,9 +8,9 @@ import { backendAlias, componentName } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
-import { isStepWarning, type Step, stepText } from '../../base/step-text.ts';
+import { type Step, stepText, stepWarnings } from '../../base/step-text.ts';
 import type { Named } from '../../roster/reference.ts';
-import type { SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
+import type { PendingCounts, SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
@@ -39,7 +39,10 @@ function nameRow(
   return name === undefined ? [] : [['name', name]];
 }
 
-const statusText = (s: StatusResponse | SetupStatusResponse, members: readonly Named[]): string =>
+export const statusText = (
+  s: StatusResponse | SetupStatusResponse,
+  members: readonly Named[],
+): string =>
   s.peerId === null
     ? fields([
         ['cluster', 'none'],
@@ -63,8 +66,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['voters', s.voters],
     ['peers', s.peers],
     ['keys', s.keys],
-    // An older daemon that is still running after an upgrade does not report this.
-    ...(s.backup === undefined ? [] : [['backup', s.backup.createdAt ?? 'none'] as const]),
+    ...backupRow(s),
     ...(s.backup?.snapshotAt === undefined
       ? []
       : [['snapshot', s.backup.snapshotAt ?? 'none'] as const]),
@@ -76,12 +78,37 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['version', s.version],
     ...versionsRow(s.versions ?? {}),
     ...restRow(s.restBlockedBy ?? []),
-    ...mergeByRemedy(s.warnings.filter((text) => !isStepWarning(text))).map(
-      (text) => ['warning', text] as const,
-    ),
+    ...approvalsRow(s.pendingApprovals),
+    ...mergeByRemedy(withoutSteps(s)).map((text) => ['warning', text] as const),
   ]) +
   (s.components.length === 0 ? '' : `\n${healthText(s.components)}`) +
   stepsText(s.steps ?? []);
+
+function backupRow({ backup, components }: StatusResponse): readonly (readonly [string, string])[] {
+  // An older daemon reports no backup. A user without `read` gets neither it nor the components.
+  if (backup === undefined || (backup.createdAt === null && components.length === 0)) return [];
+  const isInSnapshot = Boolean(backup.snapshotAt) && backup.missing.length === 0;
+  return [['backup', backup.createdAt ?? (isInSnapshot ? 'covered by snapshots' : 'none')]];
+}
+
+function approvalsRow(counts: PendingCounts | undefined): readonly (readonly [string, string])[] {
+  if (counts === undefined) return [];
+  const kinds = [
+    [counts.users, 'request', ' for users'],
+    [counts.operator, 'request', " for this host's operator"],
+    [counts.keys, 'key change', ''],
+    [counts.replacements, 'host replacement', ''],
+    [counts.members, 'membership change', ''],
+  ] as const;
+  const parts = kinds.flatMap(([n, noun, whom]) => (n === 0 ? [] : counted(n, noun) + whom));
+  return [['to approve', parts.join(', ')]];
+}
+
+/** The daemon repeats the steps among the warnings, for older clients. */
+function withoutSteps({ warnings, steps = [] }: StatusResponse): readonly string[] {
+  const repeated = stepWarnings(steps);
+  return warnings.filter((text) => !repeated.includes(text));
+}
 
 /** Each command has a line of its own, so that it can be copied. */
 function stepsText(steps: readonly Step[]): string {

@@ -15,6 +15,7 @@ import { joinSession } from '../terminal/enrollment.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
+import { visible } from '../terminal/text.ts';
 import { type ApproveOptions, confirmApproval, writeMessage } from './approval.ts';
 import { denySession, hostToApprove, hostToCancel, mergeSessions } from './approval-hosts.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
@@ -24,7 +25,7 @@ import { sessionsText, sessionText } from './texts/sessions-text.ts';
 import type { UserApprovals } from './user-approvals.ts';
 
 /** Returns undefined unless a user is logged in. */
-async function userApprovals(context: Context): Promise<UserApprovals | undefined> {
+export async function userApprovals(context: Context): Promise<UserApprovals | undefined> {
   const login = await context.login();
   // Import lazily, because the message decoders are slow to load.
   return login && new (await import('./user-approvals.ts')).UserApprovals(context, login);
@@ -75,11 +76,29 @@ async function list(context: Context): Promise<void> {
     context,
     lists.map(({ client }) => client),
   );
+  const members = await memberChangesText(context, lists[0].client);
   context.result(
     all.map(({ value }) => value),
-    (sessions) => sessionsText(context, sessions, nameOf, Date.now(), details) + replacements,
+    (sessions) =>
+      sessionsText(context, sessions, nameOf, Date.now(), details) + replacements + members,
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
+}
+
+/**
+ * Lists the membership changes that wait for approval. Their lines must not start with
+ * `pending approval:`, because scripts run the command that follows those words.
+ */
+async function memberChangesText(context: Context, client: ControlClient): Promise<string> {
+  if (context.json || context.quiet) return '';
+  const { pending = [] } = await client.invoke('GET /v1/roster').catch((thrown: unknown) => {
+    // The sessions are listed even for a caller who may not read the roster.
+    if (toBzzzError(thrown).code === 'UNAUTHORISED') return { pending: [] };
+    throw thrown;
+  });
+  return pending
+    .map(({ text, remedy }) => `\npending membership change: ${visible(`${text}: ${remedy}`)}\n`)
+    .join('');
 }
 
 /** JSON output contains only ids, so the names are not fetched for it. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Detail } from '../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../schemas/overview-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -13,8 +14,11 @@ import type { Command } from '../terminal/examples.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { Screen } from '../terminal/screen.ts';
 import { visible } from '../terminal/text.ts';
+import { userApprovals } from './sessions.ts';
 import { fetchAllDetails } from './texts/details-text.ts';
-import { type Decoded, overviewScreen, overviewText } from './texts/overview-text.ts';
+import { type Decoded, overviewScreen, overviewText, type TopView } from './texts/overview-text.ts';
+import { waitsForYou } from './texts/sessions-text.ts';
+import type { UserApprovals } from './user-approvals.ts';
 
 interface TopOptions {
   readonly find?: string;
@@ -23,7 +27,7 @@ interface TopOptions {
 }
 
 interface Snapshot {
-  readonly overview: OverviewResponse;
+  readonly overview: TopView;
   readonly decoded: Decoded;
 }
 
@@ -36,7 +40,7 @@ async function top(context: Context, { find, every, once = false }: TopOptions):
   }
   warnIgnored(context, { every }, 'because the overview is printed only once');
   const client = await context.client({ waitForStart: true });
-  const { overview, decoded } = await snapshot(context, client, find);
+  const { overview, decoded } = await snapshot(context, client, await userApprovals(context), find);
   const { tableWidth, columns } = context;
   context.result(overview, (one) => overviewText(one, decoded, tableWidth, columns), keyNames);
 }
@@ -49,13 +53,14 @@ async function follow(context: Context, find: string | undefined, everyMs: numbe
   // A warning on stderr would corrupt the screen, so it replaces the outdated view instead.
   const write = (text: string): unknown =>
     last === undefined ? context.io.err.write(text) : screen.show(() => [text.trimEnd()]);
-  const client = await context
+  const onScreen = context
     .withSignal(signal)
-    .withErrors({ write, isTTY: context.io.err.isTTY === true })
-    .client({ waitForStart: true });
+    .withErrors({ write, isTTY: context.io.err.isTTY === true });
+  const client = await onScreen.client({ waitForStart: true });
+  const user = await userApprovals(onScreen);
   try {
     for (;;) {
-      const fetch = (): Promise<Snapshot> => snapshot(context, client, find, last?.decoded);
+      const fetch = (): Promise<Snapshot> => snapshot(context, client, user, find, last?.decoded);
       last = await (last === undefined ? fetch() : client.refresh(fetch));
       const { overview, decoded } = last;
       screen.show((size) =>
@@ -73,16 +78,31 @@ async function follow(context: Context, find: string | undefined, everyMs: numbe
 async function snapshot(
   { json, quiet }: Context,
   client: ControlClient,
+  user: UserApprovals | undefined,
   find: string | undefined,
   known: Decoded = new Map(),
 ): Promise<Snapshot> {
   const overview = await client.invoke('GET /v1/overview', { query: { find } });
+  if (user !== undefined && !quiet) return withUserApprovals(overview, user);
   const pending = json || quiet ? [] : overview.questions;
   const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
   // The message of a signing request never changes, so fetch the decoded messages again only when a
   // new request awaits approval.
   const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
   return { overview, decoded };
+}
+
+/** Adds the requests that wait for the user on any host, as `session ls` lists them. */
+async function withUserApprovals(
+  overview: OverviewResponse,
+  user: UserApprovals,
+): Promise<Snapshot> {
+  const decoded = new Map<string, readonly Detail[]>();
+  const { sessions, skipped } = await user.list(decoded, () => {
+    // A warning would replace the screen, so the view names the skipped hosts itself.
+  });
+  const waiting = { sessions: sessions.filter(waitsForYou), skipped };
+  return { overview: { ...overview, userApprovals: waiting }, decoded };
 }
 
 const keyNames = ({ keys }: OverviewResponse): string[] => keys.rows.map(({ name }) => name);

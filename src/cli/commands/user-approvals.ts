@@ -1,6 +1,6 @@
 /**
- * The `session` commands for requests that need approval by users. sessions.ts loads this file only
- * for a user who is logged in.
+ * The `session` commands for requests that need approval by users. `top` lists them too. This file is
+ * loaded only for a user who is logged in.
  * @module
  */
 
@@ -17,7 +17,7 @@ import {
   missingRequest,
   type Pending,
 } from '../../client/approver/requests.ts';
-import { reviewRequest } from '../../client/approver/review.ts';
+import { type Review, reviewRequest } from '../../client/approver/review.ts';
 import type { Login } from '../../client/node/login.ts';
 import { PENDING_ID_DIGITS } from '../../mpc/api/approval-schemas.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
@@ -36,6 +36,8 @@ export class UserApprovals {
   readonly nameOf: NameLookup;
   readonly #context: Context;
   readonly #login: Login;
+  /** `top` lists repeatedly. An ID determines its message, and hosts audit each read of one. */
+  readonly #reviews = new Map<string, Review>();
 
   constructor(context: Context, login: Login) {
     this.#context = context;
@@ -47,28 +49,33 @@ export class UserApprovals {
   /**
    * Returns the requests of all hosts, and the names of the hosts that failed.
    * @param details receives the decoded messages of those that wait for this user.
+   * @param onSkipped by default, prints a warning.
    * @throws the error of a host, if all fail.
    */
   async list(
     details: Map<string, readonly Detail[]>,
+    onSkipped = (host: string, error: unknown): void => warnSkipped(this.#context, host, error),
   ): Promise<{ readonly sessions: SessionResponse[]; readonly skipped: string[] }> {
     const context = this.#context;
     const { requests, failures } = await this.#listing();
-    for (const { name, error } of failures) warnSkipped(context, name, error);
+    for (const { name, error } of failures) onSkipped(name, error);
     const skipped = failures.map(({ name }) => name);
     const { user } = await this.#login.signer();
     const sessions: SessionResponse[] = [];
+    for (const id of this.#reviews.keys())
+      if (!requests.some(({ view }) => view.id === id && view.state === 'waiting'))
+        this.#reviews.delete(id);
     for (const pending of requests) {
       const { view, host } = pending;
       if (skipped.includes(host.name)) continue;
       try {
         const isForUser = view.waitingFor.includes(user) && !context.quiet;
-        const review = isForUser ? await reviewRequest(pending) : undefined;
+        const review = isForUser ? await this.#review(pending) : undefined;
         sessions.push(review ? reviewedSession(review) : sessionOf(pending));
         if (review) details.set(view.id, review.details);
       } catch (thrown) {
         context.signal.throwIfAborted();
-        warnSkipped(context, host.name, thrown);
+        onSkipped(host.name, thrown);
         skipped.push(host.name);
       }
     }
@@ -128,6 +135,12 @@ export class UserApprovals {
   async deny(pending: Pending, id: string, reason: string): Promise<void> {
     checkFullId(pending, id);
     this.#print(sessionOf(await denyRequest(pending, reason)));
+  }
+
+  async #review(pending: Pending): Promise<Review> {
+    const review = this.#reviews.get(pending.view.id) ?? (await reviewRequest(pending));
+    this.#reviews.set(pending.view.id, review);
+    return { ...review, view: pending.view };
   }
 
   /** @throws the error of a host, if all fail. */

@@ -114,6 +114,13 @@ export function table(
     .join('');
 }
 
+/** Adds a last column that is never shortened, and leaves the table's other columns as they are. */
+export function appendColumn(tableText: string, cells: readonly string[]): string {
+  const lines = tableText.split('\n').slice(0, -1);
+  const width = Math.max(...lines.map(({ length }) => length));
+  return lines.map((line, i) => `${line.padEnd(width)}  ${visible(cells[i] ?? '')}\n`).join('');
+}
+
 const fitCell = (cell: string, width: number): string =>
   cell.length > width ? `${cell.slice(0, Math.max(0, width - 2))}..` : cell.padEnd(width);
 

@@ -21,8 +21,6 @@ export async function isHardened(client: HostClient): Promise<boolean> {
   return quorumRead(client, read, (hardened) => hardened);
 }
 
-export const majorityOf = (holders: number): number => Math.floor(holders / 2) + 1;
-
 /**
  * Chooses up to five persistent hosts. A login leaves out those that are not in its link, because
  * one voter may have admitted them.

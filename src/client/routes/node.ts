@@ -53,6 +53,13 @@ export interface NodeRoutes {
             outdated: string[];
             snapshotAt?: string | null;
           };
+          pendingApprovals?: {
+            users: number;
+            operator: number;
+            keys: number;
+            replacements: number;
+            members: number;
+          };
           restBlockedBy: string[];
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
@@ -90,6 +97,13 @@ export interface NodeRoutes {
             outdated: string[];
             snapshotAt?: string | null;
           };
+          pendingApprovals?: {
+            users: number;
+            operator: number;
+            keys: number;
+            replacements: number;
+            members: number;
+          };
           restBlockedBy: string[];
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
@@ -118,6 +132,7 @@ export interface NodeRoutes {
           suite?: string;
           policy?: string;
           guard?: { approvals: number };
+          ca?: 'x509' | 'ssh';
           formats?: string[];
           threshold: number;
           spare: number;
@@ -140,6 +155,7 @@ export interface NodeRoutes {
         details?: { name: string; values: string[] }[];
         needs: number | null;
       }[];
+      userRequests?: number;
       hosts: {
         peerId: string;
         name: string;
@@ -156,12 +172,14 @@ export interface NodeRoutes {
       removedHosts?: { peerId: string; name: string }[];
       leader: { peerId: string; term: number; since: string } | null;
       warnings: { text: string; command: string | null }[];
+      steps?: { text: string; command: string | null }[];
       memberChanges?: { text: string; command: string | null }[];
       signatures: {
         time: string;
         key: string;
         asker: string;
         user?: string;
+        attribution?: 'verified' | 'reported';
         purpose: string;
         what: string | null;
         outcome: 'ok' | 'refused' | 'failed';

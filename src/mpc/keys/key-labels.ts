@@ -5,7 +5,7 @@
  */
 import { counted, joinNames } from '../../base/counted.ts';
 import type { MessageFormat } from '../../formats/types.ts';
-import { verbOf } from '../types.ts';
+import { type FormatRule, verbOf } from '../types.ts';
 
 /** Such as `ed25519 signing key`. */
 export const keyTypeText = (suite: string): string =>
@@ -26,7 +26,21 @@ const FORMAT_NAMES: Readonly<Record<string, string>> = {
   raw: 'raw messages',
 } satisfies Record<MessageFormat, string>;
 
+/** The message formats that a key's rules name. */
+export const formatsOf = (
+  allow: readonly (FormatRule | string)[] | undefined,
+): readonly string[] | undefined =>
+  allow && [
+    ...new Set(
+      allow.map((rule) => (typeof rule === 'string' ? rule.replace(/:.*/s, '') : rule.form)),
+    ),
+  ];
+
+export const CA_NAMES = { x509: 'X.509 CA', ssh: 'SSH CA' } as const;
+
 interface Rules {
+  /** Set for a managed CA. */
+  readonly ca?: keyof typeof CA_NAMES | undefined;
   readonly decrypts?: boolean | undefined;
   readonly policy?: string | undefined;
   readonly guard?: { readonly approvals: number } | undefined;
@@ -35,7 +49,7 @@ interface Rules {
 }
 
 /** Such as `signs only SSH certificates, with approval`. */
-export function rulesSummary({ decrypts, policy, guard, formats }: Rules): string {
+export function rulesSummary({ ca, decrypts, policy, guard, formats }: Rules): string {
   const names = formats?.map(
     (one) => (Object.hasOwn(FORMAT_NAMES, one) && FORMAT_NAMES[one]) || one,
   );
@@ -44,7 +58,9 @@ export function rulesSummary({ decrypts, policy, guard, formats }: Rules): strin
   const approval = guard?.approvals
     ? `with ${counted(guard.approvals, 'approval')}`
     : policy === 'approve' && 'with approval';
-  return [use, guard && 'only for users', approval].filter(Boolean).join(', ');
+  // The kind of a CA implies its first format.
+  const uses = [ca && `is an ${CA_NAMES[ca]}`, !(ca && formats?.length === 1) && use];
+  return [...uses, guard && 'only for users (guarded)', approval].filter(Boolean).join(', ');
 }
 
 /** The verb for a group of `total` keys, of which `decrypting` are decryption keys. */

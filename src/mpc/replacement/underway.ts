@@ -16,6 +16,13 @@ type NameLookup = (peerId: string) => string;
 const listOf = ({ hosts }: Hosts, side: 'old' | 'new', nameOf: NameLookup): string =>
   hosts.map((pair) => nameOf(pair[side])).join(',');
 
+/** The changes of the members that one approval of a replacement covers. */
+export const memberChangesOf = ({ hosts }: Hosts) =>
+  hosts.flatMap((pair) => [
+    { change: 'remove', peerId: pair.old } as const,
+    { change: 'admit', peerId: pair.new } as const,
+  ]);
+
 /** The command with which an operator reviews and approves a replacement. */
 export const replaceCommand = (view: Hosts, nameOf: NameLookup): string =>
   `bzzz roster replace ${listOf(view, 'old', nameOf)} ${listOf(view, 'new', nameOf)}`;

@@ -21,6 +21,7 @@ export interface KeySummary {
     readonly parties: readonly { readonly peerId: string }[];
     readonly policy?: PolicyMode;
     readonly guard?: Guard | undefined;
+    readonly ca?: { readonly kind: 'x509' | 'ssh' } | undefined;
     /** A pending key has its rules as text. */
     readonly allow?: readonly (FormatRule | string)[] | undefined;
   };

@@ -127,6 +127,10 @@ export class PendingRequests {
     for (const entry of this.#waiting.values()) this.#end(entry, 'cancelled', error);
   }
 
+  get waitingCount(): number {
+    return this.#waiting.size;
+  }
+
   isWaiting(id: string): boolean {
     return this.#waiting.has(id);
   }

@@ -8,6 +8,7 @@
 import type { User } from '../../access/types.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
 import type { PeerId } from '../../base/brands.ts';
+import { requesterText } from '../../base/caller-text.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
@@ -112,7 +113,7 @@ const warningOf = ({ kind, requestedBy, key }: PendingApproval): string | undefi
 function requestText(request: PendingApproval, nameOf: NameLookup): string {
   const { sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, meta } =
     request;
-  const who = `${requestedBy === undefined ? '' : `${requestedBy} on `}${nameOf(requester)}`;
+  const who = requesterText(requestedBy, nameOf(requester));
   const warning = warningOf(request);
   const hosts = inert(listNames(request.users ?? approvers.map(nameOf).sort()));
   const [olds, news] = (['old', 'new'] as const).map((side) =>

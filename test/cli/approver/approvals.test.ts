@@ -282,7 +282,7 @@ describe('a pending request', () => {
     await request();
     const announced = new Map(events).get('approval.pending') as PendingApproval;
     const { text } = approvalNotification([announced], 1, () => 'attic');
-    expect(text).toMatch(/^login dev on attic .* 2 approvals \(alice, bob(,| and) carol\)/);
+    expect(text).toMatch(/^dev \(reported\) on attic .* 2 approvals \(alice, bob(,| and) carol\)/);
     expect(text).toContain(`session approve ${(await find('bob')).view.id}`);
     expect(text).not.toContain('unidentified');
   });

@@ -2,6 +2,7 @@
  * Implements `cert ls`, which lists the managed certificate authorities (CAs) or their certificates.
  * @module
  */
+import { callerText } from '../../../base/caller-text.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { AuthorityView, CertificateEntry } from '../../../ca/api-schemas.ts';
 import type { Filter } from '../../../ca/service/messages.ts';
@@ -67,7 +68,10 @@ function rowsText(context: Context, rows: readonly Row[], hasManyCas: boolean): 
     cell(row.serial, 42),
     `${row.until.slice(0, 16)}Z`,
     `${row.state}${row.isDisputed ? ',disputed' : ''}`,
-    cell(row.source === 'manual' && row.by !== '' ? row.by : row.source, 24),
+    cell(
+      row.source === 'manual' && row.by !== '' ? callerText(row.by, 'reported') : row.source,
+      24,
+    ),
     cell(row.names.join(',') || row.subject, 60),
   ];
   const head = ['CA', 'SERIAL', 'EXPIRES', 'STATE', 'REQUESTER', 'NAMES'];

@@ -6,7 +6,7 @@
 
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { availabilityText } from '../../../mpc/keys/key-labels.ts';
+import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key-labels.ts';
 import {
   BACKUP_TEXTS,
   PROTECTION_TEXTS,
@@ -19,7 +19,7 @@ import type { Named } from '../../../roster/reference.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { membersToShow, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
-import { fields, visible } from '../../terminal/text.ts';
+import { appendColumn, clip, fields, table, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 import { noticeRows } from './key-notices.ts';
 
@@ -71,6 +71,36 @@ export function statusText(key: KeyView, members: Names): string {
   if (status === 'retired') return waitingFor === undefined ? status : 'stopped';
   const left = parties.filter(({ peerId }) => isMember(members, peerId)).length;
   return members.size > 0 && left < threshold ? 'too few holders' : status;
+}
+
+/** Formats the table of `key ls`. Scripts read its first five columns. */
+export function keysText(keys: readonly KeyView[], members: Names, isFull: boolean): string {
+  const tableWith = (publicKey: (hex: string) => string): string =>
+    table(
+      ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY'],
+      keys.map((k) => [
+        k.name,
+        k.suite,
+        `${k.threshold}/${k.parties.length}`,
+        statusText(k, members),
+        publicKey(k.publicKey),
+      ]),
+      isFull ? 1_000 : undefined,
+    );
+  // A script may read a public key that fits. If none does, their room goes to the rules.
+  const wide = tableWith((hex) => hex);
+  const isAnyComplete = wide.split('\n').some((line) => / [\da-f]{64,}$/.test(line));
+  const columns = isAnyComplete ? wide : tableWith((hex) => clip(hex, 10));
+  const rules = keys.map(({ suite, policy, guard, allow, ca }) =>
+    rulesSummary({
+      decrypts: isDecryptionSuite(suite),
+      policy,
+      guard,
+      formats: formatsOf(allow),
+      ca: ca?.kind,
+    }),
+  );
+  return appendColumn(columns, ['RULES', ...rules]);
 }
 
 /** Returns rows that explain why a key is stopped. */

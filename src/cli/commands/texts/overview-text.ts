@@ -4,9 +4,12 @@
  * @module
  */
 
-import { counted } from '../../../base/counted.ts';
+import { loginCaller } from '../../../access/types.ts';
+import { callerText, requesterText } from '../../../base/caller-text.ts';
+import { counted, joinNames } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { unidentifiedWarning } from '../../../base/named-token.ts';
+import type { SessionResponse } from '../../../mpc/api/responses.ts';
 import {
   availabilityText,
   holderProblem,
@@ -17,15 +20,32 @@ import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../../schemas/overview-schemas.ts';
 import { type NameLookup, nameLookup, userVia } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
-import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
+import { appendColumn, clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
 import { listedDetailsText } from './details-text.ts';
 import { metaLine } from './sessions-text.ts';
 
 /** The decoded messages of signing requests, by session id. */
 export type Decoded = ReadonlyMap<string, readonly Detail[]>;
 
+export type TopView = OverviewResponse & {
+  /** For a logged-in user: the requests that wait for that user, and the hosts that failed to respond. */
+  readonly userApprovals?: {
+    readonly sessions: readonly SessionResponse[];
+    readonly skipped: readonly string[];
+  };
+};
+
+type Question = OverviewResponse['questions'][number];
+
+interface Request
+  extends Pick<Question, 'key' | 'purpose' | 'asker' | 'requestedBy' | 'meta' | 'details'> {
+  readonly id: string;
+  /** Null for a key change. */
+  readonly message: { readonly text?: string | undefined } | null;
+}
+
 interface Approval {
-  /** The abbreviated session id. */
+  /** The ID that `session approve` takes. It is abbreviated only for a host's approval. */
   readonly id: string;
   readonly summary: string;
   readonly details: readonly string[];
@@ -42,6 +62,9 @@ interface Sections {
 }
 
 const SIGNATURES = 5;
+const SHORT_ID = 16;
+/** The other columns of the key table leave at least this much room for the rules. */
+const RULES_COLUMNS = 12;
 /** On a narrow screen, the summary of an approval keeps at least this many columns. */
 const SUMMARY_COLUMNS = 16;
 
@@ -55,7 +78,7 @@ const approveCommand = (id: string): string => `: bzzz session approve ${id}`;
  * @param columns the width at which details are wrapped.
  */
 export function overviewText(
-  overview: OverviewResponse,
+  overview: TopView,
   decoded: Decoded,
   width: number,
   columns: number,
@@ -81,7 +104,7 @@ export function overviewText(
  * left after that. The tables get the rest.
  */
 export function overviewScreen(
-  overview: OverviewResponse,
+  overview: TopView,
   decoded: Decoded,
   { columns, rows }: Size,
 ): readonly string[] {
@@ -89,7 +112,8 @@ export function overviewScreen(
   const header = withSuffix(sections.header, '  (q: quit)', columns);
   const { approvals } = sections;
   const summaries = approvals.map(({ id, summary }) => {
-    return withSuffix(summary, approveCommand(id), columns);
+    // On a terminal, `session approve` shows the request again, and therefore accepts a prefix.
+    return withSuffix(summary, approveCommand(id.slice(0, SHORT_ID)), columns);
   });
   let free = rows - 1;
   if (summaries.length > free) return [header, ...shortened(summaries, free, 'session ls')];
@@ -116,7 +140,14 @@ export function overviewScreen(
   const tables = [keys, hosts, signatures].flatMap((lines, i) => {
     const available = Math.min(free, limits[i] ?? 0) - 1;
     if (lines.length === 0 || available < Math.min(2, lines.length)) return [];
-    const shown = ['', ...shortened(lines, available, 'top --once')];
+    const shown = [
+      '',
+      ...shortened(
+        lines.map((line) => clip(line, columns)),
+        available,
+        'top --once',
+      ),
+    ];
     free -= shown.length;
     return shown;
   });
@@ -140,17 +171,17 @@ function shortened(lines: readonly string[], rows: number, command: string): rea
   return [...lines.slice(0, rows - 1), `... ${more}: bzzz ${command}`];
 }
 
-function sectionsOf(
-  overview: OverviewResponse,
-  decoded: Decoded,
-  width: number,
-  columns: number,
-): Sections {
-  const { cluster, keys, questions, hosts, leader, warnings, signatures } = overview;
+function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns: number): Sections {
+  const { cluster, keys, hosts, leader, warnings, signatures } = overview;
   const removed = (overview.removedHosts ?? []).map((host) => ({ ...host, isRemoved: true }));
   const nameOf = nameLookup([...hosts, ...removed]);
   const since = (time: string): string =>
     durationText(Math.max(0, Date.parse(overview.at) - Date.parse(time)));
+  const requests = approvable(overview, decoded);
+  const notes = otherApprovals(overview, nameOf(overview.self)).map((text) => ({
+    text,
+    command: null,
+  }));
   const more = keys.found - keys.rows.length;
   const leads = leader === null ? 'no leader' : `leader ${nameOf(leader.peerId)}`;
   const hostRows = hosts.map((host) => [
@@ -164,37 +195,37 @@ function sectionsOf(
   ]);
   const signatureRows = signatures
     .slice(0, SIGNATURES)
-    .map(({ time, key, asker, user, purpose, what, outcome, reason }) => [
+    .map(({ time, key, asker, user, attribution = 'reported', purpose, what, outcome, reason }) => [
       `${since(time)} ago`,
       key,
-      `by ${userVia(user, nameOf(asker))}`,
+      `by ${userVia(user && callerText(loginCaller(user), attribution), nameOf(asker))}`,
       purpose,
       outcome === 'ok' ? 'signed' : (reason ?? outcome),
       what ?? '',
     ]);
   return {
     header: `${cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}`,
-    warnings: [...warnings, ...(overview.memberChanges ?? [])].map(({ text, command }) => {
-      const advice = command === null || text.includes(command) ? '' : `: ${command}`;
-      return `! ${visible(text + advice)}`;
-    }),
-    approvals: questions.map(
-      ({ key, purpose, asker, sessionId, message, meta, details, requestedBy }) => {
-        const warning = message === null ? undefined : unidentifiedWarning(requestedBy, key);
-        const id = sessionId.slice(0, 16);
-        const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
-        return {
-          id,
-          summary: `? ${visible(key)}${reason}, requested by ${nameOf(asker)}`,
-          details: [
-            ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
-            ...(warning === undefined ? [] : [`  warning: ${warning}`]),
-            ...linesOf(metaLine(meta)),
-            ...linesOf(listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, id)),
-          ],
-        };
+    warnings: [...notes, ...warnings, ...(overview.memberChanges ?? [])].map(
+      ({ text, command }) => {
+        const advice = command === null || text.includes(command) ? '' : `: ${command}`;
+        return `! ${visible(text + advice)}`;
       },
     ),
+    approvals: requests.map(({ id, key, purpose, asker, requestedBy, message, meta, details }) => {
+      const warning = message === null ? undefined : unidentifiedWarning(requestedBy, key);
+      const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+      const requester = requesterText(requestedBy && visible(requestedBy), nameOf(asker));
+      return {
+        id,
+        summary: `? ${visible(key)}${reason}, requested by ${requester}`,
+        details: [
+          ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
+          ...(warning === undefined ? [] : [`  warning: ${warning}`]),
+          ...linesOf(metaLine(meta)),
+          ...linesOf(listedDetailsText(details ?? [], columns, id)),
+        ],
+      };
+    }),
     keys: [
       ...keyTable(keys.rows, nameOf, width),
       ...(more > 0
@@ -208,25 +239,60 @@ function sectionsOf(
   };
 }
 
-/** The column of rules is shown only if the table fits into `width` with it. */
+/**
+ * Returns the requests that the caller can approve. A user cannot approve for a host, whose
+ * unverified texts could imitate a request that this client has decoded.
+ */
+function approvable({ questions, userApprovals }: TopView, decoded: Decoded): readonly Request[] {
+  if (userApprovals === undefined) {
+    return questions.map((one) => ({
+      ...one,
+      id: one.sessionId.slice(0, SHORT_ID),
+      details: one.details ?? decoded.get(one.sessionId),
+    }));
+  }
+  return userApprovals.sessions.flatMap(({ sessionId: id, approval }) =>
+    approval === undefined
+      ? []
+      : {
+          ...approval,
+          id,
+          asker: approval.requester,
+          message: approval.what ?? {},
+          details: decoded.get(id),
+        },
+  );
+}
+
+/** Counts the pending approvals that the caller cannot give, and names hosts that did not respond. */
+function otherApprovals(view: TopView, host: string): readonly string[] {
+  const { questions, userRequests = 0, userApprovals } = view;
+  const waiting = (count: number, whom: string): readonly string[] =>
+    count === 0 ? [] : [`${counted(count, 'request is', 'requests are')} waiting for ${whom}`];
+  if (userApprovals === undefined) return waiting(userRequests, 'approval by users');
+  const { skipped } = userApprovals;
+  return [
+    ...waiting(questions.length, `the operator of ${host}`),
+    ...(skipped.length === 0 ? [] : [`cannot list the pending approvals of ${joinNames(skipped)}`]),
+  ];
+}
+
+/** The rules come last and may exceed `width`, because a part of them could mislead. */
 function keyTable(
   keys: OverviewResponse['keys']['rows'],
   nameOf: NameLookup,
   width: number,
 ): readonly string[] {
-  const head = ['KEY', 'STATUS', 'HOLDERS'];
   const rows = keys.map((key) => [
     key.name,
     availabilityText(key) + (key.own === null ? '' : `; ${OWN_SHARE_PROBLEMS[key.own]}`),
     key.holders.map((holder) => nameOf(holder.peerId) + holderProblem(holder)).join(', '),
   ]);
+  const head = ['KEY', 'STATUS', 'HOLDERS'];
   // An older daemon reports no rules.
-  if (keys.some(({ policy }) => policy !== undefined)) {
-    const withRules = keys.map((key, i) => [...(rows[i] ?? []), rulesSummary(key)]);
-    const lines = linesOf(table([...head, 'RULES'], withRules, Number.POSITIVE_INFINITY));
-    if (lines.every((line) => widthOf(line) <= width)) return lines;
-  }
-  return linesOf(table(head, rows, width));
+  if (keys.every(({ policy }) => policy === undefined)) return linesOf(table(head, rows, width));
+  const rules = ['RULES', ...keys.map(rulesSummary)];
+  return linesOf(appendColumn(table(head, rows, width - RULES_COLUMNS), rules));
 }
 
 const neededText = ({ count, names }: OverviewResponse['hosts'][number]['neededFor']): string =>

@@ -3,6 +3,7 @@
  * Keys with the same outcome are grouped, so that an unusual key stands out among hundreds.
  * @module
  */
+import { deciderText } from '../../../base/caller-text.ts';
 import { counted } from '../../../base/counted.ts';
 import type {
   Addition,
@@ -80,7 +81,7 @@ const decisionsText = ({ decisions }: ReplacementView, nameOf: NameLookup): stri
   decisions
     .map(({ peerId, state, by, reason }) => {
       const why = reason === '' ? '' : `: ${visible(reason)}`;
-      return `${state} by ${by} on ${nameOf(peerId)}${why}\n`;
+      return `${state} by ${deciderText(visible(by), nameOf(peerId))}${why}\n`;
     })
     .join('');
 
@@ -146,6 +147,6 @@ export function resultText(view: ReplacementView, nameOf: NameLookup): string {
   const reminder =
     holders.size === 0
       ? ''
-      : `Back up ${hostList([...holders], nameOf)} now with \`bzzz backup\`: earlier backups lack the new shares. With recovery keys, run \`bzzz snapshot save\` on one host instead.\n`;
+      : `Earlier snapshots and backups lack the new shares. Run \`bzzz snapshot save FILE\` on one host or, without recovery keys, \`bzzz backup\` on ${hostList([...holders], nameOf)}.\n`;
   return `${movedText(view)}\n${groups(others, (key) => stateText(key, nameOf))}${decisionsText(view, nameOf)}${reminder}`;
 }

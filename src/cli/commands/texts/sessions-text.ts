@@ -3,6 +3,7 @@
  * pending approvals. A session is one run of a threshold protocol, or a proposed change to a key.
  * @module
  */
+import { callerText, deciderText, requesterText } from '../../../base/caller-text.ts';
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
@@ -35,7 +36,7 @@ export const isWaiting = ({ waitingFor = [], needs }: SessionResponse): boolean 
 
 /** Such as `token alice on cellar: checked the build log`. */
 const approverText = ({ by, peerId, reason }: DecisionView, nameOf: NameLookup): string =>
-  `${visible(by)} on ${nameOf(peerId)}${reason === undefined ? '' : `: ${escapeText(reason)}`}`;
+  `${deciderText(visible(by), nameOf(peerId))}${reason === undefined ? '' : `: ${escapeText(reason)}`}`;
 
 export const decisionText = (decision: DecisionView, nameOf: NameLookup): string =>
   `${visible(decision.state)} by ${approverText(decision, nameOf)}`;
@@ -142,16 +143,13 @@ export const sessionsText = (
     }),
   ].join('');
 
-const callerText = (caller: string | undefined): string =>
-  caller === undefined ? '' : `${visible(caller)} on `;
-
 /** Shows who requests a signature or a decryption, and a summary of the request. */
 export function signingText(approval: ApprovalView, nameOf: NameLookup): string {
   const { key, purpose, requester, messageSize, messageHash, what, meta, requestedBy } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   const warning = unidentifiedWarning(requestedBy, key);
   return (
-    `  key ${visible(key)}${why}, requested by ${callerText(requestedBy)}${nameOf(requester)}\n` +
+    `  key ${visible(key)}${why}, requested by ${requesterText(requestedBy && visible(requestedBy), nameOf(requester))}\n` +
     (warning === undefined ? '' : `  warning: ${warning}\n`) +
     (what === undefined ? '' : `  ${visible(what.text)}\n`) +
     // The description of a raw message already includes its size and hash, and a decryption has
@@ -202,7 +200,7 @@ export const sessionText = (
     ...row('content', s.approval?.what && visible(s.approval.what.text)),
     ...row('message', messageText(s)),
     ['requester', `${nameOf(s.initiator)} ${s.initiator}`],
-    ...row('requested by', s.requestedBy && visible(s.requestedBy)),
+    ...row('requested by', s.requestedBy && visible(callerText(s.requestedBy, 'reported'))),
     ...row(
       'warning',
       s.approval?.state === 'waiting'

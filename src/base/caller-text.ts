@@ -1,0 +1,47 @@
+/**
+ * Names a caller for people. Every command, notification and page uses these names. JSON and the
+ * audit log keep the caller's label, such as `login ada` (src/mpc/sessions/approver.ts). Pure.
+ * @module
+ */
+
+/**
+ * The evidence for a user's name. `verified`: the user's own signature was checked. `reported`: the
+ * serving host says so. `claimed`: it arrived in an unsigned field.
+ */
+export type Evidence = 'verified' | 'reported' | 'claimed';
+
+export interface CallerName {
+  /** Only a user has a bare name. */
+  readonly name: string;
+  /** Set only for a user, because no other caller can prove its name to a second host. */
+  readonly evidence?: Evidence | undefined;
+}
+
+const KINDS: ReadonlyMap<string, string> = new Map([
+  ['user', 'Unix user'],
+  ['acme', 'ACME account'],
+]);
+
+/** Labels of other kinds, such as `token ci`, `owner` and `self`, are already names. */
+export function callerName(label: string, evidence?: Evidence): CallerName {
+  const [, kind = '', name = ''] = /^(\w+) (.+)$/s.exec(label) ?? [];
+  if (kind === 'login') return { name, evidence };
+  return { name: KINDS.has(kind) ? `${KINDS.get(kind)} ${name}` : label };
+}
+
+/** Such as `ada (verified)`, `Unix user root` or `token ci`. The result is not escaped. */
+export function callerText(label: string, evidence?: Evidence): string {
+  const caller = callerName(label, evidence);
+  return caller.evidence === undefined ? caller.name : `${caller.name} (${caller.evidence})`;
+}
+
+/**
+ * Names the source of a pending request, such as `ada (reported) on attic`. An approver has only the
+ * requesting host's word for the name. Without a label, the host itself is the requester.
+ */
+export const requesterText = (label: string | undefined, host: string): string =>
+  label === undefined ? host : `${callerText(label, 'reported')} on ${host}`;
+
+/** Names whoever approved or denied a request, such as `bob on attic`. */
+export const deciderText = (label: string, host: string): string =>
+  `${callerText(label)} on ${host}`;
