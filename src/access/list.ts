@@ -10,7 +10,7 @@ import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import { checkList, maySignLists } from './list-rules.ts';
 import { findUser, keyIdIn, keyNamesOf } from './permissions.ts';
-import { claimedSigner, sshSigner } from './ssh-signature.ts';
+import { claimedSigner, paddedSignature, sshSigner } from './ssh-signature.ts';
 import { ACCESS_LIMITS, type AccessList, type ListHash } from './types.ts';
 
 /** A list that is valid in itself. Its signatures mean something only relative to a parent. */
@@ -148,7 +148,7 @@ export const encodeSignedList = ({ content, signatures }: SignedList): Uint8Arra
 export function decodeSignedList(bytes: Uint8Array, clusterId: ClusterId): SignedList {
   const { signedListBytes } = ACCESS_LIMITS;
   const { content, signatures } = decode('access list', signedSchema, bytes, signedListBytes);
-  const signed = readList(content, signatures);
+  const signed = readList(content, signatures.map(paddedSignature));
   if (signed.list.clusterId === clusterId) return signed;
   throw new BzzzError('BAD_REQUEST', 'the access list belongs to another cluster', {
     hint: 'run `bzzz access export` to get the list of this cluster',

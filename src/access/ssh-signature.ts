@@ -13,6 +13,7 @@ import {
 } from '../base/ssh-signature.ts';
 import { SshReader, SshWriter } from '../base/ssh-wire.ts';
 import { ed25519PublicKey, type SigningKey } from './ed25519.ts';
+import { ACCESS_LIMITS } from './types.ts';
 
 /** Each kind of object has its own namespace, so one cannot be passed off as another. */
 export type Namespace = 'list@bzzz' | 'delegation@bzzz';
@@ -115,13 +116,33 @@ export function claimedSigner(signature: Uint8Array): string | undefined {
   return typeof fields === 'object' ? keyFingerprint(fields.key) : undefined;
 }
 
+/**
+ * Restores the leading zeros of an RSA signature, as OpenSSH does before it verifies one. gpg-agent
+ * omits them. Release 0.4 needs them, so only this form may be stored or sent.
+ */
+export function paddedSignature(signature: Uint8Array): Uint8Array {
+  const fields = decodeSshSignature(signature);
+  if (typeof fields !== 'object') return signature;
+  const [key, blob] = [new SshReader(fields.key), new SshReader(fields.signature)];
+  const [type, _exponent, modulus] = [key.text(), key.string(), key.string()];
+  const [algorithm, value] = [blob.text(), blob.string()];
+  const missing = modulus.length - modulus.findIndex((byte) => byte !== 0) - value.length;
+  if (type !== 'ssh-rsa' || !blob.complete || missing <= 0) return signature;
+  const padded = Buffer.concat([new Uint8Array(missing), value]);
+  const result = encodeSshSignature({
+    ...fields,
+    signature: new SshWriter().string(algorithm).string(padded).bytes(),
+  });
+  return result.length <= ACCESS_LIMITS.sshSignatureBytes ? result : signature;
+}
+
 /** Returns the fingerprint of the key that signed `content`, or undefined if none did. */
 export function sshSigner(
   namespace: Namespace,
   content: Uint8Array,
   signature: Uint8Array,
 ): string | undefined {
-  const fields = decodeSshSignature(signature);
+  const fields = decodeSshSignature(paddedSignature(signature));
   if (typeof fields !== 'object' || fields.namespace !== namespace) return undefined;
   const { hash } = fields;
   const key = readPublicKey(fields.key);

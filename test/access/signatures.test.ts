@@ -1,10 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { userOf } from '../../src/access/identity.ts';
-import { sshSigner } from '../../src/access/ssh-signature.ts';
+import { decodeSignedList, encodeSignedList } from '../../src/access/list.ts';
+import { paddedSignature, sshSigner } from '../../src/access/ssh-signature.ts';
 import { type LoginKey, signStatement } from '../../src/access/statements.ts';
 import { decodeStatement, StatementVerifier } from '../../src/access/verifier.ts';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
@@ -48,6 +50,33 @@ describe('an SSH signature', () => {
       }
     },
   );
+
+  it('by an RSA key may lack its leading zero, which is restored for release 0.4', () => {
+    const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
+    const { e = '', n = '' } = privateKey.export({ format: 'jwk' });
+    const key = new SshWriter()
+      .string('ssh-rsa')
+      .string(Buffer.from(e, 'base64url'))
+      .string(Buffer.concat([Uint8Array.of(0), Buffer.from(n, 'base64url')]))
+      .bytes();
+    const fields = { namespace: 'list@bzzz', hash: 'sha512' } as const;
+    let [text, raw] = [content, Buffer.of(1)];
+    for (let i = 0; raw[0] !== 0; i++) {
+      text = utf8Bytes(`${i}`);
+      raw = sign('sha512', encodeSshSig({ ...fields, digest: sha512(text) }), privateKey);
+    }
+    const encoded = (value: Uint8Array) => {
+      const signature = new SshWriter().string('rsa-sha2-512').string(value).bytes();
+      return encodeSshSignature({ ...fields, key, signature });
+    };
+    const short = encoded(raw.subarray(1));
+    expect(sshSigner('list@bzzz', text, short)).toBe(keyFingerprint(key));
+    expect(paddedSignature(short)).toEqual(encoded(raw));
+    for (const wrong of [Buffer.concat([Uint8Array.of(0), raw]), raw.subarray(0, -1)])
+      expect(sshSigner('list@bzzz', text, encoded(wrong))).toBeUndefined();
+    const relayed = encodeSignedList({ ...firstList([admin('ada')]), signatures: [short] });
+    expect(decodeSignedList(relayed, CLUSTER).signatures).toEqual([encoded(raw)]);
+  });
 
   it('from a security key requires a touch', () => {
     const type = 'sk-ssh-ed25519@openssh.com';

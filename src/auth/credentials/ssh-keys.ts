@@ -20,6 +20,7 @@ import { signingKeyOf } from '../../access/ed25519.ts';
 import {
   isSupportedSshKey,
   type Namespace,
+  paddedSignature,
   SUPPORTED_SSH_KEYS,
   sshSign,
   sshSigner,
@@ -206,11 +207,18 @@ async function signWith(
     const args = ['-q', '-Y', 'sign', '-n', namespace, '-f', agent ? pub : name, message];
     // ssh-keygen lists the keys of any agent that it is given, which may be `bzzz agent`.
     const failure = await sshKeygen(args, { ...io, env: { ...io.env, SSH_AUTH_SOCK: agent } });
-    const signature = unarmor('SSH SIGNATURE', await readKeyText(`${message}.sig`));
+    const signature = paddedSignature(
+      unarmor('SSH SIGNATURE', await readKeyText(`${message}.sig`)),
+    );
     if (sshSigner(namespace, content, signature) === fingerprint) return new Uint8Array(signature);
+    const invalid = needsTouch(publicKey)
+      ? "the security key's signature is invalid, reports no touch, or is in the WebAuthn format"
+      : `${agent ? 'the ssh-agent' : 'ssh-keygen'} returned an invalid signature`;
     throw new BzzzError('UNAUTHORISED', `cannot sign with SSH key ${name}`, {
-      why: failure ?? 'the signature is invalid, or the security key did not require a touch',
-      hint: 'add the key to your ssh-agent with `ssh-add`, or choose another with --ssh-key FILE',
+      why: failure ?? invalid,
+      hint: failure
+        ? 'add the key to your ssh-agent with `ssh-add`, or choose another with --ssh-key FILE'
+        : 'choose another key with --ssh-key FILE',
     });
   } finally {
     await rm(dir, { recursive: true, force: true });
