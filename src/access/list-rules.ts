@@ -6,6 +6,7 @@
 import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import { quoted } from '../base/escape.ts';
+import { requiredClaims } from './claims.ts';
 import {
   keyNamesOf,
   PERMISSION_SYNTAX,
@@ -153,8 +154,8 @@ function checkOidc(user: string, { issuer, client, claims }: OidcCredential): vo
     throw invalid(message, 'specify each claim once, as NAME=VALUE');
   }
   if (client !== undefined && !names.includes('sub') && !names.includes('email')) {
-    const message = `user ${user} signs in with a browser, and needs the claim sub or email`;
-    throw invalid(message, 'add --claim email=ADDRESS or --claim sub=ID');
+    const message = `user ${user} signs in with a browser, and needs the claim oid, sub or email`;
+    throw invalid(message, 'add --claim email=ADDRESS, --claim sub=ID or --claim oid=ID');
   }
   if (names.every((name) => GENERIC_CLAIMS.includes(name))) {
     const message = `user ${user} would match every token of ${issuer}`;
@@ -165,8 +166,8 @@ function checkOidc(user: string, { issuer, client, claims }: OidcCredential): vo
 /** Describes a credential in one line. Different credentials have different texts. */
 export function credentialText(credential: Credential): string {
   if (credential.type === 'ssh') return credential.fingerprint;
-  const { issuer, client, claims } = credential;
+  const { issuer, client } = credential;
   const word = (text: string): string => (/^[\w.:/@+-]+$/.test(text) ? text : quoted(text));
-  const pairs = claims.map(([name, value]) => `${word(name)}=${word(value)}`);
+  const pairs = requiredClaims(credential).map(([name, value]) => `${word(name)}=${word(value)}`);
   return [issuer, ...(client === undefined ? [] : [`(${word(client)})`]), ...pairs].join(' ');
 }

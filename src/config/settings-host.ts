@@ -29,6 +29,7 @@ export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 
 /** The notes of `bzzz doctor`, all of which can be ignored. `refresh-backups` is in both lists. */
 export const NOTE_IDS = [
+  'user-without-owner',
   ...(['not-hardened', 'no-access-list', 'single-admin', 'key-unguarded'] as const),
   ...(['no-recovery-keys', 'key-needs-refresh', 'snapshots-manual', 'snapshots-on-site'] as const),
   ...(['no-passphrase', 'passphrase-on-disk', 'plain-identity'] as const),

@@ -17,11 +17,10 @@ type Source =
 
 const COMMAND_LIMITS = { timeoutMs: 30_000, maxBytes: 65_536 };
 
-const commandFailed = (why: string): BzzzError =>
-  new BzzzError('NO_TOKEN', 'the token command failed', {
-    why,
-    hint: 'it must print only an ID token for the audience $BZZZ_AUDIENCE, within 30 seconds; put the command in single quotes',
-  });
+const commandFailed = (
+  why: string,
+  hint = 'it must print only an ID token for the audience $BZZZ_AUDIENCE, within 30 seconds; put the command in single quotes',
+): BzzzError => new BzzzError('NO_TOKEN', 'the token command failed', { why, hint });
 
 /** Errors never quote the output, which may be a credential for another service. */
 function audienceOf(output: string): readonly unknown[] {
@@ -54,7 +53,10 @@ async function commandIdToken(
   // A host could use a token with any other audience at that service, so it is never sent.
   const found = audienceOf(token);
   if (found.length === 1 && found[0] === audience) return token;
-  throw commandFailed(`its token has the audience ${quoted(found.join(', ').slice(0, 200))}`);
+  throw commandFailed(
+    `its token has the audience ${quoted(found.join(', ').slice(0, 200))}`,
+    'request a token for only the audience $BZZZ_AUDIENCE; if the audience is fixed before the job starts, as in GitLab CI, use a login file from `bzzz user add NAME --out FILE`',
+  );
 }
 
 /** @throws NO_TOKEN, TOO_LARGE, and the errors of {@link browserIdToken}. */

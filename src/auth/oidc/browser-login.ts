@@ -6,7 +6,7 @@
 import * as oidc from 'openid-client';
 import type { Provider } from '../../access/link.ts';
 import { deadline } from '../../base/deadline.ts';
-import { BzzzError, errorText } from '../../base/errors.ts';
+import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
 import { quoted, toAscii } from '../../base/escape.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { TOKEN_VARIABLES } from '../../base/token-text.ts';
@@ -36,6 +36,7 @@ const CLOCK_TOLERANCE_SECONDS = 600;
 
 async function configure(
   { issuer, client, clientSecret: secret }: BrowserSource,
+  redirectUri: string,
   signal: AbortSignal,
 ): Promise<oidc.Configuration> {
   const metadata: oidc.ServerMetadata = await discover(issuer, signal);
@@ -49,8 +50,11 @@ async function configure(
     { [oidc.clockTolerance]: CLOCK_TOLERANCE_SECONDS },
     secret === undefined ? oidc.None() : withSecret(secret),
   );
-  config[oidc.customFetch] = (url, init) =>
-    providerFetch(url, { ...(init as RequestInit), signal });
+  config[oidc.customFetch] = (url, init) => {
+    // The library normalizes the URI, but the token request must repeat it exactly (RFC 6749, section 4.1.3).
+    if (init.body instanceof URLSearchParams) init.body.set('redirect_uri', redirectUri);
+    return providerFetch(url, { ...(init as RequestInit), signal });
+  };
   return config;
 }
 
@@ -71,6 +75,15 @@ const tooLate = ({ uri }: Redirect): BzzzError =>
     hint: 'try again; if the provider rejects that URI, specify the registered one with --redirect-uri',
   });
 
+/** The remedies for the library's own checks of an ID token, by error code. */
+const TOKEN_HINTS = new Map([
+  ['OAUTH_JWT_TIMESTAMP_CHECK_FAILED', 'check the clocks of this machine and of the provider'],
+  [
+    'OAUTH_JWT_CLAIM_COMPARISON_FAILED',
+    'the ID token must have this issuer, the nonce, and the client ID in aud; with several audiences, azp must be the client ID',
+  ],
+]);
+
 function explain({ issuer }: Provider, thrown: unknown): BzzzError {
   if (thrown instanceof BzzzError) return thrown;
   const cause = thrown instanceof Error && thrown.cause instanceof Error ? thrown.cause : thrown;
@@ -79,7 +92,8 @@ function explain({ issuer }: Provider, thrown: unknown): BzzzError {
     thrown instanceof oidc.AuthorizationResponseError || thrown instanceof oidc.ResponseBodyError
       ? [thrown.error, thrown.error_description].filter(Boolean).join(': ')
       : thrown instanceof oidc.WWWAuthenticateChallengeError && 'invalid_client';
-  if (refusal === false) return providerError(issuer, errorText(cause));
+  if (refusal === false)
+    return providerError(issuer, errorText(cause), TOKEN_HINTS.get(systemCode(thrown)));
   return new BzzzError('UNAUTHORISED', `${toAscii(issuer)} refused the sign-in`, {
     why: quoted(refusal.slice(0, 300)),
     hint: /invalid_client|client_secret/.test(refusal)
@@ -101,7 +115,7 @@ export async function browserIdToken(
   const redirect = await awaitRedirect(source.redirectUri ?? REDIRECT_URI, state);
   const { signal, end } = deadline(hostClock, SIGN_IN_MS, io.signal);
   try {
-    const config = await configure(source, signal);
+    const config = await configure(source, redirect.uri, signal);
     const metadata = config.serverMetadata();
     const url = oidc.buildAuthorizationUrl(config, {
       redirect_uri: redirect.uri,

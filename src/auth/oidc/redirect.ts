@@ -9,13 +9,14 @@ import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 
 export interface Redirect {
+  /** Providers compare it as text, so only a missing port differs from what the user typed. */
   readonly uri: string;
   /** The URI with the provider's response in its query. */
   readonly response: Promise<URL>;
   close(): void;
 }
 
-const LOOPBACK_URI = /^http:\/\/(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?(?:\/[^?#]*)?$/;
+const LOOPBACK_URI = /^(http:\/\/(?:127\.0\.0\.1|localhost|\[::1\]))(?::(\d+))?(\/[^?#]*)?$/;
 
 /**
  * @param uri gets a free port if it has none.
@@ -23,7 +24,8 @@ const LOOPBACK_URI = /^http:\/\/(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?(?:\/
  * @throws BAD_USAGE.
  */
 export async function awaitRedirect(uri: string, state: string): Promise<Redirect> {
-  if (!LOOPBACK_URI.test(uri) || !URL.canParse(uri)) {
+  const [, origin, typedPort = '0', path = ''] = LOOPBACK_URI.exec(uri) ?? [];
+  if (origin === undefined || !URL.canParse(uri)) {
     throw new BzzzError('BAD_USAGE', `invalid value for --redirect-uri: ${quoted(uri)}`, {
       hint: 'specify an http:// URL on 127.0.0.1, localhost or [::1], such as http://localhost:8250/callback',
     });
@@ -50,7 +52,7 @@ export async function awaitRedirect(uri: string, state: string): Promise<Redirec
       );
   });
   server.maxConnections = 64;
-  server.listen(Number(url.port), url.hostname === '[::1]' ? '::1' : '127.0.0.1');
+  server.listen(Number(typedPort), url.hostname === '[::1]' ? '::1' : '127.0.0.1');
   await once(server, 'listening').catch((cause: unknown) => {
     throw new BzzzError('BAD_USAGE', `cannot listen on ${url.host} for the browser's redirect`, {
       hint: 'stop the program that uses the port, or choose another with --redirect-uri',
@@ -58,5 +60,6 @@ export async function awaitRedirect(uri: string, state: string): Promise<Redirec
     });
   });
   url.port = `${(server.address() as AddressInfo).port}`;
-  return { uri: url.href, response, close: () => server.close().closeAllConnections() };
+  const sent = Number(typedPort) === 0 ? `${origin}:${url.port}${path}` : uri;
+  return { uri: sent, response, close: () => server.close().closeAllConnections() };
 }

@@ -4,6 +4,7 @@
  * notes, which a logged-in user sees once. Pure.
  * @module
  */
+import { addOwnerAdvice, ownerlessCredentials } from '../../access/claims.ts';
 import { maySignLists } from '../../access/list-rules.ts';
 import type { AccessList } from '../../access/types.ts';
 import { truncatedList } from '../../base/counted.ts';
@@ -82,6 +83,18 @@ function administrators({ accessList, hasAccessProblem }: ChecklistFacts): Note 
   };
 }
 
+function workloads({ accessList }: ChecklistFacts): Note | undefined {
+  const users = accessList?.users.filter((user) => ownerlessCredentials(user).length > 0) ?? [];
+  const issuers = [...new Set(users.flatMap(ownerlessCredentials).map(({ issuer }) => issuer))];
+  const [issuer, other] = issuers;
+  if (issuer === undefined) return undefined;
+  return {
+    id: 'user-without-owner',
+    text: `anyone who can run a job at ${truncatedList(issuers, MAX_NAMES)} may be able to log in as ${namesOf(users)}, because no claim names the job's owner`,
+    remedy: addOwnerAdvice(argumentFor(users), other === undefined ? issuer : 'URL'),
+  };
+}
+
 function guards({ keys }: ChecklistFacts): Note | undefined {
   const unguarded = keys.filter(({ isGuarded }) => !isGuarded);
   if (unguarded.length === 0) return undefined;
@@ -152,6 +165,7 @@ const SET_PASSPHRASE = 'run `sudo bzzz key passphrase --generate` there';
 
 /** Most important first. */
 const RULES: readonly ChecklistRule[] = [
+  workloads,
   hardening,
   administrators,
   guards,

@@ -2,8 +2,11 @@
 import { UnsecuredJWT } from 'jose';
 import { expect, it, onTestFinished } from 'vitest';
 import { fetchIdToken } from '../../../src/auth/credentials/id-token.ts';
+import { browserIdToken } from '../../../src/auth/oidc/browser-login.ts';
 import { awaitRedirect } from '../../../src/auth/oidc/redirect.ts';
 import { errorText } from '../../../src/base/errors.ts';
+import { freePort } from '../../support/free-port.ts';
+import { httpsServer } from '../../support/identity-provider.ts';
 
 const jwt = (aud: string | string[], more = {}): string =>
   new UnsecuredJWT({ aud, ...more }).encode();
@@ -43,4 +46,51 @@ it('ignores a redirect with another state, and reports a port that is in use', a
 it.each(['http://localhost.test/', 'https://127.0.0.1/', 'http://localhost:99999/', '8250'])(
   'refuses the redirect URI %s',
   (uri) => expect(awaitRedirect(uri, '')).rejects.toThrow('invalid value'),
+);
+
+/** Signs in at a mock provider. Returns the redirect URIs of the two requests that it received. */
+async function signIn(redirectUri: string, more: object = {}): Promise<readonly unknown[]> {
+  const { server, url: issuer, trust, close } = await httpsServer();
+  onTestFinished(close);
+  trust();
+  const uris: unknown[] = [];
+  server.on('request', async (request, response) => {
+    const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+    const iat = Math.floor(Date.now() / 1_000);
+    const claims = { iss: issuer, sub: '1', aud: 'bzzz', nonce: 'n', iat, exp: iat + 60, ...more };
+    const id_token = `${part({ alg: 'RS256' })}.${part(claims)}.AA`;
+    const form = new URLSearchParams(Buffer.concat(await request.toArray()).toString());
+    if (form.has('code')) uris.push(form.get('redirect_uri'));
+    const metadata = { jwks_uri: issuer, authorization_endpoint: issuer, token_endpoint: issuer };
+    response
+      .setHeader('content-type', 'application/json')
+      .end(
+        JSON.stringify({ issuer, ...metadata, id_token, access_token: 'a', token_type: 'Bearer' }),
+      );
+  });
+  const tell = (text: string): void => {
+    if (!text.startsWith(issuer)) return;
+    const query = new URL(text).searchParams;
+    uris.push(query.get('redirect_uri'));
+    void fetch(`${query.get('redirect_uri')}?code=c&state=${query.get('state')}`);
+  };
+  await browserIdToken({ issuer, client: 'bzzz', redirectUri }, 'n', {
+    env: { PATH: '/nonexistent' },
+    tell,
+  });
+  return uris;
+}
+
+it('sends the redirect URI as it was typed, and accepts further audiences with azp', async () => {
+  const uri = `http://127.0.0.1:${await freePort()}`;
+  expect(await signIn(uri, { aud: ['bzzz', 'project'], azp: 'bzzz' })).toEqual([uri, uri]);
+});
+
+it.each([
+  ['clocks', { exp: 1 }],
+  ['azp must be the client ID', { aud: ['bzzz', 'project'] }],
+])("gives the remedy for a provider's invalid token: %s", (hint, claims) =>
+  expect(signIn('http://127.0.0.1/callback', claims)).rejects.toMatchObject({
+    hint: expect.stringContaining(hint),
+  }),
 );

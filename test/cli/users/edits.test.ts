@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { oidcCredential } from '../../../src/access/claims.ts';
 import { formatHistory } from '../../../src/access/history-file.ts';
 import { type SignedList, whyNotSuccessor } from '../../../src/access/list.ts';
 import { findUser } from '../../../src/access/permissions.ts';
@@ -39,6 +40,29 @@ describe('adding and editing users', () => {
     const { ada } = lab();
     await expect(ada.run(addUser(user('cy', fields)))).rejects.toThrow(message);
     expect(ada.reviewed).toEqual([]);
+  });
+
+  it('warns when a workload that anyone can match gains rights, until it names its owner', async () => {
+    const { ada } = lab();
+    const issuer = 'https://ci.test';
+    const job = (...more: [string, string][]) => ({
+      credentials: [oidcCredential(issuer, undefined, [['ref', 'main'], ...more])],
+    });
+    await ada.run(addUser(user('ci', { ...job(), may: ['read'] })));
+    await ada.run(editUser('ci', { add: { may: ['write'] } }));
+    await ada.run(addUser(signer('cy')));
+    const remove = { credentials: [issuer] };
+    await ada.run(editUser('ci', { add: job(['repository_id', '42']), remove }));
+    const warning = [expect.stringContaining('may be able to log in as ci')];
+    expect(ada.reviewed.map(({ warnings }) => warnings)).toEqual([warning, warning, [], []]);
+  });
+
+  it('exports and applies a person with only the claim oid, without a change', async () => {
+    const { ada, attic } = lab();
+    const credentials = [oidcCredential('https://sso.test', 'bzzz', [['oid', '5f']])];
+    await ada.run(addUser(user('cy', { credentials })));
+    expect(formatYaml(attic.head.list)).not.toContain('sub');
+    expect((await exported(attic.head)).draft.users).toEqual(attic.head.list.users);
   });
 
   it('accepts directories, patterns and labels', async () => {

@@ -3,16 +3,13 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { oidcCredential } from '../../../src/access/claims.ts';
 import { formatHistory, parseHistory } from '../../../src/access/history-file.ts';
 import { fingerprintOfKey } from '../../../src/access/ssh-signature.ts';
 import { toBase64 } from '../../../src/base/base64.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
-import {
-  formatYaml,
-  oidcCredential,
-  parseListYaml,
-} from '../../../src/cli/commands/users/list-yaml.ts';
+import { formatYaml, parseListYaml } from '../../../src/cli/commands/users/list-yaml.ts';
 import { isPastedKey, sshFingerprints } from '../../../src/cli/terminal/ssh-key-file.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
 import { lacks } from '../../support/programs.ts';

@@ -57,6 +57,19 @@ it('asks a safe cluster only for an off-site copy, until that is silenced', () =
 });
 
 it.each<[string, Partial<ChecklistFacts>, RegExp]>([
+  [
+    'user-without-owner',
+    {
+      accessList: listOf(
+        admin('ada'),
+        admin('max'),
+        user('ci', {
+          credentials: [{ type: 'oidc', issuer: 'https://ci.test', claims: [['ref', 'main']] }],
+        }),
+      ),
+    },
+    /log in as ci, .* `bzzz user edit ci --remove-credential https:..ci.test --issuer /,
+  ],
   ['not-hardened', { isHardened: false }, /\| run `sudo bzzz harden` on two hosts$/],
   ['no-access-list', { accessList: undefined }, /bzzz access init/],
   ['single-admin', { accessList: listOf(admin('ada'), user('bob')) }, /--admin`$/],

@@ -3,6 +3,8 @@
  * the rules in src/access cannot: paths, signing rules, suites and the cluster's own keys.
  * @module
  */
+
+import { addOwnerAdvice, ownerlessCredentials } from '../../../access/claims.ts';
 import { createList, type SignedList } from '../../../access/list.ts';
 import { credentialText } from '../../../access/list-rules.ts';
 import { findUser, isExpired, keyNamesOf, permissionsOf } from '../../../access/permissions.ts';
@@ -99,6 +101,12 @@ export async function resolveDraft(
     checkPermissions(user, keys);
     warnings.push(...missingSlashes(user));
   }
+  for (const user of draft.users) {
+    const old = current && findUser(current.list, user.name);
+    const { credentials, may, allow } = additions(old, user);
+    const gains = credentials.length + may.length + allow.length > 0 || (user.admin && !old?.admin);
+    if (gains) warnings.push(...ownerlessWarnings(user));
+  }
   for (const [name, id] of losingApprovers) {
     const needed = findKey(answers, name, id)?.guard?.approvals ?? 0;
     const left = approvers(draft.users, name);
@@ -117,6 +125,12 @@ export async function resolveDraft(
   }
   return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
 }
+
+const ownerlessWarnings = (user: User): readonly string[] =>
+  ownerlessCredentials(user).map(
+    ({ issuer }) =>
+      `anyone who can run a job at ${issuer} may be able to log in as ${user.name}, because no claim names the job's owner; ${addOwnerAdvice(user.name, issuer)}`,
+  );
 
 /** A path without an extension or a trailing slash was probably meant as a directory. */
 const missingSlashes = (user: User): readonly string[] =>

@@ -3,11 +3,12 @@
  * walks the syntax tree, so that errors have a position and a claim such as `007` stays text.
  * @module
  */
+
 import { isAlias, isMap, isNode, isScalar, isSeq, stringify } from 'yaml';
+import { oidcCredential, requiredClaims } from '../../../access/claims.ts';
 import { PERMISSION_SYNTAX, parseUserPermission } from '../../../access/permissions.ts';
 import { type AccessList, type Credential, LOGIN_NAME, type User } from '../../../access/types.ts';
 import type { KeyId } from '../../../base/brands.ts';
-import { compareText } from '../../../base/bytes.ts';
 import { joinNames } from '../../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { quoted, splitInvisible } from '../../../base/escape.ts';
@@ -38,7 +39,11 @@ export const listDocument = ({ clusterId, serial, quorum, keys, users }: AccessL
     credentials: user.credentials.map((one) =>
       one.type === 'ssh'
         ? one.fingerprint
-        : { issuer: one.issuer, client: one.client, claims: Object.fromEntries(one.claims) },
+        : {
+            issuer: one.issuer,
+            client: one.client,
+            claims: Object.fromEntries(requiredClaims(one)),
+          },
     ),
     ...(user.may.length > 0 && { may: user.may }),
     ...(user.allow.length > 0 && { allow: rulesOf(user) }),
@@ -229,18 +234,6 @@ function itemsOf(node: unknown): readonly unknown[] {
   if (isSeq(node)) return node.items;
   return isAbsent(node) ? [] : [node];
 }
-
-/** Sorts the claims as a list does, so that equal credentials compare as equal. */
-export const oidcCredential = (
-  issuer: string,
-  client: string | undefined,
-  claims: readonly (readonly [string, string])[],
-): Credential => ({
-  type: 'oidc',
-  issuer,
-  ...(client !== undefined && { client }),
-  claims: claims.toSorted(([a], [b]) => compareText(a, b)),
-});
 
 /** @throws BAD_REQUEST, TOO_LARGE. */
 export async function parseListYaml(text: string, file: string): Promise<ListFile> {

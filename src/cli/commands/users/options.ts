@@ -3,6 +3,7 @@
  * @module
  */
 
+import { oidcCredential } from '../../../access/claims.ts';
 import { HISTORY_FILE_BYTES } from '../../../access/history-file.ts';
 import { PERMISSION_SYNTAX } from '../../../access/permissions.ts';
 import type { Credential, User } from '../../../access/types.ts';
@@ -16,7 +17,7 @@ import { durationMs } from '../../terminal/duration.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { checkOneStdin, commaList, readFileOrStdin, repeated } from '../../terminal/input.ts';
 import { isPastedKey, sshFingerprints } from '../../terminal/ssh-key-file.ts';
-import { checkPermission, oidcCredential, parseAllow } from './list-yaml.ts';
+import { checkPermission, parseAllow } from './list-yaml.ts';
 import { SKIP_PROVIDER_CHECK } from './providers.ts';
 
 const KEY_FILE_BYTES = 65_536;
