@@ -81,6 +81,8 @@ it('prints the URLs, and warns about an unused port and a manual rule beside ACM
   expect(stderr).toContain('without validation');
   expect(stderr).toContain('only a new CA can have --name-constraints');
   expect(stderr).toContain('wildcard certificate will be refused');
+  expect(stderr).toContain('match no host with a certificate for *.lab');
+  expect(stderr).toContain('browsers reject the certificates of an Ed25519 CA');
 
   const change = `cert adopt web --url ca.lab:${world.target.port}`;
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);

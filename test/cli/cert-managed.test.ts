@@ -100,6 +100,17 @@ const printed = ({ stdout }: { stdout: string }) => decodeCertificates(Buffer.fr
 const ISSUE = 'issue --ca tls --csr FILE';
 
 describe('issue', () => {
+  it('warns about a name that clients reject, and about clocks', async () => {
+    const { succeeds, fails, hosts } = await setUp(testCsr(['my_wiki.lab']));
+    expect((await succeeds(ISSUE)).stderr).toContain('Java rejects the name my_wiki.lab');
+    for (const host of hosts) host.clockAheadMs = -8 * 60_000;
+    expect((await succeeds(ISSUE)).stderr).toContain("not valid yet by the host's clock");
+    serve(hosts, { root: ca.root(Date.now() + 8 * 60_000) });
+    expect((await succeeds(ISSUE)).stderr).toMatch(/"CN=Lab CA": it is not valid before/);
+    serve(hosts, { root: ca.root(Date.now() + DAY_MS) });
+    await fails(ISSUE, 'check the clock, which says');
+  });
+
   it('takes the lifetime from the matching manual rule', async () => {
     const { succeeds, fails } = await setUp();
     expect(daysOf(printed(await succeeds(ISSUE)))).toBe(30);

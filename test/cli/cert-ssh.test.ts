@@ -6,7 +6,8 @@ import { createServer } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
-import { SshWriter } from '../../src/base/ssh-wire.ts';
+import { SshReader, SshWriter } from '../../src/base/ssh-wire.ts';
+import { sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { user } from '../access/support.ts';
 import { keygen, localCa, scratch } from '../ca/ssh/support.ts';
 import { fakeCluster, loginText } from '../client/login-hosts.ts';
@@ -34,6 +35,8 @@ async function setUp(ca = localCa()) {
   const env = { HOME: home, BZZZ_TOKEN: loginText(link), SSH_AUTH_SOCK: file('agent') };
   return {
     a,
+    hosts,
+    key,
     env,
     file,
     signings: () => hosts.flatMap((host) => host.requests('/v1/sign')).length,
@@ -42,22 +45,48 @@ async function setUp(ca = localCa()) {
   };
 }
 
-/** An agent without keys that accepts only one type of request. Returns the accepted requests. */
-async function fakeAgent(path: string, accepted?: number): Promise<readonly Buffer[]> {
-  const requests: Buffer[] = [];
+const [LIST, REMOVE, UNLOCK, ADD_CONSTRAINED, EXTENSION] = [11, 18, 23, 25, 27];
+
+interface Quirks {
+  /** The types of request that it confirms without doing anything. */
+  readonly confirms?: readonly number[];
+  /** What it stores of the nth certificate. By default it refuses them. */
+  readonly stores?: (nth: number) => 'certificate' | 'key' | 'key, but refuses';
+}
+
+async function fakeAgent(path: string, { confirms = [], stores }: Quirks = {}) {
+  const keys = new Map<string, string>();
+  const added: Buffer[] = [];
+  const respond = (request: Buffer): boolean | SshWriter => {
+    const reader = new SshReader(request.subarray(4));
+    const type = reader.u8();
+    if (confirms.includes(type)) return true;
+    if (type === REMOVE) return keys.delete(toHex(reader.string()));
+    if (type === LIST) {
+      const list = new SshWriter().u8(12).u32(keys.size);
+      for (const [key, comment] of keys) list.string(Buffer.from(key, 'hex')).string(comment);
+      return list;
+    }
+    if (type !== ADD_CONSTRAINED || stores === undefined) return false;
+    const [, certificate, point, , comment] = Array.from({ length: 5 }, () => reader.string());
+    const mode = stores(added.push(request));
+    const key = mode === 'certificate' ? certificate! : sshKeyBlob(point!);
+    keys.set(toHex(key), Buffer.from(comment!).toString());
+    return mode !== 'key, but refuses';
+  };
   const server = createServer((socket) =>
     socket.once('data', (request: Buffer) => {
-      const type = request[4];
-      if (type === accepted) requests.push(request);
-      const response = type === 11 ? [12, 0, 0, 0, 0] : [type === accepted ? 6 : 5];
-      socket.end(new SshWriter().string(Uint8Array.from(response)).bytes());
+      const result = respond(request);
+      const body = result instanceof SshWriter ? result.bytes() : Uint8Array.of(result ? 6 : 5);
+      socket.end(new SshWriter().string(body).bytes());
     }),
   );
   await once(server.listen(path), 'listening');
   onTestFinished(() => void server.close());
-  return requests;
+  return { keys, added };
 }
-const [ADD_CONSTRAINED, EXTENSION] = [25, 27];
+
+const oneLine = (text: string): string => text.replaceAll(/\s+/g, ' ');
 
 const shown = (certificate: string): string =>
   keygen(['-Lf', '-'], certificate).replaceAll(/\s+/g, ' ');
@@ -81,14 +110,14 @@ describe.skipIf(lacksSsh())('cert ssh', () => {
 
   it("gives the agent the certificate's lifetime", async () => {
     const { issue, env } = await setUp();
-    const added = await fakeAgent(env.SSH_AUTH_SOCK, ADD_CONSTRAINED);
+    const { added } = await fakeAgent(env.SSH_AUTH_SOCK, { stores: () => 'certificate' });
     await issue('--ttl', '30m');
     expect((added.at(-1)?.subarray(-4).readUInt32BE() ?? 0) / 60).toBeCloseTo(30, 0);
   });
 
   it('checks the agent before it requests a signature', async () => {
     const { issue, env, file, signings } = await setUp();
-    await fakeAgent(file('bzzz'), EXTENSION);
+    await fakeAgent(file('bzzz'), { confirms: [EXTENSION] });
     await fakeAgent(file('locked'));
     for (const [path, error] of [
       ['', 'is not set'],
@@ -100,6 +129,83 @@ describe.skipIf(lacksSsh())('cert ssh', () => {
       expect((await issue()).stderr).toContain(error);
     }
     expect(signings()).toBe(0);
+  });
+
+  it.each([
+    ['S.gpg-agent.ssh', []],
+    ['relay', [REMOVE, UNLOCK]],
+  ])('gives no key to a gpg-agent at %s', async (name, confirms) => {
+    const { issue, env, file, signings } = await setUp();
+    env.SSH_AUTH_SOCK = file(name);
+    const { added } = await fakeAgent(file(name), { confirms, stores: () => 'key' });
+    expect(await issue()).toMatchObject({ code: 2, stderr: expect.stringContaining('gpg-agent') });
+    expect([added.length, signings()]).toEqual([0, 0]);
+  });
+
+  it.each<[string, NonNullable<Quirks['stores']>, number]>([
+    ['does not list it', () => 'key', 0],
+    ['refused the key', () => 'key, but refuses', 0],
+    ['does not list it', (nth) => (nth === 1 ? 'certificate' : 'key'), 1],
+  ])('withdraws its key from an agent that mishandles it: %s', async (error, stores, signed) => {
+    const { issue, env, signings } = await setUp();
+    const { keys } = await fakeAgent(env.SSH_AUTH_SOCK, { stores });
+    expect(await issue()).toMatchObject({ code: 2, stderr: expect.stringContaining(error) });
+    expect([keys.size, signings()]).toEqual([0, signed]);
+  });
+
+  it('names a trial key that the agent keeps, and adds no second one', async () => {
+    const { issue, env, signings } = await setUp();
+    const quirks: Quirks = { confirms: [REMOVE], stores: () => 'certificate' };
+    const { keys } = await fakeAgent(env.SSH_AUTH_SOCK, quirks);
+    const { stderr } = await issue();
+    expect(oneLine(stderr)).toMatch(/does not remove keys.*keeps the unused key SHA256:/);
+    expect((await issue()).stderr).toBe(stderr);
+    expect([keys.size, signings()]).toEqual([1, 0]);
+  });
+
+  it('warns if sshd would disconnect before ssh reaches the certificate', async () => {
+    const { issue, env } = await setUp();
+    const { keys } = await fakeAgent(env.SSH_AUTH_SOCK, { stores: () => 'certificate' });
+    for (let i = 0; i < 5; i++) keys.set(`0${i}`, 'other');
+    expect((await issue()).stderr).toBe('');
+    keys.set('05', 'other');
+    expect((await issue()).stderr).toContain('offers 6 other keys');
+  });
+
+  it.each([
+    [-8, '1h', "ahead of the host's, so the certificate is not valid yet"],
+    [3, '2m', 'has already expired'],
+    [8, '1h', 'too early'],
+    [-4, '1h', undefined],
+  ])(
+    "compares the dates with a host's clock that is %d minutes ahead",
+    async (minutes, ttl, text) => {
+      const { issue, hosts } = await setUp();
+      for (const host of hosts) host.clockAheadMs = minutes * 60_000;
+      const { stdout } = await issue('--public-key', '-', '--ttl', ttl, '--json');
+      expect(JSON.parse(stdout).warnings).toEqual(text ? [expect.stringContaining(text)] : []);
+    },
+  );
+
+  it.each([
+    ['--source 10.0.0.5/8', 'bits set after its prefix'],
+    ['--source fd00::1/64', 'bits set after its prefix'],
+    ['--source fe80::1%eth0', 'not an IP address'],
+    ['--principals dev*', 'takes the principal dev* literally'],
+    ['--extensions permit-x11-forwarding', 'ignores the extension'],
+    ['--extensions permit-pty=yes', 'has a value'],
+    ['--host --principals Wiki.lab', 'lowercase'],
+    ['--host --principals wiki.lab:2222', 'without a port'],
+    ['--host --principals wiki.lab --source 10.0.0.0/8', 'rejects a host certificate'],
+    ['--source 10.0.0.0/8,fd00::/64,::1,0.0.0.0/0 --extensions permit-pty,login@lab=ada', ''],
+    ['--host --principals *.lab,fd00::1', ''],
+  ])('warns if OpenSSH would not accept %s', async (options, warning) => {
+    const { issue, hosts, key } = await setUp();
+    key.allow = ['ssh-cert:max=8h'];
+    for (const host of hosts) host.users = [user('ada', { may: ['sign:staff'] })];
+    const { code, stderr } = await issue('--public-key', '-', ...options.split(' '));
+    expect(oneLine(stderr)).toContain(warning);
+    expect([code, stderr === '']).toEqual([0, warning === '']);
   });
 
   it('certifies a key file that was saved on Windows, and never overwrites a key', async () => {

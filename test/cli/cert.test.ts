@@ -305,6 +305,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
         warnings: [
           'the certificate omits these requested names: a b',
           'these attributes of the request were ignored: SAN:dns=db.lab, challenge password (1.2.840.113549.1.9.7)',
+          expect.stringContaining('browsers reject a key with the algorithm Ed25519'),
         ],
       });
     });

@@ -47,6 +47,8 @@ export class FakeHost {
   /** Serves the routes other than those of logins. It returns JSON, throws, or responds itself. */
   serve: (request: Received, response: ServerResponse) => unknown = () => this.address.name;
   onRequest = (): void => undefined;
+  /** Affects only the `Date` header. */
+  clockAheadMs = 0;
   connections = 0;
   readonly received: Received[] = [];
   readonly tokens = new Map<string | undefined, User>();
@@ -103,6 +105,7 @@ export class FakeHost {
       this.received.push(request);
       this.onRequest();
       await this.delay();
+      response.setHeader('date', new Date(Date.now() + this.clockAheadMs).toUTCString());
       response.setHeader(HOSTS_HEADER, hostsDigest(this.view));
       const result = await this.#route(request, response);
       if (result !== undefined) response.end(JSON.stringify(result));

@@ -14,16 +14,20 @@ import * as s from '../../ca/api-schemas.ts';
 import { planCa } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { PAGE } from '../../ca/service/messages.ts';
+import { sshWarnings } from '../../ca/ssh/compatibility.ts';
 import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
+import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import { isX509Key, rootMessage } from '../../ca/x509/templates.ts';
+import { isHostName } from '../../formats/host-name.ts';
 import { isPermitted, subtreeOf } from '../../formats/x509-subtrees.ts';
 import { type CreateKeyRequest, createKeyRequest } from '../../mpc/api/requests.ts';
 import { ca, type KeyView } from '../../mpc/api/responses.ts';
 import { caUrlOf } from '../../mpc/policy/ca-config.ts';
-import { valuesOf } from '../../mpc/policy/formats/limit.ts';
+import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
+import type { FormatRule } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -154,7 +158,35 @@ function wildcardWarnings({ state: { key } }: Authority): readonly string[] {
     .filter((rule) => valuesOf(rule, 'wildcard').includes('yes'))
     .flatMap((rule) => valuesOf(rule, 'dns').filter((name) => name.startsWith('*.')));
   const problem = isX509Key(key) && reservedNameProblem(key, patterns);
-  return problem ? [`a wildcard certificate will be refused: ${problem}`] : [];
+  return [
+    ...(problem ? [`a wildcard certificate will be refused: ${problem}`] : []),
+    ...new Set(patterns.flatMap(dnsNameWarnings)),
+  ];
+}
+
+/** An ACME client shows no warnings, so those about its certificates must come with the CA. */
+function verifierWarnings({ state: { key } }: Authority): readonly string[] {
+  const ofRule = (rule: FormatRule): readonly string[] => {
+    if (rule.form === 'x509') {
+      const purposes = valuesOf(rule, 'purpose');
+      if (purposes.length > 0 && !purposes.includes('server')) return [];
+      const hosts = valuesOf(rule, 'dns').filter((name) => isHostName(name) && name[0] !== '*');
+      return [...hosts.flatMap(dnsNameWarnings), ...serverLifetimeWarnings(lifetimeOf(rule))];
+    }
+    return sshWarnings({
+      isHost: valuesOf(rule, 'kind').join() === 'host',
+      principals: valuesOf(rule, 'principal'),
+      commands: valuesOf(rule, 'command'),
+      sources: valuesOf(rule, 'source'),
+      extensions: valuesOf(rule, 'extension'),
+    });
+  };
+  return [
+    ...new Set((key.allow ?? []).flatMap(ofRule)),
+    ...(isX509Key(key) && key.suite === 'ed25519'
+      ? ['browsers reject the certificates of an Ed25519 CA; for them, use the suite ecdsa-p256']
+      : []),
+  ];
 }
 
 function constraintWarnings({ state: { key } }: Authority): readonly string[] {
@@ -177,6 +209,7 @@ async function setupResult(
     ...ruleWarnings,
     ...guardWarnings,
     ...wildcardWarnings(authority),
+    ...verifierWarnings(authority),
     ...constraintWarnings(authority),
     ...(await listenerWarnings(node, authority)),
   ];

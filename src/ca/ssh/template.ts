@@ -17,7 +17,7 @@ import { HOUR_MS, MINUTE_MS } from '../types.ts';
 /** For servers whose clocks are behind. */
 const BACKDATE_MS = 5 * MINUTE_MS;
 /** The defaults of ssh-keygen. */
-const EXTENSIONS = [
+export const EXTENSIONS = [
   'permit-X11-forwarding',
   'permit-agent-forwarding',
   'permit-port-forwarding',

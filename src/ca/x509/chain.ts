@@ -113,6 +113,10 @@ export function validityProblem({ from, until }: Validity, wallMs: number): stri
   return from > wallMs + BACKDATE_MS ? `it is not valid before ${timeText(from)}` : undefined;
 }
 
+/** The remedy for a {@link validityProblem}. */
+export const clockHint = (wallMs: number): string =>
+  `check the clock, which says ${timeText(wallMs)}; if it is right, renew the CA certificate`;
+
 /** The extensions that common verifiers process, so that they may be critical. */
 const UNDERSTOOD: ReadonlySet<string> = new Set([
   EXTENSION.basicConstraints,
@@ -149,6 +153,9 @@ function problemsOf(
   const child = below.at(-1);
   // Clients use their own copy of the root, which may have been renewed.
   (child !== undefined && isRoot(ca) ? warnings : errors).push(validityProblem(ca, wallMs));
+  // `validityProblem` tolerates this much skew between hosts, but verifiers tolerate none.
+  if (ca.from > wallMs && validityProblem(ca, wallMs) === undefined)
+    warnings.push(`it is not valid before ${timeText(ca.from)}; check this machine's clock`);
   if (ca.until >= wallMs && ca.until < leaf.until) {
     warnings.push(`it expires at ${timeText(ca.until)}, before the new certificate`);
   }

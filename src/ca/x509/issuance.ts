@@ -13,6 +13,7 @@ import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
 import { isAcmeRule } from '../../mpc/policy/formats/x509-limits.ts';
 import { DAY_MS, type ManagedKey } from '../types.ts';
 import { type CheckedPath, checkPath, type Path } from './chain.ts';
+import { compatibilityWarnings } from './compatibility.ts';
 import { extensionOf, subjectText, timeText, type Validity, validityFrom } from './fields.ts';
 import type { Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
@@ -125,7 +126,7 @@ export function draftLeaf(
     const hint = days > 0 ? `use --days ${days}` : 'use `bzzz cert issue` without --days';
     throw refusal(key, denial, hint);
   }
-  const warnings = [...pathWarnings(checked, certificate)];
+  const warnings = [...pathWarnings(checked, certificate), ...compatibilityWarnings(certificate)];
   if (isShortened)
     warnings.push(
       'the certificate expires early, with its CA certificate; renew the CA certificate',

@@ -21,6 +21,7 @@ import { isAuthority, readPurposes, readUsages } from '../../formats/x509-rights
 import { CA_LIMITS, type Chain, HOUR_MS, type Leaf } from '../types.ts';
 import {
   checkPath,
+  clockHint,
   isIssuedBy,
   isRoot,
   type Path,
@@ -221,8 +222,12 @@ export function verifiedPath(
   certificates: readonly Uint8Array[],
   wallMs: number,
 ): Path {
-  const invalid = (problem: string): BzzzError =>
-    new BzzzError('BAD_REQUEST', `invalid certificate for CA ${key.name}: ${problem}`);
+  const invalid = (problem: string, hint?: string): BzzzError =>
+    new BzzzError(
+      'BAD_REQUEST',
+      `invalid certificate for CA ${key.name}: ${problem}`,
+      hint ? { hint } : {},
+    );
   const { chainLength, certificateBytes } = CA_LIMITS;
   if (certificates.length > chainLength)
     throw invalid(`the chain has more than ${chainLength} certificates`);
@@ -233,6 +238,7 @@ export function verifiedPath(
   });
   if (own === undefined) throw invalid('the chain is empty');
   const problem = complexityProblem([own, ...above]) ?? chainProblem(key, [own, ...above], wallMs);
-  if (problem !== undefined) throw invalid(problem);
-  return [own, ...above];
+  if (problem === undefined) return [own, ...above];
+  const isUntimely = [own, ...above].some((one) => validityProblem(one, wallMs) !== undefined);
+  throw invalid(problem, isUntimely ? clockHint(wallMs) : undefined);
 }

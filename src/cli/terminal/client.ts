@@ -70,6 +70,8 @@ export interface ClientOptions {
   readonly onWarning?: (text: string) => void;
   /** Receives the headers of each response from a remote daemon. */
   readonly onRemoteHeaders?: HeaderObserver;
+  /** Shared by the clients that derive from one another. See {@link ControlClient.clockAheadMs}. */
+  readonly measured?: { clockAheadMs?: number };
   /** Times streams and reconnection. */
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
@@ -110,7 +112,7 @@ export class ControlClient implements HostClient {
   #attempt: { readonly connection: Connection | undefined; readonly call: object } | undefined;
 
   constructor(options: ClientOptions) {
-    this.#options = options;
+    this.#options = { measured: {}, ...options };
     const { socketPath, endpoint } = options;
     const path = endpoint?.name ?? (typeof socketPath === 'string' ? socketPath : '');
     this.#socket = { path, access: 'owner' };
@@ -124,6 +126,17 @@ export class ControlClient implements HostClient {
   /** The peer ID of the current host. Only a login knows it. */
   get peerId(): PeerId | undefined {
     return this.#endpoint?.peerId;
+  }
+
+  /** How far this machine's clock is ahead of the `Date` header of the latest response. */
+  get clockAheadMs(): number | undefined {
+    return this.#options.measured?.clockAheadMs;
+  }
+
+  #measureClock(response: IncomingMessage): IncomingMessage {
+    const [{ measured }, hostMs] = [this.#options, Date.parse(response.headers.date ?? '')];
+    if (measured && Number.isFinite(hostMs)) measured.clockAheadMs = Date.now() - hostMs;
+    return response;
   }
 
   get login(): Endpoint['login'] {
@@ -540,7 +553,7 @@ export class ControlClient implements HostClient {
       checkRecipient(call.json, endpoint.bearers.size);
       const response = await this.#openRemote(endpoint, outgoing, isRepeatable(method, path));
       this.#options.onRemoteHeaders?.(this.name, response.headers);
-      return response;
+      return this.#measureClock(response);
     }
     const end = performance.now() + connectRetryMs;
     let failure: unknown;
@@ -556,7 +569,7 @@ export class ControlClient implements HostClient {
         sent = true;
       });
       try {
-        return await send(connection, outgoing);
+        return this.#measureClock(await send(connection, outgoing));
       } catch (thrown) {
         if ((sent && signal.aborted) || thrown instanceof BzzzError) throw thrown;
         // If the timeout expires between attempts, report the error of the last attempt.

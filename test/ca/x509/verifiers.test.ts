@@ -1,13 +1,20 @@
 /** OpenSSL, Go and Java verify a managed CA's certificates and lists. None of them uses the network. */
 
 import { spawnSync } from 'node:child_process';
+import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { mergeLists, nextList, readList } from '../../../src/ca/state/revocations.ts';
+import { DAY_MS } from '../../../src/ca/types.ts';
+import { compatibilityWarnings } from '../../../src/ca/x509/compatibility.ts';
+import { validityFrom } from '../../../src/ca/x509/fields.ts';
+import { commonName, encodeAltName } from '../../../src/ca/x509/names.ts';
 import { decodeOne, type Kind, pemText } from '../../../src/ca/x509/pem.ts';
 import { listenerMessage, listenerValidity, rootMessage } from '../../../src/ca/x509/templates.ts';
+import { TAG } from '../../../src/formats/der.ts';
+import { readCertificate } from '../../../src/formats/x509-cert.ts';
 import { lacks } from '../../support/programs.ts';
 import { testCa, testKey } from '../support.ts';
 
@@ -95,4 +102,42 @@ it.skipIf(lacks('openssl')).each([
     entries: new Map([['8f01', Date.UTC(2025, 0)]]),
   });
   expect(read('crl.pem')?.isManaged).toBe(true);
+});
+
+const warningsOf = (message: Uint8Array): string =>
+  compatibilityWarnings(readCertificate(message)!).join('\n');
+
+it.each(['*.lab', '*.apps.lab', '*.my_apps.lab', 'wiki.lab'])(
+  'warns about %s if OpenSSL matches no host with it',
+  (name) => {
+    const message = p256.leaf(name);
+    const matched = new X509Certificate(p256.signed(message)).checkHost(name.replace('*', 'wiki'));
+    expect(warningsOf(message).includes('OpenSSL')).toBe(matched === undefined);
+  },
+);
+
+const keyOf = ({ publicKey }: { publicKey: KeyObject }) => ({
+  publicKey: publicKey.export({ type: 'spki', format: 'der' }),
+});
+const named = (name: string) => ({ names: [encodeAltName(name)!] });
+const printable = (text: string) => ({
+  subject: commonName(text).map((byte) => (byte === TAG.utf8String ? TAG.printableString : byte)),
+});
+
+it.each([
+  [/^$/, {}],
+  [/^$/, { ...printable('*.a.lab'), ...named('spiffe://lab/a%20b') }],
+  [/^$/, { ...keyOf(generateKeyPairSync('ed25519')), purposes: ['client'] }],
+  [/^browsers .*Ed25519/, keyOf(generateKeyPairSync('ed25519'))],
+  [/^Go .*ed448/, { ...keyOf(generateKeyPairSync('ed448')), purposes: ['client'] }],
+  [/^Chromium .*P-521/, keyOf(generateKeyPairSync('ec', { namedCurve: 'P-521' }))],
+  [/^Go .*secp256k1/, keyOf(generateKeyPairSync('ec', { namedCurve: 'secp256k1' }))],
+  [/^Go .*PrintableString/, printable('wiki_1')],
+  [/^Go .*URI/, named('spiffe://lab./wiki')],
+  [/^Go .*URI/, named('https://wiki.lab/100%')],
+  [/^Java .*underscore/, named('my_wiki.lab')],
+  [/no host name/, named('ada@lab')],
+  [/825 days/, validityFrom(Date.now(), 826 * DAY_MS)],
+])('gives the warning %s', (warning, fields) => {
+  expect(warningsOf(p256.leaf('wiki.lab', fields))).toMatch(warning);
 });

@@ -22,6 +22,7 @@ import { serialText } from '../../../formats/x509-parts.ts';
 import { encodeRequest } from '../../../formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
 import { findCaKey, randomSerial, validFor } from './ca-key.ts';
+import { clockWarnings, signInTime } from './clocks.ts';
 import { asManagedCa, type ManagedCa, requiredUnlessManaged } from './managed.ts';
 import { openOutput } from './x509-files.ts';
 
@@ -96,12 +97,15 @@ export async function createRoot(
     publicKey,
     extensions: [...CA_EXTENSIONS, subjectKeyId(derivedKeyId(publicKey))],
   };
-  const signed = await key.sign(encodeCertificate(root, signatureAlgorithm(key)));
+  const clocks = clockWarnings(key.client, root);
+  const message = encodeCertificate(root, signatureAlgorithm(key));
+  const signed = await signInTime(context, root, clocks, () => key.sign(message));
+  const warnings = [...(renewal?.warnings ?? []), ...clocks];
   await write(pemText('certificate', signed), {
     subject: subjectText(subject),
     serial: serialText(root.serial),
     expires: timeText(root.until),
-    ...(renewal?.warnings && { warnings: renewal.warnings }),
+    ...(warnings.length > 0 && { warnings }),
   });
 }
 

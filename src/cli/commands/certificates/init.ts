@@ -4,6 +4,7 @@
  */
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { type NewCa, planCa } from '../../../ca/key/setup.ts';
+import { decodeCertificates } from '../../../ca/x509/pem.ts';
 import { trustedHosts } from '../../../client/checks/new-key.ts';
 import type { Context } from '../../terminal/context.ts';
 import { defaultGuard, isHardened, warnIfUnguarded } from '../../terminal/default-guard.ts';
@@ -12,6 +13,7 @@ import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
 import { type NewKeyOptions, optionalKeyFields } from '../../terminal/key-options.ts';
 import { printNextStep } from '../../terminal/next-step.ts';
+import { clockWarnings } from './clocks.ts';
 import { describeCa, openCaOutput } from './show.ts';
 
 export type InitOptions = Partial<NewKeyOptions> & Omit<NewCa, 'name'> & { readonly out?: string };
@@ -51,7 +53,10 @@ export async function init(context: Context, name: string, options: InitOptions)
   const nameOf =
     linked && !context.json ? nameLookup(linked, context.full) : await namesOrIds(context, client);
   const holders = key.parties.map(({ peerId }) => nameOf(peerId));
-  await write(text, { ...summary, holders, threshold: key.threshold, warnings: created.warnings });
+  const roots = isSsh ? [] : decodeCertificates(Buffer.from(text), out);
+  const { warnings: fromHost = [] } = created;
+  const warnings = [...fromHost, ...roots.flatMap((root) => clockWarnings(client, root))];
+  await write(text, { ...summary, holders, threshold: key.threshold, warnings });
   await warnIfUnguarded(context, client, key, options);
   if (!isSsh && !isConstrained && options.nameConstraints === undefined) {
     context.warn([

@@ -7,6 +7,7 @@
 import { BzzzError } from '../../../base/errors.ts';
 import { DAY_MS } from '../../../ca/types.ts';
 import { isCa } from '../../../ca/x509/chain.ts';
+import { compatibilityWarnings } from '../../../ca/x509/compatibility.ts';
 import { readCsr, requestedContent } from '../../../ca/x509/csr.ts';
 import {
   authorityKeyId,
@@ -24,6 +25,7 @@ import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
 import { type CaKey, findCaKey, randomSerial, validFor } from './ca-key.ts';
+import { clockWarnings, signInTime } from './clocks.ts';
 import { chooseChain, findAuthority, type IssuerOptions } from './issuer.ts';
 import { asManagedCa, type ManagedCa, requiredUnlessManaged } from './managed.ts';
 import { openOutput, readBytes } from './x509-files.ts';
@@ -73,6 +75,7 @@ async function fileDraft(
   };
   return {
     ...chain,
+    warnings: [...chain.warnings, ...compatibilityWarnings(certificate)],
     certificate,
     message: encodeCertificate(certificate, signatureAlgorithm(key)),
   };
@@ -123,8 +126,12 @@ export async function issue(context: Context, options: IssueOptions): Promise<vo
     ? await managedDraft(context, key, managed, content, parsed)
     : await fileDraft(context, key, content, parsed);
   const write = await openOutput(context, options.out, 'certificate', isLeaf);
-  await write(fullChain(await key.sign(draft.message), draft), {
+  const clocks = clockWarnings(key.client, draft.certificate);
+  const signed = await signInTime(context, draft.certificate, clocks, () =>
+    key.sign(draft.message),
+  );
+  await write(fullChain(signed, draft), {
     ...leafSummary(draft.certificate),
-    warnings: [...ignoredParts(request, draft.certificate), ...draft.warnings],
+    warnings: [...ignoredParts(request, draft.certificate), ...draft.warnings, ...clocks],
   });
 }

@@ -7,6 +7,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import {
   type CheckedPath,
+  clockHint,
   isInterchangeable,
   isRoot,
   type Leaf,
@@ -66,7 +67,9 @@ export async function findAuthority(
   const problems = own.map((one) => rightsProblem(one, usage) ?? validityProblem(one, Date.now()));
   const [first, ...others] = own.filter((_, i) => problems[i] === undefined);
   if (first !== undefined) return { key, file, all, usable: [first, ...others] };
-  throw unusable(file, key, problems[0] ?? 'it certifies a different key', hint);
+  const isUntimely = own[0] !== undefined && rightsProblem(own[0], usage) === undefined;
+  const why = problems[0] ?? 'it certifies a different key';
+  throw unusable(file, key, why, isUntimely ? clockHint(Date.now()) : hint);
 }
 
 export interface Chain {

@@ -21,7 +21,7 @@ const addIssuanceOptions = (command: Command): Command =>
     .option('--url <url>', 'Address at which clients reach the holders, for ACME and the CRL')
     .option('--acme <duration>', 'Serve ACME, and issue certificates with this lifetime')
     .option('--challenges <list>', 'Accept only these of http-01, tls-alpn-01, dns-01', commaList)
-    .option('--wildcards', 'Allow wildcard certificates');
+    .option('--wildcards', "Allow wildcard certificates, such as '*.apps.lab'");
 
 export function addManagedCommands(cert: Command, act: Act): void {
   const init = addIssuanceOptions(cert.command('init'))

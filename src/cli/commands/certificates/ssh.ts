@@ -10,17 +10,20 @@ import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { SshReader } from '../../../base/ssh-wire.ts';
 import { USER_HEADER } from '../../../base/token-text.ts';
+import { sshWarnings } from '../../../ca/ssh/compatibility.ts';
 import { allowedSshMessage, RANDOM_BYTES } from '../../../ca/ssh/template.ts';
 import { MINUTE_MS } from '../../../ca/types.ts';
 import { quorumRead } from '../../../client/quorum-read.ts';
 import { textsOf } from '../../../mpc/policy/formats/limit.ts';
 import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
+import { optionValues } from '../../../mpc/policy/formats/ssh-limits.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
 import { userHeaders } from '../../terminal/identity.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { isPastedKey, readSshKeys } from '../../terminal/ssh-key-file.ts';
+import { clockWarnings, signInTime } from './clocks.ts';
 import { findManagedCa, type ManagedCa } from './managed.ts';
 import { AgentKey } from './ssh-agent.ts';
 
@@ -114,24 +117,34 @@ export async function issueSsh(context: Context, name: string, options: SshOptio
     wallMs: Date.now(),
     random: randomBytes(RANDOM_BYTES),
   });
-  const certificate = await ca.sign(message);
   const [serial, expires] = [String(fields.serial), String(fields.until)];
-  const lifetimeMs = Date.parse(expires) - Date.now();
-  if (lifetimeMs <= 0) {
-    throw new BzzzError('TIMEOUT', 'the certificate expired before it was signed', {
-      hint: 'repeat the request, with a longer --ttl if it needs approval',
-    });
-  }
+  const validity = { from: Date.parse(String(fields.from)), until: Date.parse(expires) };
+  const clocks = clockWarnings(ca.client, validity);
+  const certificate = await signInTime(context, validity, clocks, () => ca.sign(message));
   const [principals, critical] = [textsOf(fields.principals), textsOf(fields.critical)];
   const scope = [principals.join(','), ...critical].join(' ');
   const comment = `${identity} as ${scope} (bzzz CA ${ca.key.name} ${ca.key.keyId.slice(0, 8)})`;
   const text = `${new SshReader(certificate).text()} ${toBase64(certificate)} ${comment}\n`;
   const file = subject instanceof AgentKey ? undefined : subject.file;
-  if (subject instanceof AgentKey) await subject.store(certificate, comment, lifetimeMs);
+  const warnings = [
+    ...clocks,
+    ...sshWarnings({
+      isHost: wanted.kind === 'host',
+      principals,
+      commands: optionValues(fields, 'force-command'),
+      sources: optionValues(fields, 'source-address').flatMap((list) => list.split(',')),
+      extensions: textsOf(fields.extensions),
+    }),
+  ];
+  if (subject instanceof AgentKey)
+    warnings.push(...(await subject.store(certificate, comment, validity.until - Date.now())));
   else if (file !== undefined) await writeOutput(context, file, Buffer.from(text));
-  else if (!context.json) return context.data(text);
+  context.warn(warnings);
+  if (!(subject instanceof AgentKey) && file === undefined && !context.json)
+    return context.data(text);
+  const { extensions } = fields;
   context.result(
-    { identity, principals, critical, extensions: fields.extensions, serial, expires, file, text },
+    { identity, principals, critical, extensions, serial, expires, file, text, warnings },
     () =>
       `${file === undefined ? 'added to ssh-agent' : `wrote ${file}`}: certificate ${serial} for ${scope}, valid until ${expires}\n`,
     () => [serial],

@@ -30,7 +30,7 @@ const HOST_KEY: Limit = {
 };
 
 /** Returns the values of a critical option in an SSH certificate, or none if it is absent. */
-const optionValues = (fields: ParsedMessage['fields'], option: string): readonly string[] =>
+export const optionValues = (fields: ParsedMessage['fields'], option: string): readonly string[] =>
   textsOf(fields.critical)
     .filter((text) => text === option || text.startsWith(`${option}=`))
     .map((text) => text.slice(option.length + 1));
