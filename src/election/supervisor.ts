@@ -33,6 +33,8 @@ export interface LeaseStatus {
   readonly voter: boolean;
   /** null unless the host is the leader. */
   readonly lease: Lease | null;
+  /** Why the program runs nowhere, if the daemon knows that. */
+  readonly warning?: string | null;
 }
 
 type Phase =
@@ -70,7 +72,7 @@ export type SupervisorInput<Result> =
 
 export type SupervisorEffect<Result> =
   /** Request the lease, then feed `response` or `failure`. */
-  | { readonly type: 'ask' }
+  | { readonly type: 'ask'; readonly isRunning: boolean }
   | { readonly type: 'start'; readonly term: number }
   | { readonly type: 'terminate' }
   | { readonly type: 'kill' }
@@ -124,7 +126,7 @@ export function stepSupervisor<Result>(
     step.effects.push({ type: 'finish', result });
   } else if (now >= nextRequestAt(step.state)) {
     step.state = { ...step.state, askedAt: now, isAsking: true };
-    step.effects.push({ type: 'ask' });
+    step.effects.push({ type: 'ask', isRunning: phase.name === 'running' });
   }
   return { state: step.state, effects: step.effects };
 }
@@ -159,13 +161,14 @@ function handleInput<Result>(step: StepContext<Result>, input: SupervisorInput<R
 }
 
 function onResponse<Result>(step: StepContext<Result>, status: LeaseStatus): void {
-  const { durationMs, voter, lease } = status;
+  const { durationMs, voter, lease, warning } = status;
   const { phase, askedAt, graceMs, notBefore, result } = step.state;
   const pollMs = Math.min(POLL_MS, durationMs / POLLS_PER_LEASE);
   step.state = { ...step.state, isAsking: false, pollMs };
   if (lease === null) {
     stop(step, 'this host is no longer the leader');
-    report(step, `waiting: this host is not ${voter ? 'the leader' : 'a voter'}`);
+    const reason = `waiting: this host is not ${voter ? 'the leader' : 'a voter'}`;
+    report(step, warning ? `${reason}, and ${warning}` : reason);
     return;
   }
   const { term, ageMs, remainingMs } = lease;

@@ -16,6 +16,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
 import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
+import { MAX_PROGRAMS, PROGRAM_NAME, type Programs } from '../election/placement.ts';
 import { ROLES, type Role } from '../roster/types.ts';
 
 /**
@@ -78,6 +79,8 @@ export interface Announcement {
   readonly notify?: NotifyState;
   /** Set if the host has an access list. It changes with the list and with the API address. */
   readonly access?: string;
+  /** The programs of `bzzz leader run` on the host. Release 0.4 does not announce them. */
+  readonly programs?: Programs;
 }
 
 /**
@@ -96,6 +99,8 @@ const resources = wireObject({
 });
 
 const sharedSetting = z.tuple([z.string().min(1).max(64), z.string().max(128)]);
+
+const programNames = z.array(z.string().regex(PROGRAM_NAME)).max(MAX_PROGRAMS);
 
 const schema = wireObject({
   v: z.literal(1),
@@ -122,6 +127,7 @@ const schema = wireObject({
   restored: z.enum(['voter', 'demoted']).exactOptional(),
   notify: wireObject({ receiver: field.text(64), sinceMs: field.uint }).exactOptional(),
   access: field.text(64).exactOptional(),
+  programs: wireObject({ ready: programNames, failed: programNames }).exactOptional(),
 });
 
 /**

@@ -3,6 +3,7 @@
  * Those that need most of a real node have their handler replaced, and are covered by the tests
  * with real daemons.
  */
+
 import { Api, type ApiDeps } from '../../src/api/api.ts';
 import type { NodeContext } from '../../src/api/core/context.ts';
 import type { Call, Operation } from '../../src/api/core/operation.ts';
@@ -11,6 +12,7 @@ import { downloadBackup, filterPeers, getReadiness } from '../../src/api/operati
 import { type Operations, ROUTES } from '../../src/api/routes.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
+import type { ProgramReport } from '../../src/election/placement.ts';
 import { Channels } from '../../src/net/channels.ts';
 import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/schemas/schemas.ts';
@@ -98,6 +100,11 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
           stepDown: fake.stepDown,
           leaseMs: 2_000,
           lease: () => fake.lease(),
+        },
+        programs: {
+          report: (report: ProgramReport) => fake.reportProgram(report),
+          reportUnnamed: () => undefined,
+          warnings: () => new Map(),
         },
         recovery: { recover: fake.recoverRoster },
         jobs: { list: fake.jobs },

@@ -9,6 +9,7 @@ import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { JobView } from '../../src/election/jobs/types.ts';
+import type { ProgramReport } from '../../src/election/placement.ts';
 import type {
   EnrollmentView,
   JoinEnrollmentResponse,
@@ -331,6 +332,7 @@ export interface FakeNode extends AddressServices, FakeParty {
   recoverRoster(voters: readonly string[]): Promise<ResultOf<'POST /v1/roster/recover'>>;
   leader(): LeaderResponse;
   lease(): ResultOf<'GET /v1/leader/lease'>['lease'];
+  reportProgram(report: ProgramReport): void;
   terms(): readonly TermView[];
   transferLeadership(to?: string): Promise<ResultOf<'POST /v1/leader/transfer'>>;
   stepDown(): Promise<{ term: number }>;
@@ -475,6 +477,7 @@ export function fakeNode(): FakeNode {
       note('recoverRoster', [voters], { state: 'done', epoch: 3, voters, waitingFor: [] }),
     leader: () => LEADER,
     lease: () => null,
+    reportProgram: () => undefined,
     terms: () => TERMS,
     transferLeadership: async (to) => note('transferLeadership', [to], { peerId: PEER_B, term: 8 }),
     stepDown: async () => note('stepDown', [], { term: 7 }),

@@ -63,6 +63,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/leader': ['/v1/leader'],
   'GET /v1/leader/history': ['/v1/leader/history'],
   'GET /v1/leader/lease': ['/v1/leader/lease'],
+  'POST /v1/leader/lease': ['/v1/leader/lease', { id: 'a', name: 'worker', state: 'waiting' }],
   'POST /v1/leader/transfer': ['/v1/leader/transfer', { to: PEER_B }],
   'POST /v1/leader/step-down': ['/v1/leader/step-down'],
   'POST /v1/notifications/test': ['/v1/notifications/test'],

@@ -173,6 +173,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/leader': plain,
   'GET /v1/leader/history': plain,
   'GET /v1/leader/lease': plain,
+  'POST /v1/leader/lease': body((n) => ({ id: `${n}`, name: `worker${n}`, state: 'failed' })),
   'POST /v1/leader/step-down': asReader(plain),
   'POST /v1/leader/transfer': body((n) => ({ to: `host-${n}` })),
   'POST /v1/leave': plain,

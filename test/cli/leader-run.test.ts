@@ -1,7 +1,7 @@
 /** `leader run` with real processes, against a daemon whose lease the test controls. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -13,6 +13,7 @@ const WAIT = { timeout: 60_000 };
 
 let h: Harness;
 let dir: string;
+const reports: string[] = [];
 beforeAll(async () => {
   h = await Harness.start();
 });
@@ -20,6 +21,8 @@ afterAll(() => h.stop());
 beforeEach(() => {
   dir = mkdtempSync(join(h.dir, 'run-'));
   lead(7);
+  reports.length = 0;
+  h.node.set('reportProgram', ({ name, state }) => void reports.push(`${name} ${state}`));
 });
 
 /** The lease is long, so that a loaded machine does not end it. */
@@ -67,6 +70,7 @@ it('follows the leadership, and stops everything on Ctrl-C', async () => {
   expect(await once(child, 'exit')).toEqual([130, null]);
   await stopped();
   expect(lines('terms')).toEqual(['7', '9']);
+  expect(reports).not.toContain('sh failed');
 });
 
 it('stops the program although its standard error is blocked', async () => {
@@ -92,7 +96,31 @@ it.each([
   const ran = await run('--grace', '1ms', '--', 'sh', '-c', script, 'sh', '--json', '--', '-q');
   expect(ran).toMatchObject({ code, stderr: 'starting: this host is the leader in term 7\n' });
   expect(lines('args')).toEqual(['--json -- -q']);
+  expect(reports).toContain('sh failed');
   await stopped();
+});
+
+it('reports a running program, and no failure after exit code 0', async () => {
+  h.node.set('reportProgram', ({ state }) => {
+    reports.push(state);
+    if (state === 'running') writeFileSync(join(dir, 'seen'), '');
+  });
+  const script = 'cd; until [ -e seen ]; do sleep 0.05; done';
+  expect((await run('--grace', '1ms', '--', 'sh', '-c', script)).code).toBe(0);
+  expect([...new Set(reports)]).toEqual(['waiting', 'running']);
+});
+
+it.each([
+  ['UNAUTHORISED', 'scope operate'],
+  ['NOT_FOUND', 'upgrade the daemon'],
+] as const)('runs without failover if its report is refused with %s', async (code, remedy) => {
+  h.node.set('reportProgram', () => {
+    throw new BzzzError(code, code);
+  });
+  expect(await run('--grace', '1ms', '--', 'sh', '-c', 'exit 3')).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining(remedy),
+  });
 });
 
 it.each([

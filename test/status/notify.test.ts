@@ -167,7 +167,7 @@ describe('delivery', () => {
 
   async function start(respond: Parameters<typeof startReceiver>[0], limits = {}) {
     const receiver = await startReceiver(respond);
-    const stats = { delivered: 0, failed: 0, dropped: 0 };
+    const stats: ConstructorParameters<typeof Webhook>[1] = { delivered: 0, failed: 0, dropped: 0 };
     const logged: unknown[] = [];
     const log = { ...quietLogger, warn: (...line: unknown[]) => void logged.push(line) };
     const env = { clock: systemClock, random: systemRandom, log };
@@ -220,6 +220,18 @@ describe('delivery', () => {
     webhook.send(jsonBody({ id: 'a' }));
     await until('the drop', () => stats.dropped === 1);
     expect(JSON.stringify(logged)).toContain('ETIMEDOUT');
+  });
+
+  it('reports a lasting failure until the next delivery', async () => {
+    let status = 503;
+    const { webhook, stats } = await start((response) => response.writeHead(status).end(), {
+      failingMs: 30,
+    });
+    webhook.send(jsonBody({ id: 'a' }));
+    await until('the failure', () => stats.failure === 'HTTP status 503');
+    status = 204;
+    await until('delivery', () => stats.delivered === 1);
+    expect(stats.failure).toBeUndefined();
   });
 
   it('keeps only the newest notifications when the queue is full', async () => {

@@ -8,6 +8,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { TermRecord } from '../../election/history.ts';
 import { jobViewSchema } from '../../election/jobs/types.ts';
+import { PROGRAM_NAME } from '../../election/placement.ts';
 import { checkRefreshJob } from '../../node/leader-tasks/refreshes.ts';
 import { type Node, removedError } from '../../node/node.ts';
 import * as s from '../../schemas/schemas.ts';
@@ -61,22 +62,50 @@ function checkEligible(node: Node): void {
   });
 }
 
+const leaseStatus = z.strictObject({
+  durationMs: z.int(),
+  voter: z.boolean(),
+  lease: z.strictObject({ term: z.int(), ageMs: z.int(), remainingMs: z.int() }).nullable(),
+});
+
+function leaseStatusOf({ leadership: { election }, roster }: Node): z.infer<typeof leaseStatus> {
+  const voter = roster.view.voters.includes(roster.self);
+  return { durationMs: election.leaseMs, voter, lease: election.lease() };
+}
+
 const getLease = operation({
   summary: "Get this host's leader lease (count `remainingMs` from when the request was sent)",
   scope: 'read',
   budget: API_BUDGETS.read,
   retry: 'same-host',
   trust: { oneHost: 'ownState' },
-  response: z.strictObject({
-    durationMs: z.int(),
-    voter: z.boolean(),
-    lease: z.strictObject({ term: z.int(), ageMs: z.int(), remainingMs: z.int() }).nullable(),
-  }),
+  response: leaseStatus,
   run: ({ node }) => {
     checkEligible(node);
-    const { election } = node.leadership;
-    const voter = node.roster.view.voters.includes(node.roster.self);
-    return { durationMs: election.leaseMs, voter, lease: election.lease() };
+    node.leadership.programs.reportUnnamed();
+    return leaseStatusOf(node);
+  },
+});
+
+/** It is not audited, because it is called four times per second. The election that it causes is. */
+const reportProgram = operation({
+  summary:
+    "Get this host's leader lease for a program, and take over from a leader that does not run it",
+  scope: 'operate',
+  budget: API_BUDGETS.work,
+  retry: 'same-host',
+  trust: { oneHost: 'ownState' },
+  body: z.strictObject({
+    id: z.string().min(1).max(64),
+    name: z.string().min(1).regex(PROGRAM_NAME),
+    state: z.enum(['waiting', 'running', 'failed']),
+  }),
+  response: leaseStatus.extend({ warning: z.string().nullable() }),
+  run: ({ node }, { body }) => {
+    checkEligible(node);
+    const { programs } = node.leadership;
+    programs.report(body);
+    return { ...leaseStatusOf(node), warning: programs.warnings().get(body.name) ?? null };
   },
 });
 
@@ -134,6 +163,7 @@ export const leaderRoutes = {
   'GET /v1/leader': { operation: getLeader },
   'GET /v1/leader/history': { operation: listTerms },
   'GET /v1/leader/lease': { operation: getLease },
+  'POST /v1/leader/lease': { operation: reportProgram },
   'POST /v1/leader/transfer': { operation: transferLeadership },
   'POST /v1/leader/step-down': { operation: stepDown },
   'GET /v1/jobs': { operation: listJobs },

@@ -3,12 +3,15 @@
  * program, the clock and this process's signals.
  * @module
  */
+import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import { MachineRunner } from '../../base/machine-runner.ts';
 import { Timer } from '../../base/task.ts';
 import { hostClock } from '../../client/host-clock.ts';
+import { type ProgramReport, programName } from '../../election/placement.ts';
 import {
   beginSupervisor,
+  type LeaseStatus,
   nextTickAt,
   type SupervisorEffect,
   type SupervisorInput,
@@ -44,16 +47,66 @@ const FATAL: readonly ErrorCode[] = [
   'NOT_FOUND',
 ];
 
+/** A daemon that hangs must not delay the exit, and with it the restart, for long. */
+const FAILURE_REPORT_MS = 2_000;
+
+/** Requests the lease, and tells the daemon the state of the program if it accepts that. */
+type AskLease = (
+  client: ControlClient,
+  state: ProgramReport['state'],
+  timeoutMs?: number,
+) => Promise<LeaseStatus>;
+
+/** Unlike later requests, the first one must succeed, so that a wrong socket or token is noticed. */
+async function firstRequest(context: Context, { file, args }: LeaderProgram): Promise<AskLease> {
+  const id = toHex(sha256(utf8Bytes(JSON.stringify([file, args]))));
+  const report: AskLease = (client, state, timeoutMs) =>
+    client.invoke('POST /v1/leader/lease', {
+      json: { id, name: programName(file), state },
+      ...(timeoutMs && { timeoutMs }),
+    });
+  const read: AskLease = (client, _state, timeoutMs) =>
+    client.invoke('GET /v1/leader/lease', { ...(timeoutMs && { timeoutMs }) });
+  const client = await context.onThisHost().client({ waitForStart: true });
+  try {
+    await report(client, 'waiting');
+    return report;
+  } catch (thrown) {
+    const cause = NO_FAILOVER[toBzzzError(thrown).code];
+    if (cause === undefined) throw thrown;
+    await read(client, 'waiting');
+    context.warn([
+      `this command cannot move leadership to a host where the program works: ${cause}`,
+    ]);
+    return read;
+  }
+}
+
+const NO_FAILOVER: Partial<Record<ErrorCode, string>> = {
+  UNAUTHORISED: 'use a token with the scope operate',
+  NOT_FOUND: 'upgrade the daemon, then restart this command',
+};
+
 /** Runs the program whenever this host leads, and returns its exit code once it exits by itself. */
 export async function runAsLeader(context: Context, program: LeaderProgram): Promise<number> {
   await checkProgram(program.file, context.io.env);
-  // Unlike later requests, the first one must succeed, so that a wrong socket or token is noticed.
-  await (await context.onThisHost().client({ waitForStart: true })).invoke('GET /v1/leader/lease');
+  const askLease = await firstRequest(context, program);
   const done = new AbortController();
   // The client's warnings would be written while the program runs, and could block.
   const silent = context.withErrors({ write: () => true }).withSignal(done.signal);
   const client = await silent.onThisHost().client({ waitForStart: false });
-  const result = await new Supervisor(context, client, program).run().finally(() => done.abort());
+  const supervisor = new Supervisor(context, (state) => askLease(client, state), program);
+  let result: Result;
+  try {
+    result = await supervisor.run();
+    if (supervisor.hasFailed(result)) {
+      await askLease(client, 'failed', FAILURE_REPORT_MS).catch((thrown) =>
+        context.warn([`cannot report the failure to the daemon: ${toBzzzError(thrown).message}`]),
+      );
+    }
+  } finally {
+    done.abort();
+  }
   if (typeof result === 'number') return result;
   if (result instanceof BzzzError) throw result;
   // A service manager expects to see the signal that it sent.
@@ -63,16 +116,21 @@ export async function runAsLeader(context: Context, program: LeaderProgram): Pro
 
 class Supervisor {
   readonly #context: Context;
-  readonly #client: ControlClient;
+  readonly #askLease: (state: ProgramReport['state']) => Promise<LeaseStatus>;
   readonly #command: LeaderProgram;
   readonly #runner: MachineRunner<SupervisorState<Result>, Input, Effect>;
   readonly #timer = new Timer(hostClock);
   readonly #result = Promise.withResolvers<Result>();
   #program: Program | undefined;
+  #startError: BzzzError | undefined;
 
-  constructor(context: Context, client: ControlClient, command: LeaderProgram) {
+  constructor(
+    context: Context,
+    askLease: (state: ProgramReport['state']) => Promise<LeaseStatus>,
+    command: LeaderProgram,
+  ) {
     this.#context = context;
-    this.#client = client;
+    this.#askLease = askLease;
     this.#command = command;
     this.#runner = new MachineRunner(beginSupervisor<Result>(command.graceMs, hostClock.now()), {
       step: (state, input) => this.#step(state, input),
@@ -100,6 +158,11 @@ class Supervisor {
     }
   }
 
+  /** Whether a result of `run` is the fault of the program, rather than a signal or the daemon's. */
+  hasFailed(result: Result): boolean {
+    return typeof result === 'number' ? result !== 0 : result === this.#startError;
+  }
+
   #step(state: SupervisorState<Result>, input: Input) {
     const now = hostClock.now();
     const step = stepSupervisor(state, input, now);
@@ -112,7 +175,7 @@ class Supervisor {
     const { io, quiet, json } = this.#context;
     switch (effect.type) {
       case 'ask':
-        void this.#ask().then((input) => this.#runner.feed(input));
+        void this.#ask(effect.isRunning).then((input) => this.#runner.feed(input));
         break;
       case 'start':
         return this.#start(effect.term);
@@ -132,9 +195,9 @@ class Supervisor {
     return undefined;
   }
 
-  async #ask(): Promise<Input> {
+  async #ask(isRunning: boolean): Promise<Input> {
     try {
-      return { type: 'response', status: await this.#client.invoke('GET /v1/leader/lease') };
+      return { type: 'response', status: await this.#askLease(isRunning ? 'running' : 'waiting') };
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (FATAL.includes(error.code)) return { type: 'quit', result: error };
@@ -157,7 +220,8 @@ class Supervisor {
         graceMs,
       });
     } catch (thrown) {
-      return { type: 'not-started', result: cannotRun(file, thrown) };
+      this.#startError = cannotRun(file, thrown);
+      return { type: 'not-started', result: this.#startError };
     }
     void this.#program.exited.then((exit) =>
       this.#runner.feed({ type: 'exited', result: exitCodeOf(exit) }),

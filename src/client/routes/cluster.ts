@@ -250,6 +250,15 @@ export interface ClusterRoutes {
       lease: { term: number; ageMs: number; remainingMs: number } | null;
     };
   };
+  'POST /v1/leader/lease': {
+    body: { id: string; name: string; state: 'waiting' | 'running' | 'failed' };
+    result: {
+      durationMs: number;
+      voter: boolean;
+      lease: { term: number; ageMs: number; remainingMs: number } | null;
+      warning: string | null;
+    };
+  };
   'POST /v1/leader/transfer': { body: { to?: string }; result: { peerId: string; term: number } };
   'POST /v1/leader/step-down': { result: { term: number } };
   'GET /v1/jobs': { result: Job[] };

@@ -48,6 +48,7 @@ export const DECLARED = {
   'GET /v1/leader': ['always', 'one-host'],
   'GET /v1/leader/history': ['always', 'one-host'],
   'GET /v1/leader/lease': ['same-host', 'one-host'],
+  'POST /v1/leader/lease': ['same-host', 'one-host'],
   'POST /v1/leader/transfer': ['if-unsent', 'one-host'],
   'POST /v1/leader/step-down': ['if-unsent', 'one-host'],
   'GET /v1/jobs': ['always', 'one-host'],

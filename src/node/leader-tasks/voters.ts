@@ -38,6 +38,8 @@ export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
    * may change only then, or jobs could be lost.
    */
   readonly jobsReplicated: () => boolean;
+  /** Whether a voter would take over the programs of `bzzz leader run` that work on this host. */
+  readonly runsPrograms: (voter: PeerId) => boolean;
 }
 
 /** Interval between checks while a voter change or a transfer is outstanding. */
@@ -165,8 +167,11 @@ async function considerTransfer(
   deps: VotersTaskDeps,
   progress: Progress,
 ): Promise<TransferWatch> {
-  const { roster, clock, ranking, election, log } = deps;
-  const scores = ranking.scores();
+  const { roster, network, clock, ranking, election, log } = deps;
+  // A higher score is no reason to stop a program, unless this host is not ready for work.
+  const isCandidate = (voter: PeerId): boolean =>
+    voter === roster.self || deps.runsPrograms(voter) || !network.announcer.isReady(roster.self);
+  const scores = new Map([...ranking.scores()].filter(([voter]) => isCandidate(voter)));
   const input = { self: roster.self, scores, term, now: clock.now(), minTermMs };
   const advice = transferTarget(watch, input);
   if (advice.target === undefined) return advice.watch;

@@ -5,7 +5,8 @@
  * Every host observes the same things, so hosts with the same URL choose one *sender* for each
  * notification, without any extra messages: each announces a hash of its URL and since when it has
  * used it, and the connected host that has used it longest sends. A host that has just restarted
- * has forgotten what was reported, and this order makes it the last choice.
+ * has forgotten what was reported, and this order makes it the last choice. A host whose
+ * deliveries fail announces itself as the last choice too, so that the next host sends as well.
  * @module
  */
 
@@ -54,6 +55,8 @@ import {
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
 const CHECK_MS = 2_000;
+/** The `sinceMs` of a host whose deliveries fail. Release 0.4 sorts it last too. */
+const LAST_CHOICE = Number.MAX_SAFE_INTEGER;
 /** Old shares are reported only if a holder takes this long to confirm its new share. */
 const RETAINED_MS = 3_600_000;
 /**
@@ -234,6 +237,7 @@ class Notifier {
   readonly #cleanups: readonly Cancel[];
   #batch: PendingApproval[] = [];
   #batchSince = 0;
+  #isFailing = false;
 
   constructor(node: Node, url: string) {
     const { clock, random, log, events } = node.deps;
@@ -267,6 +271,7 @@ class Notifier {
   #check(): void {
     const { roster, deps, liveSettings, tokens } = this.#node;
     if (roster.status !== 'member') return;
+    this.#announceFailure();
     const { notifyDelay } = liveSettings.current;
     const isSender = (isExcluded: (peerId: string) => boolean): boolean =>
       this.#senders().find((peerId) => !isExcluded(peerId)) === roster.self;
@@ -284,6 +289,16 @@ class Notifier {
     );
     for (const notification of [...all, ...expiries]) this.#send(notification);
     this.#checkRosterChanges();
+  }
+
+  /** This host keeps its own place in `#senders`, so no notification is lost while the news travels. */
+  #announceFailure(): void {
+    const { notifications, network } = this.#node;
+    const isFailing = notifications.failure !== undefined;
+    if (isFailing === this.#isFailing) return;
+    this.#isFailing = isFailing;
+    const notify = isFailing ? { ...this.state, sinceMs: LAST_CHOICE } : this.state;
+    network.announcer.update({ notify });
   }
 
   /** The host that wants a change is the last choice as the sender, because it may be compromised. */
@@ -398,8 +413,10 @@ export async function sendTestNotification(
   const { id, format, body } = compose(node, url, testNotification(ownName(node)));
   const { timeoutMs } = WEBHOOK_LIMITS;
   const response = await post({ url, proxy }, body, { clock: node.deps.clock, signal, timeoutMs });
-  if (response.status !== undefined && isDelivered(response))
+  if (response.status !== undefined && isDelivered(response)) {
+    node.notifications.failure = undefined;
     return { id, format, status: response.status };
+  }
   throw new BzzzError(
     'NOT_DELIVERED',
     `failed to deliver the notification: ${failureCause(response)}`,

@@ -22,6 +22,8 @@ export const WEBHOOK_LIMITS = {
   maxRetryMs: 60_000,
   /** A notification is not retried after this age. */
   maxAgeMs: 3_600_000,
+  /** Delivery counts as failing once a notification has waited this long, or is given up. */
+  failingMs: 60_000,
 };
 
 type WebhookStats = Node['notifications'];
@@ -84,12 +86,13 @@ export class Webhook {
   /** Aborts the current attempt and drops the queue. */
   stop(): Promise<void> {
     this.#stats.dropped += this.#queue.splice(0).length;
+    this.#stats.failure = undefined;
     return this.#task.stop();
   }
 
   async #run({ signal, wait, sleep }: TaskContext): Promise<void> {
     const { clock, random, log } = this.#deps;
-    const { firstRetryMs, maxRetryMs, maxAgeMs, timeoutMs } = this.#limits;
+    const { firstRetryMs, maxRetryMs, maxAgeMs, failingMs, timeoutMs } = this.#limits;
     let failures = 0;
     while (!signal.aborted) {
       const [next] = this.#queue;
@@ -102,11 +105,14 @@ export class Webhook {
       const { status } = response;
       if (isDelivered(response)) {
         this.#remove(next, 'delivered');
+        this.#stats.failure = undefined;
         failures = 0;
         continue;
       }
       this.#stats.failed++;
-      const willRetry = isTransient(response) && clock.now() - next.queuedAt < maxAgeMs;
+      const ageMs = clock.now() - next.queuedAt;
+      const willRetry = isTransient(response) && ageMs < maxAgeMs;
+      if (!willRetry || ageMs >= failingMs) this.#stats.failure = failureCause(response);
       if (failures === 0 || !willRetry) {
         const hint = 'check the receiver and the setting notify.url, then run `bzzz notify test`';
         log.warn(

@@ -176,6 +176,7 @@ export const topics: Record<string, Samples> = {
   announce: {
     message: announced(announcement),
     restored: announced({ ...announcement, backupMissing: true, restored: 'voter' }),
+    programs: announced({ ...announcement, programs: { ready: ['worker'], failed: ['cron'] } }),
     notify: announced({ ...announcement, notify: { receiver: 'ab'.repeat(8), sinceMs: 1_000 } }),
   },
   'announce/sync': { message: plain(syncSchema, [{ age: 20, sealed: bytes(9) }]) },

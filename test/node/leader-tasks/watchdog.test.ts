@@ -129,6 +129,30 @@ describe('the voters task', () => {
     expect(propose).not.toHaveBeenCalled();
   });
 
+  it.each([
+    ['a better voter that runs its programs', true, B],
+    ['the best voter, if it is not ready for work', false, C],
+  ])('transfers leadership to %s', async (_, isReady, target) => {
+    const transfer = vi.fn(async () => undefined);
+    const subscribe = () => () => {};
+    const deps = (clock: Clock) => ({
+      clock,
+      log: quietLogger,
+      runsPrograms: (voter: PeerId) => voter === B,
+      ranking: { scores: () => new Map([A, B, C].map((peer, i) => [peer, i / 2])) },
+      election: { longestRequestMs: 15_000, transfer },
+      roster: { self: A, onChange: subscribe },
+      network: {
+        announcer: { isReady: () => isReady, onChange: subscribe },
+        positions: { onChange: subscribe },
+        direct: { onPeer: subscribe },
+      },
+    });
+    const options = { autoPromote: () => false, minTermMs: MINUTE };
+    await faultsOf((clock) => votersTask(options, deps(clock) as unknown as VotersTaskDeps));
+    expect(new Set(transfer.mock.calls.flat())).toEqual(new Set([target]));
+  });
+
   it('is healthy while a roster change times out', async () => {
     expect(await faultsOf(task((clock) => failAfter(clock, 15_000)))).toEqual([]);
   });
