@@ -1,6 +1,6 @@
 /** `cert issue`, `renew`, `ca` and `request` on a managed CA, for a user whose hosts may lie. */
 
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { toBase64 } from '../../src/base/base64.ts';
@@ -199,6 +199,35 @@ describe('renew', () => {
     for (const host of hosts) host.mode = 'down';
     expect((await succeeds('renew FILE')).stderr).toContain('cannot check');
     await fails('renew FILE --force', 'error');
+  });
+
+  it('repeats the program until it has succeeded for the current certificate', async () => {
+    const { succeeds, cert, file } = await setUp(aged(7));
+    const reload = 'renew FILE --exec rmdir FILE.ready';
+    for (const _ of [1, 2]) expect((await cert(reload)).code).toBe(1);
+    mkdirSync(`${file}.ready`);
+    for (const _ of [1, 2]) await succeeds(reload);
+    expect(existsSync(`${file}.ready`)).toBe(false);
+    await succeeds('renew FILE --force');
+    expect((await cert(reload)).code).toBe(1);
+  });
+
+  it('renews and runs the program although it cannot record that', async () => {
+    const { succeeds, file, home } = await setUp(aged(7));
+    symlinkSync('missing/record', join(home, '.file.loaded'));
+    expect((await succeeds('renew FILE --exec mkdir FILE.ran')).stderr).toContain('cannot repeat');
+    expect(existsSync(`${file}.ran`)).toBe(true);
+  });
+
+  it('warns if a daily timer or the clock would miss the expiry', async () => {
+    const lasting = (days: number, from: number) =>
+      ca.signed(ca.leaf('wiki.lab', validityFrom(daysAgo(from), days * DAY_MS)));
+    const { succeeds, file } = await setUp(lasting(1, 0.6));
+    expect((await succeeds('renew FILE')).stderr).toMatch(/daily timer.*at least every 4h/s);
+    writeFileSync(file, lasting(9, -2));
+    expect((await succeeds('renew FILE')).stderr).toContain('clock');
+    writeFileSync(file, lasting(3, 1.9));
+    expect((await succeeds('renew FILE')).stderr).not.toContain('warning');
   });
 
   it('refuses a revoked certificate, even if only the slowest host knows', async () => {

@@ -30,10 +30,10 @@ import { testCa } from '../ca/support.ts';
 const ROUTES: RouteTable = { ...authorityRoutes, ...revocationRoutes };
 
 /** A logged-in client. Host `a` serves it, and gives the responses in `lies`. */
-async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number) {
+async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, agoMs = 30_000) {
   const ca = testCa({}, { isAdopted: longestLifetimeMs === undefined, longestLifetimeMs });
   const key = kind === 'ssh' ? { ...ca.key, ca: { kind } } : ca.key;
-  const lab = await Lab.open({ key, sign: ca.sign, formatOf, startMs: Date.now() - 30_000 });
+  const lab = await Lab.open({ key, sign: ca.sign, formatOf, startMs: Date.now() - agoMs });
   const [a, b, c] = lab.hosts;
   const home = mkdtempSync(join(tmpdir(), 'bzzz-revoke-'));
   onTestFinished(() => rmSync(home, { recursive: true }));
@@ -192,6 +192,12 @@ describe('cert revoke', () => {
     expect(warnings).toEqual([expect.stringContaining('--days was ignored')]);
     expect(revoked()).toEqual(['0a']);
     expect(readList(ca.format, readFileSync(crl))?.id).toBe(a.lists.newest?.id);
+  });
+
+  it('warns a cron job about a list that the holders have stopped renewing', async () => {
+    const { revoke, file, list } = await setUp('x509', undefined, 3 * 86_400_000);
+    const { warnings } = await revoke({ crl: file('tls.crl', list([])) });
+    expect(warnings).toEqual([expect.stringContaining('was not renewed since')]);
   });
 
   it('restores forgotten revocations from its own copy', async () => {

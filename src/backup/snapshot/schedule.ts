@@ -1,10 +1,11 @@
 /**
  * Automatic snapshots. The schedule is level-triggered: events only wake it, and it saves if the
  * cluster's fingerprint differs from that of the last complete snapshot, or if that is a day old.
- * A restart therefore loses no change and causes no extra snapshot.
+ * A restart therefore loses no change and causes no extra snapshot. Every check also looks for the
+ * file of that snapshot, and replaces one that is gone or has changed its size.
  * @module
  */
-import { mkdir } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { backoff } from '../../base/backoff.ts';
@@ -63,7 +64,14 @@ const rowSchema = z.object({
   names: z.array(z.string()),
   /** The last complete snapshot. */
   last: z
-    .object({ atMs: field.uint, dir: z.string(), state: z.string(), uncovered: z.string() })
+    .object({
+      atMs: field.uint,
+      dir: z.string(),
+      state: z.string(),
+      uncovered: z.string(),
+      /** The size of its file. Release 0.4 did not record it. */
+      bytes: field.uint.optional(),
+    })
     .nullable(),
 });
 type Row = z.infer<typeof rowSchema>;
@@ -143,7 +151,8 @@ export class SnapshotSchedule {
       const backoffMs = this.#retry?.of === attempt ? this.#retry.atMs - clock.now() : 0;
       if (backoffMs > 0) return backoffMs;
       const row = await this.#load();
-      const leftMs = untilDue(row.last, dir, now, clock.wallMs());
+      const scheduledMs = untilDue(row.last, dir, now, clock.wallMs());
+      const leftMs = scheduledMs > 0 && (await this.#isIntact(dir, row)) ? scheduledMs : 0;
       if (leftMs <= 0) await this.#save(dir, row, now, signal);
       else if (this.failure) await this.#prune(dir, row, settings().snapshotKeep, signal);
       return this.#succeeded(leftMs > 0 ? Math.min(leftMs, CHECK_MS) : CHECK_MS);
@@ -159,6 +168,19 @@ export class SnapshotSchedule {
     }
   }
 
+  async #isIntact(dir: string, { names, last }: Row): Promise<boolean> {
+    const name = last && names.findLast((one) => one.includes(`-${timeOf(last.atMs)}-`));
+    const file =
+      name &&
+      (await stat(join(dir, name)).catch((thrown: unknown) => {
+        if (systemCode(thrown) !== 'ENOENT') throw thrown;
+      }));
+    if (file && file.size === (last?.bytes ?? file.size)) return true;
+    const hint = 'check that the disk is mounted, and copy snapshots instead of moving them';
+    this.#deps.log.warn({ dir, hint }, 'the last automatic snapshot is missing or damaged');
+    return false;
+  }
+
   #succeeded(waitMs: number): number {
     this.failure = undefined;
     this.#retry = undefined;
@@ -172,8 +194,7 @@ export class SnapshotSchedule {
       if (systemCode(thrown) !== 'EEXIST') throw thrown;
     });
     const atMs = Math.floor(clock.wallMs());
-    const time = new Date(atMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
-    const name = `${clusterName}-${time}-${toHex(random.bytes(4))}.snap`;
+    const name = `${clusterName}-${timeOf(atMs)}-${toHex(random.bytes(4))}.snap`;
     // This frees the space of interrupted saves. The pruning after the save reports any error.
     const earlier = await pruneSnapshots(
       dir,
@@ -191,7 +212,8 @@ export class SnapshotSchedule {
         hint: `bring all hosts online; for details, run \`bzzz snapshot verify ${join(dir, name)}.incomplete\``,
       });
     }
-    const saved = { names, last: { atMs, dir, ...now } };
+    const { size: bytes } = await stat(join(dir, name));
+    const saved = { names, last: { atMs, dir, bytes, ...now } };
     await this.#store(saved);
     log.info({ file: join(dir, name) }, 'saved an automatic snapshot');
     await this.#prune(dir, saved, settings().snapshotKeep, signal);
@@ -248,6 +270,9 @@ export class SnapshotSchedule {
     return { names: [], last: null };
   }
 }
+
+/** The time as it appears in a file name. */
+const timeOf = (atMs: number): string => new Date(atMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
 
 function untilDue(last: Row['last'], dir: string, now: Fingerprint, wallMs: number): number {
   if (last?.dir !== dir || last.state !== now.state) return 0;

@@ -3,6 +3,7 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
+import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileBytes, fileText } from '../../base/file-text.ts';
 import { base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
@@ -10,7 +11,7 @@ import { EXTENSION } from '../../formats/x509-ids.ts';
 import { type Certificate, serialText } from '../../formats/x509-parts.ts';
 import { CA_LIMITS, DAY_MS, type ListContent, MINUTE_MS } from '../types.ts';
 import { isCa, isLegacyRoot } from './chain.ts';
-import { BACKDATE_MS, extensionOf, leafKeyUsage, type Validity } from './fields.ts';
+import { BACKDATE_MS, extensionOf, leafKeyUsage, timeText, type Validity } from './fields.ts';
 import type { LeafRequest } from './issuance.ts';
 import { isSameName } from './names.ts';
 import {
@@ -40,6 +41,21 @@ export function decodeLeaf(bytes: Uint8Array, path: string): SignedCertificate {
 /** The time at which two thirds of the lifetime have passed. */
 export const renewalTime = ({ from, until }: Validity): number =>
   until - Math.floor((until - from) / 3_000) * 1_000;
+
+/** Checks what a timer assumes: that the clock is right, and that its next run comes in time. */
+export function scheduleWarnings(leaf: Validity, wallMs: number): readonly string[] {
+  if (leaf.from > wallMs) {
+    return [
+      `the certificate is not valid until ${timeText(leaf.from)}, so its renewal may come too late: check this machine's clock`,
+    ];
+  }
+  if (leaf.until - wallMs >= DAY_MS) return [];
+  // Two runs within the last third of the lifetime leave room for one retry.
+  const interval = durationText((leaf.until - renewalTime(leaf)) / 2);
+  return [
+    `the certificate expires at ${timeText(leaf.until)}, before a daily timer would run again: run this command at least every ${interval}`,
+  ];
+}
 
 /** @throws REFUSED_BY_POLICY if the certificate is revoked, or its revocation may be forgotten. */
 export function checkRenewable(

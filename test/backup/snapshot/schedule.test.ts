@@ -124,6 +124,17 @@ it('keeps at most four better snapshots, and reports the one that it deletes', a
   expect(host.warnings.at(-1)).toMatch(/^deleting an old snapshot/);
 });
 
+it.each([
+  ['deleted', (path: string) => rmSync(path)],
+  ['truncated', (path: string) => writeFileSync(path, '')],
+])('replaces the last snapshot within an hour if its file was %s', async (_, damage) => {
+  const host = await started();
+  damage(join(host.dir, readdirSync(host.dir)[0]!));
+  expect(await host.run(HOUR + MINUTE)).toBe(2);
+  expect(host.warnings).toEqual(['the last automatic snapshot is missing or damaged']);
+  expect(await host.run(3 * HOUR)).toBe(2);
+});
+
 it('sets no timer until a directory is configured', async () => {
   const host = new Host();
   host.settings.snapshotDir = undefined;

@@ -98,6 +98,26 @@ describe.skipIf(lacksSsh())('bzzz-ssh-revoked', () => {
     expect(revoked()).toEqual([2]);
   });
 
+  it('installs a list that was not renewed for two days, but fails', async () => {
+    const { update, revoked } = machine();
+    const stale = await update(list([1], 3));
+    expect(stale).toMatchObject({ code: 1, stderr: expect.stringContaining('over two days old') });
+    expect(revoked()).toEqual([1]);
+  });
+
+  it('warns if sshd trusts the CA but reads another file', async () => {
+    const { update, file, env } = machine();
+    mkdirSync(file('bin'));
+    env.PATH = `${file('bin')}:${process.env.PATH}`;
+    const withRevokedKeys = (path: string) => {
+      const settings = `trustedusercakeys ${file('ca.pub')}\nrevokedkeys ${path}`;
+      writeFileSync(file('bin/sshd'), `#!/bin/sh\necho '${settings}'`, { mode: 0o755 });
+      return update(list([1]));
+    };
+    expect(await withRevokedKeys(file('krl'))).toMatchObject({ code: 0, stderr: '' });
+    expect((await withRevokedKeys('none')).stderr).toContain('accepts revoked certificates');
+  });
+
   it('ignores forged, endless and stalled responses', async () => {
     const { update, revoked, env } = machine();
     env.BZZZ_REVOKED_TIMEOUT = '3';

@@ -101,7 +101,10 @@ export function addCertificates(program: Command, act: Act): void {
     .argument('<file>', 'Certificate file to update')
     .argument('[args...]', 'Arguments for the --exec program')
     .option('--force', 'Renew the certificate even if it is not due')
-    .option('--exec <program>', 'Program to run after a renewal')
+    .option(
+      '--exec <program>',
+      'Program to run after a renewal, and on later runs until it succeeds',
+    )
     .option('--days <n>', 'Validity in days (default: the same as before)', parseDays)
     .option('--ca <key>', 'Name or ID of the CA key (default: the one that signed the certificate)')
     .option('--meta <text>', META)

@@ -8,20 +8,28 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { draftLeaf, leafSummary } from '../../../ca/x509/issuance.ts';
 import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
-import { decodeLeaf, fileUpdater, renewalRequest, renewalTime } from '../../../ca/x509/renewal.ts';
+import {
+  decodeLeaf,
+  fileUpdater,
+  renewalRequest,
+  renewalTime,
+  scheduleWarnings,
+} from '../../../ca/x509/renewal.ts';
 import { storedPath, withoutFakes, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { checkLists } from '../../../client/certificates/renewal.ts';
 import { quorumRead } from '../../../client/quorum-read.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../formats/x509-key.ts';
+import { serialText } from '../../../formats/x509-parts.ts';
 import { allHosts } from '../../terminal/all-hosts.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { checkProgram, runProgram } from '../../terminal/exec-program.ts';
+import { checkProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { randomSerial } from './ca-key.ts';
 import { findManagedCa, type ManagedCa } from './managed.ts';
+import { Reload } from './reload.ts';
 import { readBytes } from './x509-files.ts';
 
 export interface RenewOptions {
@@ -79,6 +87,7 @@ async function renewLocked(
   context: Context,
   file: string,
   options: RenewOptions,
+  reload: Reload | undefined,
   before: Uint8Array,
   write: (bytes: Uint8Array) => Promise<void>,
 ) {
@@ -103,8 +112,9 @@ async function renewLocked(
   if (!isNeeded) return unchanged();
   const request = renewalRequest(leaf, options.days);
   const draft = draftLeaf(x509KeyOf(ca), await storedPath(ca), request, randomSerial(), Date.now());
+  const unrecorded = (await reload?.expect(serialText(leaf.serial))) ?? [];
   await write(update(await ca.sign(draft.message), draft.intermediates));
-  return { ...draft, renewed: true };
+  return { ...draft, warnings: [...draft.warnings, ...unrecorded], renewed: true };
 }
 
 /** @returns the exit code. */
@@ -124,12 +134,12 @@ export async function renew(
   // Unlike the read under the lock, this explains a missing or oversized file.
   await readBytes(context, file, 'certificate');
   const hint = 'check the permissions of the file and its directory';
-  const { renewed, certificate, warnings } = await updateOutput(
-    context,
-    file,
-    { hint },
-    (before, write) => renewLocked(context, file, options, before ?? new Uint8Array(), write),
+  const reload = program && new Reload(context, file, program);
+  const outcome = await updateOutput(context, file, { hint }, (before, write) =>
+    renewLocked(context, file, options, reload, before ?? new Uint8Array(), write),
   );
+  const { renewed, certificate } = outcome;
+  const warnings = [...outcome.warnings, ...scheduleWarnings(certificate, Date.now())];
   context.warn(warnings);
   context.result(
     {
@@ -145,10 +155,13 @@ export async function renew(
         : `${visible(file)} is not due for renewal until ${due}\n`,
     () => (renewed ? [file] : []),
   );
-  const failure = renewed && program && (await runProgram(program, context.io.env, ''));
+  const failure = await reload?.run(serialText(certificate.serial), () => {
+    if (!renewed)
+      context.inform('running the --exec program, which has not loaded this certificate yet');
+  });
   if (!failure) return 0;
   context.io.err.write(
-    `error: ${visible(file)} was renewed, but the --exec program failed (${failure}); run it yourself\n`,
+    `error: ${visible(file)} was renewed, but the --exec program failed (${failure}); fix it, then run this command again\n`,
   );
   return 1;
 }

@@ -8,6 +8,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { decodeList } from '../../../ca/key/format.ts';
 import { readList, type SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
+import { WARN_AT } from '../../../ca/warning-thresholds.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
 import { replaceList } from '../../../ca/x509/pem.ts';
 import { withoutFakes } from '../../../client/certificates/confirmed-ca.ts';
@@ -131,6 +132,11 @@ async function revokeManaged(
       ),
     ...(days > DAYS
       ? [`--days was ignored: this list expires at ${timeText(list.until)}, so update it daily`]
+      : []),
+    ...(Date.now() - list.from > WARN_AT.listAgeDays * DAY_MS
+      ? [
+          `the list was not renewed since ${timeText(list.from)}, and expires at ${timeText(list.until)}; run \`bzzz doctor\` on the holders`,
+        ]
       : []),
     ...result.warnings,
   ];
