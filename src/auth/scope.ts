@@ -23,6 +23,7 @@
  * @module
  */
 
+import { maySignLists } from '../access/list-rules.ts';
 import type { KeyScope } from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
@@ -186,7 +187,7 @@ export function userLacks({ user }: LoggedInUser, what: string, permission: stri
   const missing = scopeLabel(permission);
   return new BzzzError('UNAUTHORISED', `user ${user.name} has no permission for ${what}`, {
     why: `the request needs the permission ${missing}`,
-    hint: `ask an administrator to run \`bzzz user edit ${user.name} --add ${shellQuote(missing)}\``,
+    hint: `${maySignLists(user) ? 'run' : `ask ${user.admin ? 'another' : 'an'} administrator to run`} \`bzzz user edit ${user.name} --add ${shellQuote(missing)}\``,
     details: { scope: permission.replace(/:.*/s, '') },
   });
 }

@@ -3,8 +3,9 @@
  * match on the code, so a code must never be removed or change its meaning. The texts may change.
  * @module
  */
+
 import type { ErrorDetails } from './error-details.ts';
-import { CHECK_VERSIONS, SETTLE_FORK } from './hints.ts';
+import { CHECK_VERSIONS, RESTORE_COMMANDS, SETTLE_FORK } from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
@@ -46,11 +47,11 @@ export const ERRORS = {
   ]),
   STORE_MISSING: kind(1, 500, [
     'part of the data directory is missing',
-    'put the missing directory back, or run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
+    `put the missing directory back, or run ${RESTORE_COMMANDS}`,
   ]),
   STORE_CORRUPT: kind(1, 500, [
     'files in the data directory are corrupt or truncated',
-    'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
+    `do not delete the data directory; run ${RESTORE_COMMANDS}`,
   ]),
   SCHEMA_TOO_NEW: kind(1, 500, [
     'the data was written by a newer version of bzzz',

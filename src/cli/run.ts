@@ -3,13 +3,14 @@
  * converts its result or error to output and an exit code. main.ts and the tests call it.
  * @module
  */
+
 import { CommanderError, Option } from 'commander';
 import { BzzzError } from '../base/errors.ts';
 import { COMMAND_MODULES, moduleFor } from './commands/index.ts';
 import type { Act } from './terminal/command.ts';
 import { createAct } from './terminal/command.ts';
-import type { Io } from './terminal/context.ts';
-import { addExamples, Command, namesOf } from './terminal/examples.ts';
+import type { Context, Io } from './terminal/context.ts';
+import { addExamples, Command, namesOf, pathOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { groupCommands, HELP_COMMAND, type HelpGroups } from './terminal/help-groups.ts';
 import { watchIgnoredOptions } from './terminal/ignored-options.ts';
@@ -187,6 +188,7 @@ export async function run(
 ): Promise<{ readonly code: number; readonly exitNow: boolean }> {
   let code = 0;
   let exitNow = false;
+  let started: Started | undefined;
   const interrupt = new Interrupt();
   const signal = (command: {
     name(): string;
@@ -201,9 +203,16 @@ export async function run(
     return interrupt.signal;
   };
   const program = await buildProgram(
-    createAct(io, signal, (given) => {
-      code = given;
-    }),
+    createAct(
+      io,
+      signal,
+      (given) => {
+        code = given;
+      },
+      (context, command) => {
+        started = { context, path: pathOf(command) };
+      },
+    ),
     io,
     withVersionCommand(words),
   );
@@ -216,12 +225,35 @@ export async function run(
   } catch (thrown) {
     if (thrown instanceof CommanderError && thrown.exitCode === 0)
       return { code: 0, exitNow: false };
-    const error = interrupt.signal.aborted ? interruption() : usageError(thrown, program, argv);
+    const error = interrupt.signal.aborted
+      ? interruption()
+      : await forCaller(usageError(thrown, program, argv), started, argv);
     // The words after `--` are not options of bzzz.
     const isJson = argv.find((word) => word === '--json' || word === '--') === '--json';
     return { code: report(error, isJson, io), exitNow };
   } finally {
     interrupt.release();
+  }
+}
+
+/** The command whose handler has begun to run. */
+interface Started {
+  readonly context: Context;
+  readonly path: string;
+}
+
+async function forCaller(
+  error: BzzzError,
+  started: Started | undefined,
+  argv: readonly string[],
+): Promise<BzzzError> {
+  if (started === undefined) return error;
+  try {
+    const { withCallerHints } = await import('./terminal/caller-hints.ts');
+    return await withCallerHints(error, started.context, started.path, argv);
+  } catch {
+    // The settings may be invalid, or an upgrade may have deleted the module. Neither may hide the error.
+    return error;
   }
 }
 

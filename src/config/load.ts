@@ -5,12 +5,12 @@
  */
 import { lstat, readFile, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { isAbsolute, resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { fileText } from '../base/file-text.ts';
 import { isDefaultWord } from '../base/setting.ts';
 import { systemAdvice } from '../base/system-reason.ts';
-import { homeDirectory } from '../client/node/home.ts';
+import { dataFolder, homeDirectory } from '../client/node/home.ts';
 import { deniedAncestor } from '../system/permission.ts';
 import type { EffectiveConfig, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
@@ -44,12 +44,10 @@ export async function loadConfig(options: LoadOptions = {}): Promise<EffectiveCo
   const flags = new Map(
     [...(options.flags ?? [])].map(([key, raw]) => [key, absolute(key, raw, home)]),
   );
-  // The XDG specification says to ignore a relative path.
-  const xdg = env.XDG_DATA_HOME;
-  const xdgDataHome = xdg !== undefined && isAbsolute(xdg) ? xdg : undefined;
+  const defaultDir = dataFolder(env);
   const hostContext = {
     home,
-    xdgDataHome,
+    xdgDataHome: defaultDir && dirname(defaultDir),
     hostName: hostname(),
     terminal: options.terminal ?? process.stderr.isTTY === true,
   };

@@ -3,12 +3,14 @@
  * malformed data from peers.
  * @module
  */
+
 import { BzzzError, errorText } from '../base/errors.ts';
+import { RESTORE_COMMANDS } from '../base/hints.ts';
 
 /** @param what the name of the file or database row. */
 export const corruptData = (what: string, cause: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${what} is corrupt or truncated`, {
     why: `cannot decode a file in the data directory: ${errorText(cause)}`,
     cause,
-    hint: 'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY` to restore a backup',
+    hint: `do not delete the data directory; run ${RESTORE_COMMANDS} to restore a backup`,
   });

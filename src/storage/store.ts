@@ -6,9 +6,11 @@
  * node's key shares and the cluster's membership log.
  * @module
  */
+
 import { readdir } from 'node:fs/promises';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
+import { RESTORE_COMMANDS } from '../base/hints.ts';
 import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { blockFiles } from './block-files.ts';
@@ -139,9 +141,7 @@ export async function openStore(
   };
 }
 
-/** `restore --force` moves the existing files aside without deleting them. */
-const RESTORE =
-  'run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY` to restore a backup';
+const RESTORE = `run ${RESTORE_COMMANDS} to restore a backup`;
 
 function missing(path: string, state: StoreState): BzzzError {
   const message =

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { userLacks } from '../../src/auth/scope.ts';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -15,6 +16,7 @@ import { readPreamble } from '../../src/ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
 import { addressOfPath, FILE_ROOT, patternOfPrefix } from '../../src/ucxl/file-paths.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
+import { user } from '../access/support.ts';
 import { fakeCluster, loginText } from '../client/login-hosts.ts';
 import { CLUSTER, encryptedFor, member } from '../ucxl/encrypted/support.ts';
 import { inProcess } from './harness.ts';
@@ -55,6 +57,7 @@ async function setUp(records: Record<string, unknown[]>) {
     host.serve = ({ path, fields }, response) => {
       if (path.endsWith('/unseal')) {
         const preamble = readPreamble(Buffer.from(fields.preamble!, 'hex'));
+        if (records.unseal) throw records.unseal[0];
         const key = (host === a ? liar : reader).unwrap(CLUSTER, preamble);
         if (key && series(parseConcrete(fields.address!)) === preamble.at)
           return { key: toHex(key) };
@@ -74,13 +77,26 @@ async function setUp(records: Record<string, unknown[]>) {
   const env = { HOME: home, BZZZ_TOKEN: loginText(link), EDITOR: 'echo more >' };
   const bzzz = (line: string) => inProcess(line.split(' '), { home, env, input: 'text' });
   const requests = (name: string) => [a, b].flatMap((host) => host.requests(`/v1/records/${name}`));
-  return { home, bzzz, requests };
+  return { a, b, home, bzzz, requests };
 }
 
 it('edit keeps the readers of the content that it decrypted', async () => {
   const { bzzz } = await setUp({ resolve: [HEAD], content: [real, forged] });
   const { stdout } = await bzzz('edit secrets/db --json');
   expect(JSON.parse(stdout).readers).toEqual([reader.self]);
+});
+
+it.each([
+  [reader, `--add unseal:${SECRET}`],
+  [liar, 'no host of the cluster can decrypt'],
+])('get advises a permission only if a member is a reader (%#)', async ({ self }, text) => {
+  const refusal = userLacks({ user: user('ada'), keys: [], paths: [] }, 'this', 'unseal:PATH');
+  const { a, b, bzzz } = await setUp({ resolve: [HEAD], unseal: [refusal] });
+  for (const host of [a, b]) host.members = [{ ...a.address, peerId: self }];
+  expect(await bzzz('get secrets/db')).toMatchObject({
+    code: 7,
+    stderr: expect.stringContaining(text),
+  });
 });
 
 it('edit refuses to merge versions without a common reader', async () => {

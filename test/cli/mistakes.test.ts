@@ -23,6 +23,15 @@ const MISTAKES = `
 status
 BZZZ_TOKEN= status
 stauts
+host ls
+hosts remove cellar
+node add
+roster ls
+recovery ls
+user show ada
+user delete ada
+key get release
+reshare release
 status --wtach
 key
 key create

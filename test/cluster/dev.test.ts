@@ -1,10 +1,18 @@
 /** `bzzz dev`, and the README's examples that run under it. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { shellQuote } from '../../src/base/shell-quote.ts';
 import { bzzzPath, run, until } from '../support/cluster.ts';
@@ -103,6 +111,33 @@ it('prints variables that work in another shell, and cleans up on Ctrl-C', async
   dev.child.kill('SIGINT');
   expect(await dev.closed).toEqual([0, null]);
   expect([clusters(), daemons()]).toEqual([[], []]);
+});
+
+it('hides the real login, and works in an unusual environment', async () => {
+  const login = join(home, 'state/bzzz/login.json');
+  mkdirSync(dirname(login), { recursive: true });
+  writeFileSync(login, 'real');
+  // This would stop every daemon, but lets the other commands run.
+  writeFileSync(join(home, 'hook.cjs'), "if (process.argv.includes('daemon')) process.exit(9);");
+  const unusual = {
+    XDG_STATE_HOME: join(home, 'state'),
+    TMPDIR: join(home, 'missing'),
+    NODE_OPTIONS: `--require ${join(home, 'hook.cjs')}`,
+    BZZZ_LOGIN: '1',
+  };
+  const script = `umask; echo "$XDG_STATE_HOME"; bzzz logout -q
+    bzzz config show --data-dir "$BZZZ_DATA_DIR/../node2" | grep '^node.listen'`;
+  const ran = await run('sh', ['-c', 'umask 177; exec "$0" dev -- sh -ec "$1"', bzzzPath, script], {
+    env: { ...env, ...unusual },
+  });
+  expect(ran.code, ran.stderr).toBe(0);
+  expect(ran.stdout.split('\n')).toEqual([
+    '0177',
+    unusual.XDG_STATE_HOME,
+    expect.stringMatching(/127\.0\.0\.1/),
+    '',
+  ]);
+  expect(readFileSync(login, 'utf8')).toBe('real');
 });
 
 it('stops the program and cleans up on SIGTERM', async () => {

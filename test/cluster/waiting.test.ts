@@ -103,7 +103,10 @@ describe('a daemon without a cluster', () => {
     const again = await asUser(65_534, gid, ['init', '--cluster', 'lab', '--json']);
     expect(JSON.parse(again.stdout)).toEqual({ ...JSON.parse(made.stdout), created: false });
     const leaving = await asUser(65_534, gid, ['leave']);
-    expect([leaving.code, leaving.stderr]).toEqual([7, expect.stringContaining('sudo bzzz leave')]);
+    expect([leaving.code, leaving.stderr]).toEqual([
+      7,
+      expect.stringMatching(/(?:run:|sudo) bzzz leave/),
+    ]);
   });
 
   it('joins a cluster, with the same output as a join without a daemon', async () => {

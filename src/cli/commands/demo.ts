@@ -13,11 +13,12 @@ import { parseInteger } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 
 /** Returns the instructions for using and removing a demo cluster that was kept running. */
-function afterDemo(folder: string): string {
-  const host = shellQuote(join(folder, 'node1'));
+async function afterDemo({ io }: Context, folder: string): Promise<string> {
+  const { clusterVariables, shellCommands } = await import('../local-cluster/environment.ts');
+  const commands = shellCommands(io.env, clusterVariables(folder, join(folder, 'node1')));
   return `The demo cluster is still running. Its data and logs are in ${visible(folder)}.
-To use the cluster, set this variable and run a command such as \`bzzz sign demo --message hello\`:
-  export BZZZ_DATA_DIR=${host}
+To use the cluster, run this in another terminal, and then a command such as \`bzzz sign demo --message hello\`:
+  ${commands.join('\n  ')}
 To stop and delete the cluster:
   bzzz demo --end ${shellQuote(folder)}`;
 }
@@ -53,7 +54,7 @@ export function addDemo(program: Command, act: Act): void {
         const { signal } = context;
         const report = await runDemo({ nodes, keep: options.keep === true, signal, print });
         if (context.json) context.result(report, () => '');
-        else if (report.folder !== undefined) print(afterDemo(report.folder));
+        else if (report.folder !== undefined) print(await afterDemo(context, report.folder));
       }),
     );
 }

@@ -58,6 +58,7 @@ function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: 
 
 /** The local findings of a machine that is no host, or on which this user is no operator. */
 const NOT_A_HOST = ['no-cluster', 'no-access'];
+const WITHOUT_DAEMON = [...NOT_A_HOST, 'daemon-down'];
 
 /** Examines this machine if it is a host, and otherwise the hosts of the login. */
 async function diagnose(context: Context): Promise<Diagnosis> {
@@ -87,7 +88,9 @@ export function addDoctor(program: Command, act: Act): void {
     .action(
       act(async (context) => {
         const diagnosis = await diagnose(context);
-        context.result(diagnosis, (d) => diagnosisText(d, context.tableWidth));
+        context.result(diagnosis, (d) => context.advice(diagnosisText(d, context.tableWidth)));
+        if (diagnosis.findings.some(({ id }) => WITHOUT_DAEMON.includes(id)))
+          await (await import('../terminal/caller-hints.ts')).mentionUnusedLogin(context);
         return diagnosis.findings.length === 0 ? 0 : 1;
       }),
     );

@@ -185,7 +185,7 @@ async function status(context: Context, { watch, ready, lost }: StatusOptions): 
     const members = now.peerId === null ? [] : await membersToShow(context, client);
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
     if (terminal && !context.quiet) context.data(CLEAR);
-    context.result(now, (s) => statusText(s, members));
+    context.result(now, (s) => context.advice(statusText(s, members)));
     if (watch !== true) return ready === true && !now.ready ? 1 : 0;
     await sleep(WATCH_MS, undefined, { signal: context.signal });
   }

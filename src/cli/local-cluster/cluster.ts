@@ -5,17 +5,23 @@
  * @module
  */
 
+import { once } from 'node:events';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { systemReason } from '../../base/system-reason.ts';
+import { SETTING_LIST, type SettingKey } from '../../config/config.ts';
 import type { StatusResponse } from '../../schemas/schemas.ts';
-import { dataDirPaths } from '../../storage/datadir.ts';
+import { checkPrivateDir, dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
 import { ControlClient } from '../terminal/client.ts';
+import { daemonEnvironment } from './environment.ts';
 import { folderPrefix, type LocalClusterName } from './folder.ts';
 
 /** The timeout of one call to a daemon. */
@@ -30,8 +36,14 @@ const POLL_MS = 50;
 /** The longest polling interval. Frequent polling would take CPU time from the daemons. */
 const SLOWEST_POLL_MS = 250;
 
-/** Settings of a daemon, as environment variables. */
-type Settings = Readonly<Record<string, string>>;
+/** The caller's umask may deny even the owner access to new directories, as 177 does. */
+export const DAEMON_UMASK = 0o077;
+/** The parents of the cluster's folder that are tried if `TMPDIR` is unsuitable. */
+const FALLBACK_DIRS = ['/tmp', '/var/tmp', '/dev/shm'];
+/** As long as the longest socket path below the cluster's folder, `node11/control.sock`. */
+const PROBE_SOCKET = 'longest-socket.sock';
+
+export type Settings = Readonly<Partial<Record<SettingKey, string>>>;
 
 /** One daemon of the cluster. */
 export class LocalNode {
@@ -40,16 +52,14 @@ export class LocalNode {
   readonly dir: string;
   readonly client: ControlClient;
   peerId = '';
-  readonly #settings: Settings;
   /** Aborts when the cluster is removed, which may happen while the node is starting. */
   readonly #removed: AbortSignal;
   #child: Program | undefined;
   #spawning: Promise<unknown> = Promise.resolve();
 
-  constructor(name: string, dir: string, settings: Settings, removed: AbortSignal) {
+  constructor(name: string, dir: string, removed: AbortSignal) {
     this.name = name;
     this.dir = dir;
-    this.#settings = settings;
     this.#removed = removed;
     this.client = new ControlClient({
       socketPath: dataDirPaths(dir).socket,
@@ -65,6 +75,26 @@ export class LocalNode {
 
   get running(): boolean {
     return this.#child?.isRunning === true;
+  }
+
+  /**
+   * Creates the data directory with a configuration file. Unlike variables, the file keeps the host
+   * on the loopback interface if the user restarts its daemon, and `bzzz config set` can change it.
+   */
+  configure(settings: Settings): void {
+    this.#removed.throwIfAborted();
+    const all: Settings = {
+      nodeName: this.name,
+      listen: '127.0.0.1:0',
+      mdnsEnabled: 'false',
+      ...settings,
+    };
+    const lines = SETTING_LIST.flatMap(([key, { yaml }]) =>
+      all[key] === undefined ? [] : `${yaml}: ${all[key]}\n`,
+    );
+    // Synchronous, so that it cannot overlap with the removal of the folder.
+    mkdirSync(this.dir, { mode: 0o700 });
+    writeFileSync(join(this.dir, 'config.yaml'), lines.join(''), { mode: 0o600 });
   }
 
   /**
@@ -124,14 +154,7 @@ export class LocalNode {
         direct: true,
         // A separate process session (setsid) keeps Ctrl-C away, and lets a daemon outlive the terminal.
         isolated: true,
-        env: {
-          ...withoutSettings(process.env),
-          BZZZ_DATA_DIR: this.dir,
-          BZZZ_LISTEN: '127.0.0.1:0',
-          BZZZ_MDNS_ENABLED: 'false',
-          BZZZ_NODE_NAME: this.name,
-          ...this.#settings,
-        },
+        env: daemonEnvironment(process.env, dirname(this.dir), this.dir),
       });
       return this.#child;
     })();
@@ -143,20 +166,57 @@ export class LocalNode {
     const log = await readFile(`${this.dir}.log`, 'utf8');
     return new BzzzError('INTERNAL', `cannot start ${this.name}: ${what}`, {
       why: `its log ends with: ${log.trim().split('\n').slice(-3).join(' ')}`,
-      hint: 'check that $TMPDIR is a writable directory with a short path and free space',
+      hint: `check that ${dirname(dirname(this.dir))} has free space, or set TMPDIR to another directory`,
     });
   }
 }
 
 /** Creates a temporary folder with mode 0700. */
-export function createFolder(name: LocalClusterName): Promise<string> {
-  const parent = resolve(tmpdir());
+export function createFolder(name: LocalClusterName, parent = resolve(tmpdir())): Promise<string> {
   return mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
     throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {
       why: systemReason(cause) ?? String(cause),
       hint: 'set TMPDIR to a writable directory',
       cause,
     });
+  });
+}
+
+/** Some file systems, such as the shared folders of virtual machines, lack sockets or modes. */
+async function checkFolder(folder: string): Promise<void> {
+  const socket = join(folder, PROBE_SOCKET);
+  if (Buffer.byteLength(socket) > LIMITS.socketPathBytes)
+    throw new BzzzError('PATH_TOO_LONG', `the path ${folder} is too long for a socket`);
+  await checkPrivateDir(folder);
+  const probe = createServer().listen(socket);
+  await once(probe, 'listening');
+  await once(probe.close(), 'close');
+}
+
+/**
+ * Creates the cluster's folder in the first of `parents` where daemons can run.
+ * @throws BAD_CONFIG.
+ */
+export async function createClusterFolder(
+  name: LocalClusterName,
+  parents: readonly string[] = [resolve(tmpdir()), ...FALLBACK_DIRS],
+): Promise<string> {
+  const problems: string[] = [];
+  for (const parent of new Set(parents)) {
+    let folder: string | undefined;
+    try {
+      folder = await createFolder(name, parent);
+      await checkFolder(folder);
+      return folder;
+    } catch (thrown) {
+      if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+      const { cause, message } = toBzzzError(thrown);
+      problems.push(`${parent}: ${systemReason(cause) ?? message}`);
+    }
+  }
+  throw new BzzzError('BAD_CONFIG', 'cannot create a directory for the cluster', {
+    why: problems.join('; '),
+    hint: 'set TMPDIR to a writable directory with a short path',
   });
 }
 
@@ -178,7 +238,7 @@ export class LocalCluster {
 
   /** @param settings apply to all daemons. */
   static async create(name: LocalClusterName, settings: Settings = {}): Promise<LocalCluster> {
-    return new LocalCluster(name, await createFolder(name), settings);
+    return new LocalCluster(name, await createClusterFolder(name), settings);
   }
 
   /**
@@ -238,9 +298,9 @@ export class LocalCluster {
   }
 
   #add(name: string, own: Settings = {}): LocalNode {
-    const settings = { ...this.#settings, ...own };
-    const node = new LocalNode(name, join(this.folder, name), settings, this.#removed.signal);
+    const node = new LocalNode(name, join(this.folder, name), this.#removed.signal);
     this.nodes.push(node);
+    node.configure({ ...this.#settings, ...own });
     return node;
   }
 }
@@ -270,10 +330,4 @@ export async function eventually<T>(what: string, probe: () => Promise<T | undef
     pause = Math.min(SLOWEST_POLL_MS, pause * 1.2);
   }
   throw new BzzzError('TIMEOUT', `timed out after ${WAIT_MS / 1_000} s while ${what}`, { cause });
-}
-
-/** Removes the settings of the user's own node from the environment. */
-export function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const foreign = /^(?:BZZZ|RUSTLE)_/;
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !foreign.test(name)));
 }

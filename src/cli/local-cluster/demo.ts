@@ -12,7 +12,13 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
 import type { StatusResponse } from '../../schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
-import { eventually, LocalCluster, type LocalNode } from './cluster.ts';
+import {
+  DAEMON_UMASK,
+  eventually,
+  LocalCluster,
+  type LocalNode,
+  type Settings,
+} from './cluster.ts';
 import { Progress } from './progress.ts';
 
 export interface DemoOptions {
@@ -70,6 +76,7 @@ export async function runDemo(options: DemoOptions): Promise<DemoReport> {
   const end = keep ? 'cluster' : 'temporary cluster';
   print(`Starting a ${end} on this machine: ${nodes} hosts and an observer`);
   const progress = new Progress(print);
+  process.umask(DAEMON_UMASK);
   const cluster = await LocalCluster.create('demo', electionTiming());
   let stays = false;
   try {
@@ -96,10 +103,10 @@ export async function runDemo(options: DemoOptions): Promise<DemoReport> {
  * Scales the election timeout with the load. On a busy machine a healthy leader can be silent for
  * so long that the normal timeout would cause endless elections.
  */
-function electionTiming(): Record<string, string> {
+function electionTiming(): Settings {
   const waiting = Math.ceil((loadavg()[0] ?? 0) / availableParallelism());
   const ms = Math.min(LONGEST_ELECTION_MS, ELECTION_MS * (1 + waiting));
-  return { BZZZ_ELECTION_TIMEOUT: `${ms}ms`, BZZZ_HEARTBEAT_INTERVAL: `${ms / 10}ms` };
+  return { electionTimeout: `${ms}ms`, heartbeatInterval: `${ms / 10}ms` };
 }
 
 class Demo {

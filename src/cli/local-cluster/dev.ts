@@ -6,42 +6,24 @@
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { delimiter, join } from 'node:path';
 import { isatty } from 'node:tty';
 import { BzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-quote.ts';
 import { systemReason } from '../../base/system-reason.ts';
-import { parseToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { parseToken } from '../../base/token-text.ts';
 import { Program } from '../../system/program.ts';
-import { installationRoot } from '../../system/version.ts';
 import type { Context } from '../terminal/context.ts';
 import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
 import { visible } from '../terminal/text.ts';
 import { cannotRun, checkProgram, exitCodeOf } from '../terminal/user-program.ts';
-import { eventually, LocalCluster, withoutSettings } from './cluster.ts';
-
-type Variables = Readonly<Record<string, string>>;
+import { DAEMON_UMASK, eventually, LocalCluster } from './cluster.ts';
+import {
+  clusterVariables,
+  programEnvironment,
+  shellCommands,
+  type Variables,
+} from './environment.ts';
 
 const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
-/**
- * These variables would send a client to the user's real servers. They take precedence over ours,
- * except for the group socket, which is used once this cluster is gone.
- */
-const REDIRECTS = [
-  ...TOKEN_VARIABLES,
-  'BZZZ_CONTROL_SOCKET',
-  'BZZZ_GROUP_SOCKET',
-  'BZZZ_CONFIG',
-  'RUSTLE_TOKEN_FILE',
-  'RUSTLE_BZZZ_ENDPOINTS',
-  'VAULT_AGENT_ADDR',
-  'VAULT_PROXY_ADDR',
-  // OpenTofu uses OpenBao's client, which prefers these to the variables of Vault.
-  'BAO_ADDR',
-  'BAO_TOKEN',
-  'BAO_AGENT_ADDR',
-  'BAO_PROXY_ADDR',
-];
 
 /**
  * @param port the port of the HTTP listener, or 0 for a free one.
@@ -58,6 +40,7 @@ export async function runDev(
   if (file !== undefined) await checkProgram(file, env);
   if (port !== 0) await checkPort(port);
   using signals = new Signals();
+  const umask = process.umask(DAEMON_UMASK);
   const cluster = await LocalCluster.create('dev');
   try {
     context.inform('Starting three hosts...');
@@ -65,6 +48,7 @@ export async function runDev(
     if (typeof started === 'string') return await exitCodeOf({ code: null, signal: started });
     if (file !== undefined) {
       context.inform(`${summary(cluster)}\nThe cluster is deleted when ${visible(file)} exits.`);
+      process.umask(umask);
       return await runProgram(file, args, { ...env, ...started }, signals);
     }
     printVariables(context, cluster, started);
@@ -100,7 +84,7 @@ class Signals implements Disposable {
 
 /** Starts the daemons, and returns the variables that point clients at the first one. */
 async function start(cluster: LocalCluster, port: number): Promise<Variables> {
-  const founder = await cluster.createFounder({ BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
+  const founder = await cluster.createFounder({ httpListen: `127.0.0.1:${port}` });
   await cluster.join(founder, { node2: 'persistent', node3: 'persistent' });
   await cluster.waitForMesh();
   await eventually('waiting for three voters', async () => {
@@ -113,7 +97,7 @@ async function start(cluster: LocalCluster, port: number): Promise<Variables> {
   const { token } = await founder.client.invoke('POST /v1/tokens', { json });
   for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
   return {
-    BZZZ_DATA_DIR: founder.dir,
+    ...clusterVariables(cluster.folder, founder.dir),
     VAULT_ADDR: `http://${parseToken(token).endpoints[0]}`,
     VAULT_TOKEN: token,
   };
@@ -124,10 +108,7 @@ const summary = ({ folder }: LocalCluster): string =>
 
 function printVariables(context: Context, cluster: LocalCluster, variables: Variables): void {
   const hosts = cluster.nodes.map(({ name, dir, pid }) => ({ name, dataDir: dir, pid }));
-  const lines = [
-    `unset ${REDIRECTS.join(' ')}`,
-    ...Object.entries(variables).map(([name, value]) => `export ${name}=${shellQuote(value)}`),
-  ];
+  const lines = shellCommands(context.io.env, variables);
   context.inform(`${summary(cluster)}\nTo use the cluster, run this in another terminal:\n`);
   context.result(
     { folder: cluster.folder, hosts, variables },
@@ -135,13 +116,6 @@ function printVariables(context: Context, cluster: LocalCluster, variables: Vari
     () => lines,
   );
   context.inform('\nPress Ctrl-C to delete the cluster and all its keys.');
-}
-
-/** Hides the user's real cluster and Vault server from the program, and lets it find this bzzz. */
-function programEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const kept = Object.entries(withoutSettings(env)).filter(([name]) => !REDIRECTS.includes(name));
-  const PATH = [join(installationRoot(), 'bin'), env.PATH ?? '/usr/bin:/bin'].join(delimiter);
-  return { ...Object.fromEntries(kept), PATH };
 }
 
 async function runProgram(

@@ -108,7 +108,8 @@ interface Changes {
   readonly hint?: string;
 }
 
-function changed(error: BzzzError, changes: Changes): BzzzError {
+/** Returns a copy of the error with other texts. */
+export function changed(error: BzzzError, changes: Changes): BzzzError {
   const { code, details, cause } = error;
   const why = changes.why ?? error.why;
   return new BzzzError(code, changes.message ?? error.message, {

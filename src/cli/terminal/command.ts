@@ -47,15 +47,22 @@ function settingFlags(command: Command): Map<SettingKey, RawValue> {
 /**
  * Creates the {@link Act} for one run.
  * @param finish receives the exit code.
+ * @param onStart is called before the handler.
  */
 export const createAct =
-  (io: Io, signal: (command: Command) => AbortSignal, finish: (code: number) => void): Act =>
+  (
+    io: Io,
+    signal: (command: Command) => AbortSignal,
+    finish: (code: number) => void,
+    onStart?: (context: Context, command: Command) => void,
+  ): Act =>
   <O>(handler: Handler<O>) =>
   async (...all) => {
     const command = all.at(-1) as Command;
     resolveDashOutput(command);
     const shared = command.optsWithGlobals<SharedOptions>();
     const context = new Context(shared, settingFlags(command), signal(command), io);
+    onStart?.(context, command);
     const args = command.processedArgs as (string | undefined)[];
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));

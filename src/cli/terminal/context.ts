@@ -9,6 +9,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import { temporaryCluster } from '../../client/node/home.ts';
 import type { Login } from '../../client/node/login.ts';
 import type { HeaderObserver, TokenWarning } from '../../client/node/token-warnings.ts';
 import type { EffectiveConfig, SettingKey } from '../../config/config.ts';
@@ -29,6 +30,8 @@ export interface SharedOptions {
   readonly tokenFile?: string;
   /** True with `--login`. Commands set the other values: see `asUser` and `onThisHost`. */
   readonly login?: boolean | 'preferred';
+  /** Set by `asUser`. */
+  readonly checksCluster?: boolean;
   readonly dataDir?: string;
   readonly config?: string;
   readonly timeout?: string;
@@ -99,6 +102,8 @@ const tokenObservers = new WeakMap<Io['err'], HeaderObserver>();
 interface Shared {
   readonly logins: Map<'saved' | 'file', Login | undefined>;
   readonly failovers: Map<Login, Failover>;
+  /** The comparison of the saved login with the named daemon. */
+  checked?: Promise<void>;
 }
 
 export class Context {
@@ -127,9 +132,12 @@ export class Context {
     return copy;
   }
 
-  /** Returns a copy that prefers the saved login even if this user owns a daemon. */
+  /**
+   * Returns a copy that prefers the saved login even if this user owns a daemon. Its calls throw
+   * CONFLICT if a setting or option names a daemon of another cluster.
+   */
   asUser(): Context {
-    return this.#copy({ options: { login: 'preferred', ...this.options } });
+    return this.#copy({ options: { login: 'preferred', ...this.options, checksCluster: true } });
   }
 
   /** Returns a copy for a command about this machine. Only a flag or an endpoint selects the login. */
@@ -359,14 +367,36 @@ export class Context {
     if (await this.usesSavedLogin(effective)) {
       const { readSavedLogin } = await import('./remote.ts');
       const io = { env, isBackground, tell: err.isTTY ? print : undefined };
-      if (!logins.has('saved')) logins.set('saved', readSavedLogin(io, onWarning));
-      return logins.get('saved');
+      const login = logins.get('saved') ?? readSavedLogin(io, onWarning);
+      logins.set('saved', login);
+      if (this.options.checksCluster) {
+        this.#shared.checked ??= this.#checkCluster(login);
+        await this.#shared.checked;
+      }
+      return login;
     }
     const tokens = (await this.isRemote(effective)) ? await this.tokens() : [];
     if (!tokens.some(isLoginText)) return undefined;
     const { loginFromTokens } = await import('./remote.ts');
     if (!logins.has('file')) logins.set('file', loginFromTokens(tokens, env, { onWarning }));
     return logins.get('file');
+  }
+
+  async #checkCluster(saved: Login): Promise<void> {
+    const { login, socket, dataDir } = this.options;
+    // `--login` or an endpoint overrides a variable or a file, but not another option.
+    const isChosen = login === true || (await this.endpoints()).length > 0;
+    if (isChosen && (socket ?? dataDir) === undefined) return;
+    const { isNodeNamed } = await import('./connection.ts');
+    const settings = await this.settings();
+    if (!isNodeNamed(settings)) return;
+    const { checkSameCluster } = await import('./named-daemon.ts');
+    await checkSameCluster(settings, saved, this.signal, (text) => this.warnAlways([text]));
+  }
+
+  /** The kind of login that this command has used so far. */
+  get openedLogin(): 'saved' | 'file' | undefined {
+    return (['saved', 'file'] as const).find((kind) => this.#shared.logins.get(kind));
   }
 
   /**
@@ -478,6 +508,14 @@ export class Context {
     else this.data(this.io.out.isTTY ? visibleLines(human(document)) : human(document));
   }
 
+  /**
+   * Adapts the commands in a text to a temporary cluster. `sudo` would drop the variables that
+   * select it, and run the command on this machine's real daemon.
+   */
+  advice(text: string): string {
+    return temporaryCluster(this.io.env) ? text.replaceAll('sudo bzzz ', 'bzzz ') : text;
+  }
+
   /** Writes to stdout. */
   data(text: string | Uint8Array): void {
     this.io.out.write(text);
@@ -490,12 +528,12 @@ export class Context {
 
   /** Prints warnings to stderr even with `--json`. Use it if they cannot wait for the result. */
   warnAlways(warnings: readonly string[]): void {
-    if (warnings.length > 0) this.io.err.write(warningLines(warnings));
+    if (warnings.length > 0) this.io.err.write(this.advice(warningLines(warnings)));
   }
 
   /** Prints progress or advice to stderr, but only for an interactive user. */
   inform(text: string): void {
-    if (this.showsProgress) this.io.err.write(`${visibleLines(text)}\n`);
+    if (this.showsProgress) this.io.err.write(`${visibleLines(this.advice(text))}\n`);
   }
 
   /** Whether stderr is a terminal, and neither `--json` nor `--quiet` is set. */

@@ -1,5 +1,5 @@
 /**
- * Warns about options that have no effect. They are not errors, because scripts override
+ * Warns about options that have no effect, or probably not the intended one. They are not errors, because scripts override
  * an option by repeating it, and pass empty variables to get the default.
  * @module
  */
@@ -7,7 +7,8 @@ import type { Command, Option } from 'commander';
 import type { Context, SharedOptions } from './context.ts';
 
 /**
- * @param warn is called before the command runs. Its text has no values, since they may be secret.
+ * @param warn is called before the command runs. Its text has no values other than durations, since
+ * they may be secret.
  */
 export function watchIgnoredOptions(program: Command, warn: (text: string) => void): void {
   const warnings = new Set<string>();
@@ -20,6 +21,10 @@ export function watchIgnoredOptions(program: Command, warn: (text: string) => vo
         warnings.add(`${option.long} is repeated, and only its last value is used`);
       if (Array.isArray(value) && /^[\s,]*$/.test(text))
         warnings.add(`${option.long} has an empty value`);
+      if (/<(?:duration|time)>/.test(option.flags) && /^[\d.]+$/.test(text) && Number(text) > 0)
+        warnings.add(
+          `${option.long} ${text} means ${text} milliseconds; add a unit, as in ${text}ms or ${text}s`,
+        );
     });
   };
   const visit = (command: Command): void => {

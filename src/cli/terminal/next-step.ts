@@ -33,5 +33,6 @@ export async function printNextStep(
   const bzzz = (words: string): string => `\`${['bzzz', words, ...flags].join(' ')}\``;
   const isService = dataDir === SYSTEM.dataDir && (await hasService());
   const start = isService ? '`sudo systemctl start bzzz`' : bzzz('daemon');
-  context.data(`\nnext: ${await step({ bzzz, start })}\n`);
+  context.data(`\nnext: ${context.advice(await step({ bzzz, start }))}\n`);
+  await (await import('./caller-hints.ts')).mentionUnusedLogin(context);
 }

@@ -4,12 +4,13 @@
  * option.
  * @module
  */
+
 import { type Command, CommanderError } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-quote.ts';
 import { nearest } from '../../config/nearest.ts';
 import { toCliError } from './cli-error.ts';
 import { namesOf, pathOf } from './examples.ts';
+import { synonymOf } from './suggestions.ts';
 
 const VERSION = new Set(['-v', '-V', '--version']);
 
@@ -48,6 +49,9 @@ function helpArgs(topic: readonly string[], program: Command): readonly string[]
 function commandIn(program: Command, argv: readonly string[]): Command {
   let command = program;
   for (const word of argv) {
+    // The parser has stored the words that it read, unless it failed at an option. In `host ls`,
+    // it never got to `ls`.
+    if (word !== (command.args[0] ?? word)) continue;
     command = command.commands.find((one) => namesOf(one).includes(word)) ?? command;
   }
   return command;
@@ -56,40 +60,10 @@ function commandIn(program: Command, argv: readonly string[]): Command {
 /** Converts any error of a command into the form that is shown to the user. */
 export function usageError(thrown: unknown, program: Command, argv: readonly string[]): BzzzError {
   const typed = commandIn(program, argv);
-  return toCliError(withSudoHint(asError(thrown, typed, argv), argv), typed, argv);
+  return toCliError(asError(thrown, typed, argv), typed, argv);
 }
 
 const helpOf = (typed: Command): string => `see \`${`bzzz ${pathOf(typed)}`.trim()} --help\``;
-
-/** Options that can select a connection without the rights of the daemon's owner. */
-const CONNECTION_OPTIONS = ['--socket', '--token-file', '--endpoint'];
-
-/**
- * If a command was refused because it needs the daemon's owner, suggests running it with `sudo`.
- * This happens to callers who use a token or the daemon's group socket.
- */
-function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
-  const { code, message, why = '', details, cause } = error;
-  if (code !== 'UNAUTHORISED' || details.scope !== 'owner') return error;
-  const connectionOption = (word: string): string | undefined =>
-    CONNECTION_OPTIONS.find((option) => word === option || word.startsWith(`${option}=`));
-  // Drop the connection options, because root would be refused through them too.
-  const words = argv.filter(
-    (word, i) =>
-      word !== '--login' &&
-      !connectionOption(word) &&
-      !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
-  );
-  const isRemote = argv.some((word) => ![undefined, '--socket'].includes(connectionOption(word)));
-  // Without such an option, the caller used a saved login or a token in the environment.
-  const ofToken =
-    details.byToken === true
-      ? 'on the host itself, without BZZZ_TOKEN or BZZZ_TOKEN_FILE, run: '
-      : '';
-  const where = isRemote ? 'on the remote host, run: ' : ofToken;
-  const hint = `${where}sudo bzzz ${words.map(shellQuote).join(' ')}`;
-  return new BzzzError(code, message, { why, hint, details, cause });
-}
 
 /** Matches a typographic dash that a web page or word processor substituted for hyphens. */
 const LONG_DASH = /^[\u2010-\u2015\u2212]+(?=[a-z])/i;
@@ -146,7 +120,14 @@ function unknownOption(word: string, typed: Command): BzzzError {
 }
 
 /** These are deliberately not aliases, because each could mean either of two different commands. */
-const KEY_DELETION: ReadonlySet<string> = new Set(['key delete', 'key remove', 'key rm']);
+const KEY_DELETION: ReadonlySet<string> = new Set([
+  'key delete',
+  'key del',
+  'key remove',
+  'key rm',
+  'key revoke',
+  'key drop',
+]);
 const KEY_DELETION_HINT =
   'use `bzzz key retire NAME` to retire a key permanently, or `bzzz key forget NAME` to remove a key for which this host holds no share';
 
@@ -156,7 +137,8 @@ function unknown(
   known: readonly string[],
   typed: Command,
 ): BzzzError {
-  const meant = nearest(word, known);
+  const synonym = what === 'command' ? synonymOf(typed, typed.args) : undefined;
+  const meant = synonym === undefined ? nearest(word, known) : `\`bzzz ${synonym}\``;
   const scope = typed.parent === null ? 'bzzz' : `\`bzzz ${pathOf(typed)}\``;
   const hint =
     meant === undefined ? helpOf(typed) : `did you mean ${meant}? If not, ${helpOf(typed)}`;

@@ -129,7 +129,7 @@ async function withSignature(deps: ChangeDeps, { next, parents }: Proposal): Pro
   if (!counts(own)) {
     throw new BzzzError('UNAUTHORISED', 'you cannot sign changes to the access list', {
       why: 'only the SSH keys of administrators without an expiry count',
-      hint: 'ask an administrator; `bzzz user ls` lists them',
+      hint: 'ask an administrator who has such a key; `bzzz user ls` lists them',
     });
   }
   const valid = [...next.signatures.filter(counts), own];

@@ -26,17 +26,30 @@ function passwdHome(): string {
   }
 }
 
+/** The folder of the cluster, in a program or shell that `bzzz dev` or `bzzz demo` has set up. */
+export function temporaryCluster(env: Variables): string | undefined {
+  const folder = env.TEMPORARY_BZZZ_CLUSTER ?? '';
+  return isAbsolute(folder) ? folder : undefined;
+}
+
 /**
  * Returns the `bzzz` folder in an XDG base directory. The specification requires relative paths to
- * be ignored.
+ * be ignored. For a temporary cluster, the path is moved below the cluster's folder, as by chroot.
+ * This hides the real login and node, and still separates test users who have different homes.
  * @returns undefined if the variable is not set and the user has no home directory.
  */
-export function xdgFolder(env: Variables, variable: string, belowHome: string): string | undefined {
+function xdgFolder(env: Variables, variable: string, belowHome: string): string | undefined {
   const given = env[variable] ?? '';
-  if (isAbsolute(given)) return join(given, 'bzzz');
   const home = homeDirectory(env);
-  return home === undefined ? undefined : join(home, belowHome, 'bzzz');
+  const base = isAbsolute(given) ? given : home && join(home, belowHome);
+  const cluster = temporaryCluster(env);
+  if (cluster === undefined) return base && join(base, 'bzzz');
+  // The inner `join` removes any `..`, which could otherwise leave the cluster's folder.
+  return join(cluster, 'root', join('/', base ?? belowHome), 'bzzz');
 }
+
+export const dataFolder = (env: Variables): string | undefined =>
+  xdgFolder(env, 'XDG_DATA_HOME', '.local/share');
 
 export const stateFolder = (env: Variables): string | undefined =>
   xdgFolder(env, 'XDG_STATE_HOME', '.local/state');

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { xdgFolder } from './home.ts';
+import { dataFolder, temporaryCluster } from './home.ts';
 
 const SYSTEM_DIR = '/var/lib/bzzz';
 
@@ -14,7 +14,7 @@ const hasNode = (dir: string): boolean => existsSync(join(dir, 'identity.key'));
 function ownSocket(): string | undefined {
   const { BZZZ_CONTROL_SOCKET: socket = '', BZZZ_DATA_DIR: dir = '' } = process.env;
   if (socket !== '' || dir !== '') return socket === '' ? join(dir, 'control.sock') : socket;
-  const own = xdgFolder(process.env, 'XDG_DATA_HOME', '.local/share');
+  const own = dataFolder(process.env);
   return own !== undefined && hasNode(own) ? join(own, 'control.sock') : undefined;
 }
 
@@ -23,9 +23,12 @@ export const ownsDaemon = (): boolean => ownSocket() !== undefined || hasNode(SY
 
 /**
  * Returns the socket paths to try. As in the CLI, a user who has configured a socket or has their
- * own node never falls back to the system's daemon.
+ * own node never falls back to the system's daemon. Neither does a client of a temporary cluster.
  */
 export function localSockets(): readonly string[] {
   const own = ownSocket();
-  return own === undefined ? [join(SYSTEM_DIR, 'control.sock'), '/run/bzzz/control.sock'] : [own];
+  if (own !== undefined) return [own];
+  const cluster = temporaryCluster(process.env);
+  if (cluster !== undefined) return [join(dataFolder(process.env) ?? cluster, 'control.sock')];
+  return [join(SYSTEM_DIR, 'control.sock'), '/run/bzzz/control.sock'];
 }

@@ -50,7 +50,7 @@ const pendingChange = z.strictObject({
   waitingFor: z.array(peerId),
   /** Number of operator approvals still needed. */
   needs: count,
-  /** Why an agreed change has not taken effect yet. */
+  /** Why an agreed change has not taken effect yet, or why an approval does not count. */
   reason: z.string().optional(),
 });
 export type PendingChangeView = ViewOf<typeof pendingChange>;

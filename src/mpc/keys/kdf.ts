@@ -3,8 +3,10 @@
  * argon2id (RFC 9106), which Node runs on its thread pool.
  * @module
  */
+
 import * as crypto from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
+import { RESTORE_COMMANDS } from '../../base/hints.ts';
 import { KEY_BYTES } from './sharefile.ts';
 
 /** Key derivation parameters. They are stored with the shares. */
@@ -16,8 +18,7 @@ export interface KdfParameters {
 }
 
 /** Hint for errors about unusable stored encryption parameters. */
-export const RESTORE_BACKUP_HINT =
-  'restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`';
+export const RESTORE_BACKUP_HINT = `restore a backup with ${RESTORE_COMMANDS}`;
 
 /**
  * The second recommended option of RFC 9106 §4 (64 MiB, 3 passes), with one lane for small hosts.

@@ -13,6 +13,7 @@ import { constants, type Stats } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
+import { RESTORE_COMMANDS } from '../../base/hints.ts';
 import type { Random } from '../../base/ports.ts';
 import { readSecret } from '../../base/secret-file-shell.ts';
 import type { KdfParameters } from './kdf.ts';
@@ -101,7 +102,7 @@ export function keyFile(path: string, random: Random): KeySource {
       if (!create) {
         throw new BzzzError('KEYSTORE_LOCKED', `${path} is ${isEmpty ? 'empty' : 'missing'}`, {
           why: "this host's key shares are encrypted with that file",
-          hint: 'restore the file, or restore a backup with `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i - --force < KEY`',
+          hint: `restore the file, or restore a backup with ${RESTORE_COMMANDS}`,
         });
       }
       const key = random.bytes(KEY_BYTES);

@@ -4,10 +4,12 @@
  * group's is used if this user may not open the owner's.
  * @module
  */
+
 import { constants, readFileSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { temporaryCluster } from '../../client/node/home.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { SocketAddress } from './socket.ts';
@@ -47,7 +49,8 @@ export function candidateSockets(
  * first candidate.
  */
 export async function findSocket(effective: EffectiveConfig): Promise<SocketAddress> {
-  const candidates = candidateSockets(effective, await hasIdentity(effective.config.dataDir));
+  const isOwnNode = isServiceHidden() || (await hasIdentity(effective.config.dataDir));
+  const candidates = candidateSockets(effective, isOwnNode);
   let closed: SocketAddress | undefined;
   for (const socketAddress of candidates) {
     const error = await access(socketAddress.path, constants.W_OK).then(
@@ -74,8 +77,12 @@ export const dataDirOfSocket = (effective: EffectiveConfig): string | undefined 
 export const isNodeNamed = (effective: EffectiveConfig): boolean =>
   isGiven(effective, 'dataDir') || isGiven(effective, 'controlSocket');
 
+/** Commands for a temporary cluster never fall back to the system service. */
+const isServiceHidden = (): boolean => temporaryCluster(process.env) !== undefined;
+
 /** Whether the systemd service is installed on this host. */
-export const hasService = (): Promise<boolean> => pathExists(SYSTEM.unit);
+export const hasService = async (): Promise<boolean> =>
+  !isServiceHidden() && (await pathExists(SYSTEM.unit));
 
 /** Whether a data directory contains a node. Returns false if this user cannot read it. */
 export const hasIdentity = (dataDir: string): Promise<boolean> =>

@@ -284,7 +284,7 @@ export class PendingRequests {
       this.#end(entry, 'approved', { approvals: given.map(({ bytes }) => bytes), decisions });
     } else if (waitingFor.length < needs) {
       const message = `the request needs ${counted(needs, 'approval')}, but ${counted(waitingFor.length, 'other user')} can approve it`;
-      const hint = `ask an administrator to grant approve:${entry.view.key.name} to more users`;
+      const hint = `more users need the permission approve:${entry.view.key.name}, which an administrator grants with \`bzzz user edit\``;
       this.#end(entry, 'cancelled', refusal(entry, message, hint));
     }
   }

@@ -171,6 +171,22 @@ describe('a thief', () => {
     expect(entryAt(c).key).toMatchObject(rate(9));
   });
 
+  it('is told apart from a holder that approves without a recovery list', async () => {
+    const { a, b, cluster } = await start(3, {}, { consents: () => false });
+    await protect([a], cluster.nodes);
+    const id = await propose(a, 9);
+    const change = () => a.party.key(key).changes?.[0];
+    expect(change()?.reason).toBeUndefined();
+    await approve(b, id);
+    await until('the approval arrives', () => change()?.reason !== undefined);
+    expect(change()).toMatchObject({
+      state: 'open',
+      reason: expect.stringContaining('recovery set'),
+    });
+    await protect([b], cluster.nodes);
+    await until('the change is applied', () => entryAt(a).key.limits?.perMinute === 9);
+  });
+
   it.each(['an old', 'a new'])('cannot make %s holder take part in a reshare', async (which) => {
     const { a, b, c, d, cluster } = await start(4, {}, { consents: () => false });
     // The hosts without a list play the thief. The new holder's list lacks the host that it replaces.

@@ -122,14 +122,14 @@ export class ClusterCopy {
       const { version, pin, size, siblings = [] } = found;
       return [{ version: version ?? 0, pin, size }, ...siblings];
     } catch (thrown) {
-      const { code, details } = toBzzzError(thrown);
+      const { code, details, hint } = toBzzzError(thrown);
       // If this host merely has not heard of the copy, the conditional write fails.
       if (code === 'NOT_FOUND' || code === 'NO_QUORUM') return [];
       // The daemon suggests `read:`, but the copy is also updated. A user's `write:` includes both.
       if (code === 'UNAUTHORISED' && details.scope === 'read' && this.#client.login) {
         throw new BzzzError(code, "no permission for the cluster's copy of the revocation list", {
           why: 'the command reads and updates that copy',
-          hint: `ask an administrator to run \`bzzz user edit NAME --add 'write:${PATTERN}'\``,
+          hint: hint.replace(/(?<=--add )[^`]+/, `'write:${PATTERN}'`),
           details: { scope: 'write' },
         });
       }

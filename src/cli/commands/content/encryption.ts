@@ -5,11 +5,13 @@
  * request.
  * @module
  */
+
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { shellQuote } from '../../../base/shell-quote.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { series } from '../../../ucxl/address.ts';
@@ -65,12 +67,40 @@ export async function* decryptStream(
   try {
     const preamble = await preambleOf(content);
     const json = { address, preamble: toHex(preamble) };
-    const { key } = await client.invoke('POST /v1/records/unseal', { json });
+    const { key } = await client
+      .invoke('POST /v1/records/unseal', { json })
+      .catch((thrown: unknown) => explainRefusal(client, preamble, thrown));
     await content.take(preamble.length);
     yield* decrypt(fromHex(key) ?? new Uint8Array(), content);
   } finally {
     await content.close();
   }
+}
+
+/**
+ * A host checks the user's permission before the readers. If every reader has left the cluster, the
+ * permission would not help. Otherwise this names the file in the permission that is suggested.
+ */
+async function explainRefusal(
+  client: ControlClient,
+  preamble: Uint8Array,
+  thrown: unknown,
+): Promise<never> {
+  const { code, message, reason, hint, details } = toBzzzError(thrown);
+  if (code !== 'UNAUTHORISED' || details.scope !== 'unseal') throw thrown;
+  const { at, readers } = readPreamble(preamble);
+  const { members } = await client.unchecked('GET /v1/whoami');
+  if (!readers.some(({ peer }) => members.some(({ peerId }) => peerId === peer))) {
+    throw new BzzzError('NOT_A_READER', 'no host of the cluster can decrypt this content', {
+      why: `it is encrypted only for former members: ${readers.map(({ peer }) => peer).join(', ')}`,
+      hint: 'with a snapshot and the recovery key of one of those hosts, `bzzz offline unseal` decrypts it',
+    });
+  }
+  throw new BzzzError(code, message, {
+    why: reason.replace('unseal:PATH', () => `unseal:${at}`),
+    hint: hint.replace('unseal:PATH', () => shellQuote(`unseal:${at}`)),
+    details,
+  });
 }
 
 async function preambleOf(content: ChunkReader): Promise<Uint8Array> {

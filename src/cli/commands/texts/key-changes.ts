@@ -66,7 +66,8 @@ export function waitingText(
   if (waitingFor.length === 0) return 'no other holder is left to approve this change';
   const id = shortId(context, sessionId);
   const who = approversText({ waitingFor, needs }, nameOf);
-  return `waiting for approval from ${who}; approvers run: bzzz session approve ${id}`;
+  const note = reason === undefined ? '' : `\n${visible(reason)}`;
+  return `waiting for approval from ${who}; approvers run: bzzz session approve ${id}${note}`;
 }
 
 /** Waits for a key change, and prints the pending approvers whenever they change. */

@@ -90,6 +90,7 @@ async function init(
   const choose = await readInstallation(context, name, options);
   const deps = await connectOne(context);
   const { client, access: before } = deps;
+  const { clusterName: cluster } = await client.invoke('GET /v1/whoami');
   const past = before.list === null ? [] : (await survey(deps)).past;
   const chosen = await choose({ deps, past, clusterId: before.clusterId as ClusterId });
   const after = await client.invoke('POST /v1/access/init', { json: listRequest(chosen.list) });
@@ -111,10 +112,10 @@ async function init(
     ...omittedHosts(after),
   ];
   context.result(
-    { status, hash: base.hash, serial: base.list.serial, changes, link, warnings },
+    { cluster, status, hash: base.hash, serial: base.list.serial, changes, link, warnings },
     () =>
       linesText([
-        `${status === 'unchanged' ? 'this host already has' : 'installed'} ${listName(base)}`,
+        `${status === 'unchanged' ? 'this host already has' : 'installed'} ${listName(base)} of cluster ${cluster}`,
         ...changes.map((line) => `  ${line}`),
         ...(link === null
           ? []

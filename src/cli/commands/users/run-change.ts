@@ -91,10 +91,14 @@ export async function runChange(
   { dryRun, skipProviderCheck, asks, onSigned, leavers, describe }: ChangeOptions & Hooks,
 ): Promise<number> {
   const deps = await connectAll(context.asUser(), login);
+  const { clusterName: cluster } = login.link;
+  const heading = `cluster: ${cluster}`;
   if (dryRun) {
     const proposal = await propose(deps, await survey(deps), edit);
     const [changes, warnings] = proposal ? [reviewLines(proposal), proposal.warnings] : [[], []];
-    context.result({ changes, warnings }, () => linesText(proposal ? changes : ['no changes']));
+    context.result({ cluster, changes, warnings }, () =>
+      linesText([heading, ...(proposal ? changes : ['no changes'])]),
+    );
     context.warn(warnings);
     return 0;
   }
@@ -104,7 +108,7 @@ export async function runChange(
     shown = proposal;
     const prompts = asks && context.interactive && !context.json;
     if (prompts || !(context.json || context.quiet))
-      context.io.err.write(linesText(reviewLines(proposal)));
+      context.io.err.write(linesText([heading, ...reviewLines(proposal)]));
     context.warn(proposal.warnings);
     if (prompts) await askToSign(context);
     if (!skipProviderCheck) await checkNewProviders(proposal, context.signal);
@@ -171,6 +175,7 @@ export async function runChange(
         ];
   const extra = describe?.(list);
   const document = {
+    cluster,
     status,
     hash: list.hash,
     serial: list.list.serial,
