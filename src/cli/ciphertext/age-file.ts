@@ -26,10 +26,8 @@ import { MAGIC, parseAgeHeader } from './age-header.ts';
 
 const BEGIN = '-----BEGIN AGE ENCRYPTED FILE-----';
 const END = '-----END AGE ENCRYPTED FILE-----';
-/** How far into a file the armor is looked for. */
+/** How much other text may precede the armor. */
 const MARGIN_BYTES = 4_096;
-/** age allows this much white space before and after the armor. */
-const MAX_BLANK = 1_024;
 /** Enough for 10,000 X25519 recipients. */
 const MAX_HEADER_BYTES = 1_048_576;
 const FILE_KEY_BYTES = 16;
@@ -224,55 +222,36 @@ function armorLines({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
   return text;
 }
 
-const otherData = (name: string, why: string): BzzzError =>
-  new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
-    why,
-    hint: `save the text from ${BEGIN} to ${END} in a file of its own`,
-  });
-
 /**
- * Decodes the armor as strictly as age does, after undoing what an editor or a mail program does to
- * a whole text: UTF-16, a byte order mark, and the same indentation or quoting on every line.
+ * Decodes the armor. Unlike age, it accepts UTF-16, indentation, email quoting and any line length.
+ * That is safe, because every decoded byte is authenticated.
  */
 async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8Array> {
   const decoder = new TextDecoder(utf16Of(await input.peek(2)) ?? 'utf-8');
   const read = async (): Promise<string> =>
     decoder.decode(await input.take(CHUNK_BYTES), { stream: true });
   let text = await read();
-  const before = text.slice(0, Math.max(0, text.indexOf(BEGIN)));
-  const prefix = before.slice(before.lastIndexOf('\n') + 1);
-  const isBlank = (margin: string): boolean =>
-    margin.length <= MAX_BLANK && !(prefix.includes('>') ? /[^\s>]/ : /\S/).test(margin);
-  if (!isBlank(before)) throw otherData(name, 'other text precedes the age file');
-  text = text.slice(before.length + BEGIN.length);
-
-  // `text` always starts with the ending of the previous line.
-  const newLine = String.raw`\r?\n${prefix}`;
-  const fullLines = new RegExp(
-    String.raw`^(?:${newLine}[A-Za-z0-9+/]{${ARMOR_COLUMNS}}(?=\r?\n))*`,
-  );
-  for (let isLast = false; !isLast; ) {
-    const lines = fullLines.exec(text)?.[0] ?? '';
-    yield Buffer.from(lines.replaceAll(/[\s>]+/g, ''), 'base64');
-    // More than two lines are left only if the first of them is not a full line.
-    isLast = text.length - lines.length > 2 * MAX_BLANK || (await input.isAtEnd());
-    text = text.slice(lines.length) + (await read());
+  text = text.slice(text.indexOf(BEGIN) + BEGIN.length);
+  for (;;) {
+    const end = text.indexOf('-');
+    const digits = (end < 0 ? text : text.slice(0, end)).replaceAll(/[\s>]+/g, '');
+    if (/[^A-Za-z0-9+/=]/.test(digits)) throw damaged(name, 'its armor is not valid base64');
+    if (end >= 0) {
+      const rest = text.slice(end) + (await read());
+      if (!rest.startsWith(END)) break;
+      if (/[^\s>]/.test(rest.slice(END.length)) || !(await input.isAtEnd())) {
+        throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
+          why: 'more data follows the end of the age file',
+          hint: `save the text up to the line ${END} in a file of its own`,
+        });
+      }
+      yield Buffer.from(digits, 'base64');
+      return;
+    }
+    if (await input.isAtEnd()) break;
+    const whole = digits.length - (digits.length % 4);
+    yield Buffer.from(digits.slice(0, whole), 'base64');
+    text = digits.slice(whole) + (await read());
   }
-  const ending = String.raw`^(?:${newLine}(\S{1,${ARMOR_COLUMNS}}))??${newLine}${END}`;
-  const [matched, last = ''] = new RegExp(ending).exec(text) ?? [];
-  const bytes = Buffer.from(last, 'base64');
-  if (matched === undefined && !text.includes(END) && (await input.isAtEnd())) {
-    throw damaged(name, `it is truncated or damaged: the armor does not end with ${END}`);
-  }
-  if (matched === undefined || bytes.toString('base64') !== last) {
-    throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
-      why: `its armor is not canonical base64 in lines of ${ARMOR_COLUMNS} columns`,
-      hint: 'use another copy of the file, or restore its original lines',
-    });
-  }
-  const after = text.slice(matched.length);
-  if (!/^\r?(?:\n|$)/.test(after) || !isBlank(after) || !(await input.isAtEnd())) {
-    throw otherData(name, 'more data follows the end of the age file');
-  }
-  yield bytes;
+  throw damaged(name, `it is truncated or damaged: the armor does not end with ${END}`);
 }
