@@ -201,7 +201,7 @@ it('follows the guide, with SSH keys and a prompt', async () => {
   expect(listed).toContain(
     `pending approval: bzzz session approve ${id}\n  key release, requested by ci (reported) on n`,
   );
-  expect(await sh('alice', 'bzzz top --once', saved)).toMatch(
+  expect(await sh('bob', 'bzzz top --once', saved)).toMatch(
     new RegExp(
       `requested by ci \\(reported\\) on n.*: bzzz session approve ${id}\n.*build 42`,
       's',
