@@ -98,6 +98,23 @@ it('signing goes on while the receiver fails, and the notification arrives later
   expect(receiver.bodies.at(-1)?.id).toBe(id);
 });
 
+it('a sender that cannot deliver warns, and the next host sends too', async () => {
+  const [sender, next] = [cluster.node(1), cluster.node(2)];
+  const isWarned = async () =>
+    (await sender.cli(['status', '--json'])).stdout.includes('cannot deliver notifications');
+  status = 404;
+  await signAndApprove(sender, next, 'third');
+  await until('the warning', isWarned);
+  await cluster.founder.kill();
+  await until('the report of the next host', () =>
+    received('host.down').find((body) => body.sender === 'n3'),
+  );
+  status = 200;
+  await cluster.founder.start();
+  await sender.json(['notify', 'test']);
+  expect(await isWarned()).toBe(false);
+});
+
 it('notify test fails if the receiver refuses, and uses a changed format and proxy', async () => {
   const node = cluster.node(1);
   status = 404;
