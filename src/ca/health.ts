@@ -42,6 +42,8 @@ export interface CaFacts {
   readonly revocationQuotaFraction: number;
   /** The result of {@link overdueCertificates}. */
   readonly overdue: readonly Entry[];
+  /** When this holder last slowed down an ACME client. */
+  readonly pacedAt: number | undefined;
   readonly isWaitingHolder: boolean;
   readonly renewalError: string | undefined;
   readonly listenerProblem: string | undefined;
@@ -56,37 +58,65 @@ const overdueAt = ({ from, until }: Entry): number => until - (until - from) / 6
 const namesOf = ({ names, subject }: Entry): readonly string[] =>
   names.length > 0 ? names : [subject];
 
-/**
- * Returns the manual certificates that should have been renewed, in the order in which they became
- * overdue. Those for less than two days are assumed to be for a single use.
- */
+/** A manual certificate for less than two days is assumed to be for a single use. */
+const needsRenewal = ({ source, from, until }: Entry): boolean =>
+  source === 'acme' || (source !== 'listener' && until - from >= 2 * DAY_MS);
+
+/** ACME clients identify a certificate by its first name, and keep it when the others change. */
+const lineageOf = ({ source, by, names }: Entry): string | undefined =>
+  source === 'acme' ? `${by} ${names[0]}` : undefined;
+
+/** What one name's certificates have reached. */
+interface Latest {
+  expiry: number;
+  issuance: number;
+  acmeIssuance: number;
+}
+
+/** Returns the certificates that should have been renewed, in the order in which they became overdue. */
 export function overdueCertificates(
   entries: readonly Entry[],
   revoked: Revocations,
   wallMs: number,
 ): readonly Entry[] {
-  const issued = entries.filter(({ isSigned, serial }) => isSigned && !revoked.has(serial));
-  const late = issued.filter(
-    (one) =>
-      (one.source === 'manual' || one.source === 'import') &&
-      one.until - one.from >= 2 * DAY_MS &&
-      overdueAt(one) <= wallMs,
+  const signed = entries.filter(({ isSigned }) => isSigned);
+  const late = signed.filter(
+    (one) => !revoked.has(one.serial) && needsRenewal(one) && overdueAt(one) <= wallMs,
   );
   if (late.length === 0) return [];
-  const lastExpiry = { client: new Map<string, number>(), server: new Map<string, number>() };
+  const latest = { client: new Map<string, Latest>(), server: new Map<string, Latest>() };
+  const lineages = new Map<string | undefined, number>();
   const checked: Entry[] = [];
   for (const one of late) {
-    if (lastExpiry[one.role].size >= MAX_OVERDUE_NAMES) continue;
-    for (const name of namesOf(one)) lastExpiry[one.role].set(name, 0);
+    if (latest[one.role].size >= MAX_OVERDUE_NAMES) continue;
+    for (const name of namesOf(one))
+      latest[one.role].set(name, { expiry: 0, issuance: 0, acmeIssuance: 0 });
+    if (one.source === 'acme') lineages.set(lineageOf(one), 0);
     checked.push(one);
   }
-  for (const one of issued) {
-    const byName = lastExpiry[one.role];
-    for (const name of namesOf(one))
-      if (one.until > (byName.get(name) ?? Infinity)) byName.set(name, one.until);
+  for (const one of signed) {
+    const isRevoked = revoked.has(one.serial);
+    for (const name of namesOf(one)) {
+      const known = latest[one.role].get(name);
+      if (known === undefined) continue;
+      // Revoking a retired server's last certificate must not make the one before it overdue.
+      if (one.source === 'acme') known.acmeIssuance = Math.max(known.acmeIssuance, one.from);
+      if (isRevoked) continue;
+      known.expiry = Math.max(known.expiry, one.until);
+      if (needsRenewal(one)) known.issuance = Math.max(known.issuance, one.from);
+    }
+    const lineage = lineageOf(one);
+    if (one.from > (lineages.get(lineage) ?? Infinity)) lineages.set(lineage, one.from);
   }
+  // With ACME, the order of issuance counts, because a successor can have a shorter lifetime.
+  const isLast = (one: Entry, name: string): boolean => {
+    const known = latest[one.role].get(name);
+    if (known === undefined || known.acmeIssuance > one.from) return false;
+    return one.source === 'acme' ? known.issuance <= one.from : known.expiry <= one.until;
+  };
   return checked
-    .filter((one) => namesOf(one).some((name) => lastExpiry[one.role].get(name) === one.until))
+    .filter((one) => (lineages.get(lineageOf(one)) ?? 0) <= one.from)
+    .filter((one) => namesOf(one).some((name) => isLast(one, name)))
     .sort((a, b) => overdueAt(a) - overdueAt(b));
 }
 
@@ -158,6 +188,14 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
       `find the requester with \`bzzz audit --key ${name}\`, and prepare another user and host for revocations`,
     );
   }
+  if (facts.pacedAt !== undefined && wallMs - facts.pacedAt < DAY_MS) {
+    add(
+      'full',
+      `an ACME client of CA ${name} renews too often, and was last slowed down at ${isoTime(facts.pacedAt)}`,
+      `find the name with ${CA_LIMITS.acmePace.burst} certificates in \`bzzz cert ls --ca ${name}\`, and correct its client's renewal setting or storage`,
+      'pace',
+    );
+  }
   if (listenerProblem !== undefined) {
     add(
       'listener',
@@ -167,10 +205,13 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
   }
   if (overdue.length > 0) {
     const days = overdue.reduce((most, { until }) => Math.max(most, (until - wallMs) / DAY_MS), 1);
+    const renewals = overdue.map(({ source }) =>
+      source === 'acme' ? 'its ACME client' : '`bzzz cert renew FILE`',
+    );
     add(
       'overdue',
       `CA ${name} has ${counted(overdue.length, 'certificate')} overdue for renewal`,
-      `run \`bzzz cert ls --ca ${name} --expiring ${Math.ceil(days)}d\`, then renew each with \`bzzz cert renew FILE\`, or revoke it`,
+      `run \`bzzz cert ls --ca ${name} --expiring ${Math.ceil(days)}d\`, then renew each with ${[...new Set(renewals)].join(' or ')}, or revoke it`,
       overdue.at(-1)?.serial,
     );
   }

@@ -33,7 +33,8 @@ export const CA_LIMITS = {
   maintenanceRate: { burst: 32, everyMs: 15 * MINUTE_MS },
   /** How long the inventory keeps an expired certificate. */
   keepExpiredMs: 7 * DAY_MS,
-  acmeCertificatesPerName: 50,
+  /** For each name. See state/acme-pace.ts. */
+  acmePace: { burst: 50, intervalsPerLifetime: 100 },
   listValidityMs: 7 * DAY_MS,
   listRenewalMs: DAY_MS,
   listEntries: 20_000,
@@ -90,6 +91,14 @@ export interface Entry extends Leaf, Attribution {
   readonly isSigned: boolean;
 }
 
+/** The reasons of RFC 5280, section 5.3.1, after which the certificate's key is still safe to use. */
+export const ROUTINE_REASONS = [
+  'superseded',
+  'cessationOfOperation',
+  'affiliationChanged',
+] as const;
+export type RoutineReason = (typeof ROUTINE_REASONS)[number];
+
 /** Revocation dates in Unix ms, by serial. */
 export type Revocations = ReadonlyMap<Serial, number>;
 
@@ -139,6 +148,8 @@ interface X509Format {
     stored: Chain | undefined,
     wallMs: number,
   ): 'root' | 'request' | undefined;
+  /** The public key of a signed or unsigned certificate, in one encoding for each key. */
+  subjectKey(certificate: Uint8Array): Uint8Array | undefined;
   /** Whether revoking this serial could revoke one of the CA's own roots. */
   isRootSerial(serial: Serial, stored: Chain | undefined): boolean;
   /** Checks a certificate for the hosts' own listeners, by rebuilding it. */
@@ -153,8 +164,12 @@ export type CaRule =
   | 'ca-outdated'
   | 'ca-quota'
   | 'ca-restored'
+  | 'ca-revoked-key'
   | 'ca-total-quota'
   | 'ca-unvalidated';
 
-export const caRefusal = (rule: CaRule, message: string): BzzzError =>
-  new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule), details: { rule } });
+export const caRefusal = (rule: CaRule, message: string, waitMs?: number): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', message, {
+    ...refusalHint(rule),
+    details: { rule, ...(waitMs !== undefined && { waitMs }) },
+  });

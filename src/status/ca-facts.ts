@@ -30,6 +30,7 @@ export function caProblemsOf(node: Node): readonly CaProblem[] {
       inventoryFraction: state.inventory.usage.fraction,
       revocationQuotaFraction: state.revocationTotals.fraction,
       overdue: overdueIn(state, wallMs),
+      pacedAt: state.inventory.pacedAt,
       isWaitingHolder: state.isWaiting && isHolder(state.key, node.roster.self),
       renewalError,
       listenerProblem: node.listenerCertificates.problemOf(state.key.keyId),

@@ -83,6 +83,7 @@ describe('issuing', () => {
     expect(inventory.usage.fraction).toBeGreaterThan(0.99);
     await expect(fill({ source: 'acme', via: a.id, by: 'x' })).rejects.toThrow(/ACME|64 MiB/);
     await expect(manual(c, 'owner')).rejects.toThrow('limit of 64 MiB');
+    await expect(manual(c, 'owner')).rejects.toMatchObject({ details: { waitMs: 14 * DAY_MS } });
     expect(inventory.bySerial('1000')).toHaveLength(1);
     await inventory.reserve(lab.leaf({}, 60_000).message, {
       source: 'listener',
@@ -125,17 +126,26 @@ describe('issuing', () => {
     expect(b.ca.state.inventory.memoryBytes).toBeLessThan(2 * charged);
   });
 
-  it('allows 50 unexpired ACME certificates for a name', async () => {
+  it('slows down ACME for a name after 50 certificates, and tells the true wait', async () => {
     const lab = await Lab.open();
     const [a] = lab.hosts;
-    const order = () => {
-      const { message } = lab.leaf({ names: ['wiki.lab'], until: lab.now + HOUR_MS });
-      return a.ca.state.inventory.reserve(message, { source: 'acme', via: a.id, by: 'x' });
+    const order = (by: string, from = lab.now) => {
+      const { message } = lab.leaf({ names: ['wiki.lab'], from, until: from + 100 * HOUR_MS });
+      return a.ca.state.inventory.reserve(message, { source: 'acme', via: a.id, by });
     };
-    for (let i = 0; i < 50; i++) await order();
-    await expect(order()).rejects.toThrow('wiki.lab already has 50');
+    const waits = (waitMs: number) => ({ details: { rule: 'ca-quota', waitMs } });
+    for (let i = 0; i < 50; i++) await order('loop');
+    expect(a.ca.state.inventory.pacedAt).toBeUndefined();
+    await expect(order('loop')).rejects.toMatchObject(waits(HOUR_MS));
+    expect(a.ca.state.inventory.pacedAt).toBe(lab.now);
     await lab.advance(HOUR_MS);
-    await order();
+    await order('loop');
+    await expect(order('loop', lab.now - HOUR_MS)).rejects.toThrow('wiki.lab already has 51');
+    await order('another');
+    await lab.advance(HOUR_MS - 1_000);
+    await expect(order('a third')).rejects.toMatchObject(waits(1_000));
+    await lab.advance(1_000);
+    await order('a third');
   });
 });
 
@@ -213,6 +223,7 @@ describe('the inventory', () => {
 it('keeps and replicates the CA certificate that expires last', async () => {
   const x509 = {
     isRootSerial: () => false,
+    subjectKey: () => undefined,
     ownMessage: () => undefined,
     listenerProblem: () => undefined,
     verifyChain: (all: readonly Uint8Array[]) => ({ certificates: all, until: all[0]![0]! }),

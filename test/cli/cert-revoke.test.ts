@@ -130,6 +130,21 @@ describe('cert revoke', () => {
     expect(revoked()).toHaveLength(300);
   });
 
+  it('leaves the key usable only if every revocation had a routine reason', async () => {
+    const { lab, a, b, issue, revoke } = await setUp();
+    const serial = [await issue('bob')];
+    lab.crash(lab.hosts[2]);
+    const refused = () =>
+      Promise.all([a, b].map(async ({ ca }) => [...(await ca.state.revokedKeys.all()).values()]));
+    await expect(revoke({ serial, reason: 'lost' })).rejects.toThrow('invalid value "lost"');
+    await revoke({ serial, reason: 'superseded' });
+    expect(await refused()).toEqual([[], []]);
+    await revoke({ serial, reason: 'keyCompromise' });
+    const { warnings } = await revoke({ serial, reason: 'superseded' });
+    expect(warnings).toContainEqual(expect.stringContaining('--reason does not apply'));
+    expect(await refused()).toEqual([serial, serial]);
+  });
+
   it('splits over 1,000 serials into several requests', async () => {
     const { a, list, revoke, revoked } = await setUp();
     const serial = Array.from({ length: 1_001 }, (_, i) => (0x1000 + i).toString(16));

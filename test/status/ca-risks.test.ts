@@ -30,6 +30,7 @@ const HEALTHY: CaFacts = {
   revocationQuotaFraction: 0,
   inventoryFraction: 0.79,
   overdue: [],
+  pacedAt: day(-1),
   isWaitingHolder: false,
   renewalError: undefined,
   listenerProblem: undefined,
@@ -48,6 +49,8 @@ const late: Entry = {
   by: '',
 };
 const renewed = { ...late, serial: 'bb', from: NOW, until: day(30) };
+const ordered: Entry = { ...late, source: 'acme', by: 'account' };
+const reordered = { ...ordered, serial: 'bb', from: NOW, until: day(30) };
 
 const factsOf = (changes: Partial<CaFacts>): RiskFacts => ({
   ...QUIET_FACTS,
@@ -76,6 +79,7 @@ it.each<[string, string, Partial<CaFacts>]>([
   ['full', 'revocation list', { list: listOf(0, 16_000) }],
   ['full', 'revocation quota', { revocationQuotaFraction: 0.8 }],
   ['full', '50%', { key: { ...key, isAdopted: true }, list: listOf(0, 10_000) }],
+  ['full', 'renews too often', { pacedAt: NOW }],
   ['listener', 'is off', { listenerProblem: 'it is off' }],
   ['overdue', '1 certificate overdue', { overdue: [late] }],
 ])('warns and notifies of ca-%s: %s', (kind, text, changes) => {
@@ -104,7 +108,21 @@ it.each<[string, number, Entry[]]>([
   ['expired', 1, [{ ...late, until: day(-1) }]],
   ['only due', 0, [{ ...late, until: day(6) }]],
   ['short-lived', 0, [{ ...late, from: day(-1), until: NOW }]],
-  ['from ACME', 0, [{ ...late, source: 'acme' }]],
+  ['from ACME', 1, [ordered]],
+  ['from ACME, for a day', 1, [{ ...ordered, from: day(-1), until: NOW }]],
+  ['from ACME, and replaced', 0, [ordered, { ...reordered, by: 'another account' }]],
+  ['from ACME, and replaced manually', 0, [ordered, renewed]],
+  ['from ACME, and replaced by a shorter one', 0, [ordered, { ...reordered, until: day(1) }]],
+  ['from ACME, and replaced without a name', 0, [ordered, { ...reordered, names: ['db.lab'] }]],
+  ['from ACME, and shares one name', 1, [ordered, { ...reordered, names: ['db.lab'], by: 'x' }]],
+  ['from ACME, and replaced by a revoked one', 0, [ordered, { ...reordered, serial: 'dead' }]],
+  [
+    'from ACME, and outlived by an older one',
+    1,
+    [ordered, { ...renewed, from: day(-99), until: day(99) }],
+  ],
+  ['replaced by a shorter one from ACME', 0, [late, { ...reordered, until: day(1) }]],
+  ['of the listener', 0, [{ ...late, source: 'listener' }]],
   ['revoked', 0, [{ ...late, serial: 'dead' }]],
   ['replaced', 0, [late, renewed]],
   ['replaced for one name', 1, [late, { ...renewed, names: ['db.lab'] }]],

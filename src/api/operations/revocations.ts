@@ -9,7 +9,7 @@ import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { PAGE } from '../../ca/service/messages.ts';
-import { CA_LIMITS } from '../../ca/types.ts';
+import { CA_LIMITS, ROUTINE_REASONS } from '../../ca/types.ts';
 import { meta, signRequest } from '../../mpc/api/requests.ts';
 import { checkMember, type NodeContext } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
@@ -20,6 +20,9 @@ const TIMEOUT_MS = 60_000;
 
 const serialsField = z.array(text(64)).max(CA_LIMITS.serialsPerRequest).default([]).meta({
   description: 'Lowercase hex without leading zero bytes for X.509, and decimal for SSH',
+});
+const reasonField = z.enum(ROUTINE_REASONS).optional().meta({
+  description: "Marks the revocation as routine. Otherwise ACME refuses the certificates' keys.",
 });
 const listField = z.string().meta({ description: 'CRL in DER, or signed SSH list, in base64' });
 
@@ -37,6 +40,7 @@ const revoke = operation({
   ...REVOKES,
   body: z.strictObject({
     serials: serialsField,
+    reason: reasonField,
     certificates: z.array(z.string()).max(PAGE.items).default([]).meta({
       description:
         'Certificates to add to the inventory first, in base64. Also list their serials.',
@@ -58,6 +62,7 @@ const revoke = operation({
       ...(call?.body.serials.length === 0 && { action: 'ca.renew-list' }),
       details: {
         ...(call && { serials: call.body.serials, count: call.body.serials.length }),
+        ...(call?.body.reason && { reason: call.body.reason }),
         ...(result && { number: result.number }),
       },
     }),
@@ -87,7 +92,8 @@ const revoke = operation({
         ...(evidence && { evidence }),
         ...(body.meta && { meta: body.meta }),
       };
-      return authority.revoke({ serials, caller, timeoutMs: body.timeoutMs ?? TIMEOUT_MS }, signal);
+      const [isRoutine, timeoutMs] = [body.reason !== undefined, body.timeoutMs ?? TIMEOUT_MS];
+      return authority.revoke({ serials, isRoutine, caller, timeoutMs }, signal);
     });
     return {
       list: toBase64(list.encoded),
@@ -108,10 +114,16 @@ const getLists = operation({
   response: z.strictObject({
     newest: listField.nullable(),
     unmerged: z.array(listField).meta({ description: 'Lists with entries that the newest lacks' }),
+    revokedKeys: z
+      .array(z.string())
+      .meta({ description: 'Hashes of the public keys that this host refuses over ACME' }),
   }),
   async run({ node }, call) {
-    const { lists, newest } = (await calledAuthority(node, call)).state.lists.state;
+    const { state } = await calledAuthority(node, call);
+    const revokedKeys = [...(await state.revokedKeys.all()).keys()];
+    const { lists, newest } = state.lists.state;
     return {
+      revokedKeys,
       newest: newest ? toBase64(newest.encoded) : null,
       unmerged: lists.filter((list) => list !== newest).map(({ encoded }) => toBase64(encoded)),
     };
@@ -123,7 +135,7 @@ const addList = operation({
   retry: 'always',
   trust: { oneHost: 'statements' },
   ...REVOKES,
-  body: z.strictObject({ list: listField, serials: serialsField }),
+  body: z.strictObject({ list: listField, serials: serialsField, reason: reasonField }),
   response: z.strictObject({
     isNew: z.boolean(),
     floor: z.string().nullable().meta({
@@ -143,7 +155,7 @@ const addList = operation({
     const isNew = state.lists.state.lists.includes(list);
     // A client gives each list to every host, and usually all of them have it already.
     if (isNew) await authority.importList(list.encoded);
-    const floor = state.isWaiting ? undefined : state.lists.floorOf(call.body.serials);
+    const floor = await state.confirm(call.body.serials, call.body.reason !== undefined);
     return { isNew, floor: floor?.toString() ?? null };
   },
 });

@@ -15,35 +15,50 @@ import type { Serial } from '../types.ts';
 import { baseUrlOf, certificateFor, checkOrder, offeredChallenges } from './certificate.ts';
 import type { FairLimit } from './fair-limit.ts';
 import { type SignedRequest, verifyRequest } from './jws.ts';
-import { DETAIL_LENGTH, type HolderRequest, type Report, type Result } from './messages.ts';
+import {
+  type ChallengeId,
+  DETAIL_LENGTH,
+  type HolderRequest,
+  type Report,
+  type Result,
+} from './messages.ts';
 import { baseName, checkAge, type Order, orderOf, tokenOf } from './order.ts';
 import type { ProbePort } from './ports.ts';
 import { Problem } from './problem.ts';
+import { isSameChallenge } from './verdict.ts';
 
 export const REMEMBERED_ORDERS = 4_096;
 export const SIGN_TIMEOUT_MS = 15_000;
+/** The sender is the forwarding host. */
+export const PROBES = { what: 'ACME validations', total: 128, perSender: 48, waitMs: 2_000 };
+/** A repeated request runs a failed probe again, once the failure is this old. */
+export const REPROBE_MS = 3_000;
 /** Signing continues without the client, whose retry then finds the certificate. */
 const NEVER = new AbortController().signal;
+
+/** `at` is on the monotonic clock. */
+interface Outcome {
+  readonly result: Result;
+  readonly at: number;
+}
 
 export interface HolderDeps extends Pick<CaDeps, 'self' | 'clock'> {
   readonly probes: ProbePort;
   readonly rememberedOrders?: number;
   /** Anyone can cause failures, so they must not evict successes. All CAs share this table. */
-  readonly failed: BoundedMap<Serial, readonly Result[]>;
+  readonly failed: BoundedMap<Serial, readonly Outcome[]>;
   /** Shared by all CAs. */
   readonly probeLimit: FairLimit;
   /** Shared by one creator's CAs, because any member can create a CA whose sessions stall. */
   readonly signLimit: FairLimit;
 }
 
-export const isSameChallenge = (a: Result, b: Result): boolean =>
-  a.index === b.index && a.type === b.type;
-
 export class AcmeHolder {
   readonly #authority: Authority;
   readonly #deps: HolderDeps;
   /** Clients withdraw their responses before they finalize, so the results must be kept. */
-  readonly #passed: BoundedMap<Serial, readonly Result[]>;
+  readonly #passed: BoundedMap<Serial, readonly Outcome[]>;
+  readonly #probing = new Set<ChallengeId & { readonly serial: Serial }>();
   readonly #running = new SingleFlight<string>();
 
   constructor(authority: Authority, deps: HolderDeps) {
@@ -72,8 +87,10 @@ export class AcmeHolder {
     return request.account.thumbprint;
   }
 
-  results(serial: Serial): Result[] {
-    return [...(this.#passed.get(serial) ?? []), ...(this.#deps.failed.get(serial) ?? [])];
+  /** Whether this holder has received a response to a challenge for this name of the order. */
+  hasSeen(serial: Serial, index: number): boolean {
+    const { results, probing = [] } = this.#challenges(serial);
+    return [...results, ...probing].some((one) => one.index === index);
   }
 
   async certificate(serial: Serial): Promise<Uint8Array | undefined> {
@@ -84,7 +101,19 @@ export class AcmeHolder {
 
   async #report(serial: Serial): Promise<Report> {
     const certificate = await this.certificate(serial);
-    return { results: this.results(serial), ...(certificate && { certificate }) };
+    return { ...this.#challenges(serial), ...(certificate && { certificate }) };
+  }
+
+  #challenges(serial: Serial): Report {
+    const probing = [...this.#probing]
+      .filter((one) => one.serial === serial)
+      .map(({ index, type }) => ({ index, type }));
+    const results = this.#outcomes(serial).map(({ result }) => result);
+    return { results, ...(probing.length > 0 && { probing }) };
+  }
+
+  #outcomes(serial: Serial): readonly Outcome[] {
+    return [...(this.#passed.get(serial) ?? []), ...(this.#deps.failed.get(serial) ?? [])];
   }
 
   #verify(jws: Uint8Array): { request: SignedRequest; order: Order } {
@@ -97,7 +126,7 @@ export class AcmeHolder {
 
   async #validate(from: PeerId, request: SignedRequest, order: Order): Promise<void> {
     const { state } = this.#authority;
-    const { clock, probes, probeLimit } = this.#deps;
+    const { clock, probes, probeLimit, failed } = this.#deps;
     const challenge = offeredChallenges(state.key, order).find(({ path }) => path === request.path);
     // A request without a payload only polls the challenge. Its client may not serve the response
     // yet, so a probe could fail an order that would have succeeded.
@@ -107,16 +136,28 @@ export class AcmeHolder {
     const { index, name, type, path } = challenge;
     const token = tokenOf(order, name);
     const keyAuthorization = `${token}.${request.account.thumbprint}`;
+    const { serial } = order;
+    const isThis = ({ result }: Outcome): boolean => isSameChallenge(result, challenge);
     const probe = async (): Promise<void> => {
+      const running = { serial, index, type };
+      this.#probing.add(running);
       const found = await probes.check({ type, name: baseName(name), token, keyAuthorization });
+      this.#probing.delete(running);
       const failure = found && { type: found.type, detail: found.detail.slice(0, DETAIL_LENGTH) };
-      const table = failure ? this.#deps.failed : this.#passed;
+      const earlier = failed.get(serial);
+      if (earlier)
+        failed.set(
+          serial,
+          earlier.filter((one) => !isThis(one)),
+        );
+      const table = failure ? failed : this.#passed;
       const result = { index, type, ...(failure && { failure }) };
-      table.set(order.serial, [...(table.get(order.serial) ?? []), result]);
+      table.set(serial, [...(table.get(serial) ?? []), { result, at: clock.now() }]);
     };
     // Each host waits in its own queue, so that a busy one cannot fail another's request.
     await probeLimit.run(from, async () => {
-      if (this.results(order.serial).some((known) => isSameChallenge(known, challenge))) return;
+      const known = this.#outcomes(serial).find(isThis);
+      if (known && !(known.result.failure && clock.now() >= known.at + REPROBE_MS)) return;
       await this.#running.run(path, probe);
     });
   }
@@ -139,7 +180,7 @@ export class AcmeHolder {
     const passed = this.#passed.get(order.serial) ?? [];
     // The rule may have changed since the validation, and now require another type of challenge.
     const met = offeredChallenges(state.key, order).filter((offered) =>
-      passed.some((result) => isSameChallenge(result, offered)),
+      passed.some(({ result }) => isSameChallenge(result, offered)),
     );
     const missing = order.names.find((name) => !met.some((one) => one.name === name));
     if (missing !== undefined)

@@ -25,10 +25,15 @@ const requestSchema = z.discriminatedUnion('op', [
 ]);
 export type HolderRequest = z.infer<typeof requestSchema>;
 
-const resultSchema = wireObject({
+const challengeFields = {
   /** The position of the name in the order. */
   index: field.uint,
   type: z.enum(ACME_CHALLENGES),
+};
+const MAX_CHALLENGES = MAX_NAMES * ACME_CHALLENGES.length;
+
+const resultSchema = wireObject({
+  ...challengeFields,
   failure: wireObject({
     type: z.enum(FAILURE_TYPES),
     detail: field.text(DETAIL_LENGTH),
@@ -36,9 +41,12 @@ const resultSchema = wireObject({
 });
 /** The outcome of one challenge. */
 export type Result = z.infer<typeof resultSchema>;
+export type ChallengeId = Pick<Result, 'index' | 'type'>;
 
 const reportSchema = wireObject({
-  results: z.array(resultSchema).max(MAX_NAMES * ACME_CHALLENGES.length),
+  results: z.array(resultSchema).max(MAX_CHALLENGES),
+  /** The probes that are running. Release 0.4 omits it. */
+  probing: z.array(wireObject(challengeFields)).max(MAX_CHALLENGES).optional(),
   certificate: certificateField.optional(),
 });
 /** A holder's state of one order. It is the response to every request. */

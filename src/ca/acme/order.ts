@@ -5,15 +5,17 @@
  */
 import { z } from 'zod';
 import type { KeyId } from '../../base/brands.ts';
-import { taggedHash, taggedHashHex } from '../../base/bytes.ts';
+import { taggedHash, taggedHashHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import type { Env } from '../../base/ports.ts';
 import { CLOCK_SKEW_MS, HOUR_MS, type Serial } from '../types.ts';
 import { fromBase64Url, readJson, type SignedRequest, toBase64Url } from './jws.ts';
 import { Problem } from './problem.ts';
+import { CERTIFICATE_ID } from './renewal-info.ts';
 
 export const MAX_NAMES = 20;
 export const ORDER_LIFETIME_MS = HOUR_MS;
+const PREFIX_BYTES = 8;
 
 export interface Order {
   /** The order as it appears in URLs. */
@@ -23,6 +25,11 @@ export interface Order {
   /** In the client's order, because lego names its files after a certificate's first name. */
   readonly names: readonly string[];
   readonly createdAt: number;
+  /**
+   * The start of the inventory id of the certificate that the order replaces (RFC 9773, section 5),
+   * or else random. It is part of the salt, because holders of 0.4 accept no further field.
+   */
+  readonly replacedPrefix: string;
 }
 
 /** A lowercase host name or wildcard. Resolvers take a numeric last label for an IPv4 address. */
@@ -58,12 +65,13 @@ function decodeOrder(encoded: string): z.infer<typeof orderSchema> {
 /** Reads the order from a path of the form `STEP/ORDER/...`. @throws Problem. */
 export function orderOf(keyId: KeyId, { path, account }: SignedRequest): Order {
   const [, encoded = ''] = path.split('/');
-  const [owner, seconds, , names] = decodeOrder(encoded);
+  const [owner, seconds, salt, names] = decodeOrder(encoded);
   if (owner !== account.thumbprint)
     throw new Problem('unauthorized', 'the order belongs to another account');
   // The first digit makes the number positive, and gives it exactly 20 bytes.
   const serial = `4${taggedHashHex('bzzz/acme/serial', keyId, encoded).slice(0, 39)}`;
-  return { encoded, serial, names, createdAt: seconds * 1_000 };
+  const replacedPrefix = toHex(salt.subarray(0, PREFIX_BYTES));
+  return { encoded, serial, names, createdAt: seconds * 1_000, replacedPrefix };
 }
 
 export function checkAge({ createdAt }: Order, wallMs: number): void {
@@ -84,15 +92,12 @@ const newOrderSchema = z.object({
     .pipe(z.array(z.object({ type: z.string(), value: z.string() }))),
   notBefore: z.string().nullish(),
   notAfter: z.string().nullish(),
+  replaces: z.string().regex(CERTIFICATE_ID).optional().catch(undefined),
 });
 
 /** @throws Problem. */
-export function newOrder(
-  keyId: KeyId,
-  request: SignedRequest,
-  { clock, random }: Pick<Env, 'clock' | 'random'>,
-): Order {
-  const { identifiers, notBefore, notAfter } = readJson(
+export function readNewOrder(request: SignedRequest) {
+  const { identifiers, notBefore, notAfter, replaces } = readJson(
     request.payload,
     newOrderSchema,
     'the order',
@@ -108,7 +113,20 @@ export function newOrder(
     if (isDnsName(name)) return name;
     throw new Problem('rejectedIdentifier', `invalid DNS name "${value}"`);
   });
+  return { names: [...new Set(names)], replaces };
+}
+
+/** @param replaced the inventory id of the certificate that the order replaces. */
+export function newOrder(
+  keyId: KeyId,
+  request: SignedRequest,
+  names: readonly string[],
+  replaced: string | undefined,
+  { clock, random }: Pick<Env, 'clock' | 'random'>,
+): Order {
+  const salt = random.bytes(16);
+  if (replaced !== undefined) salt.set(Buffer.from(replaced, 'hex').subarray(0, PREFIX_BYTES));
   const seconds = Math.floor(clock.wallMs() / 1_000);
-  const fields = [request.account.thumbprint, seconds, random.bytes(16), [...new Set(names)]];
+  const fields = [request.account.thumbprint, seconds, salt, names];
   return orderOf(keyId, { ...request, path: `order/${toBase64Url(encode(fields))}` });
 }

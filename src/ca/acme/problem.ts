@@ -29,7 +29,19 @@ export interface AcmeResponse {
   readonly body?: string;
 }
 
+export const jsonResponse = (
+  value: object,
+  headers: AcmeResponse['headers'] = {},
+  status = 200,
+): AcmeResponse => ({
+  status,
+  headers: { 'content-type': 'application/json', ...headers },
+  body: JSON.stringify(value),
+});
+
 interface ProblemOptions {
+  /** The time until a retry can succeed, if it is known. */
+  readonly waitMs?: number | undefined;
   readonly status?: number;
   readonly headers?: AcmeResponse['headers'];
   readonly algorithms?: readonly string[];
@@ -62,7 +74,7 @@ export const isRateLimit = ({ code, details }: BzzzError): boolean =>
 export const publicText = ({ code, message }: BzzzError): string =>
   code === 'INTERNAL' || code === 'DISK_FAILED' ? `the host failed with ${code}` : message;
 
-function toProblem(error: BzzzError): Problem {
+export function toProblem(error: BzzzError): Problem {
   if (error instanceof Problem) return error;
   const { code, http } = error;
   const message = publicText(error);
@@ -75,7 +87,7 @@ function toProblem(error: BzzzError): Problem {
 export function problemResponse(error: BzzzError): AcmeResponse {
   const { type, message, options } = toProblem(error);
   const { status = STATUS[type], headers, algorithms } = options;
-  const { waitMs } = error.details;
+  const { waitMs = error.details.waitMs } = options;
   const seconds = Math.ceil((typeof waitMs === 'number' ? waitMs : RETRY_MS) / 1_000);
   return {
     status,

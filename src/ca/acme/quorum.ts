@@ -10,46 +10,67 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
-import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 import type { CaDeps } from '../service/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
-import type { Serial } from '../types.ts';
-import { type AcmeHolder, isSameChallenge, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from './holder.ts';
+import { type AcmeHolder, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from './holder.ts';
 import type { SignedRequest } from './jws.ts';
-import { caAcme, DETAIL_LENGTH, type HolderRequest, type Report, type Result } from './messages.ts';
+import {
+  type ChallengeId,
+  caAcme,
+  DETAIL_LENGTH,
+  type HolderRequest,
+  type Report,
+} from './messages.ts';
 import type { Order } from './order.ts';
 import { PROBE_TIMEOUT_MS } from './ports.ts';
 import { isRateLimit, Problem, publicText } from './problem.ts';
+import type { Validations } from './validations.ts';
+import { type AuthorizationState, isProbing, tally, type Verdict } from './verdict.ts';
 
-/** Some clients wait only 15 seconds for a response. */
+/** Some clients wait only 15 seconds for the response to a poll or to `finalize`. */
 const TIMEOUTS_MS = { status: 3_000, validate: PROBE_TIMEOUT_MS + 3_000, finalize: 8_000 };
 /** For this long, a holder that has seen no response to a challenge assumes that there is none. */
 const NEW_ORDER_MS = 3_000;
 
 export interface QuorumDeps extends Pick<CaDeps, 'self' | 'clock' | 'direct' | 'peers'> {
   readonly nameOf: (peer: PeerId) => string;
-}
-
-/** The final state of an authorization. */
-export interface Verdict extends Result {
-  /** The holders that are known to have validated the name. */
-  readonly holders: readonly PeerId[];
+  /** Shared by all CAs. */
+  readonly validations: Validations;
 }
 
 interface Survey {
-  readonly results: Map<PeerId, readonly Result[]>;
+  readonly reports: Map<PeerId, Report>;
   readonly errors: Map<PeerId, BzzzError>;
   certificate?: Uint8Array | undefined;
 }
 
-const newSurvey = (): Survey => ({ results: new Map(), errors: new Map() });
+const newSurvey = (): Survey => ({ reports: new Map(), errors: new Map() });
+
+const idOf = ({ serial }: Order, index: number): string => `${serial}/${index}`;
+
+/** The longest wait that two holders report, because a faulty one could keep the client away. */
+function waitOf(errors: readonly BzzzError[]): number | undefined {
+  const [longest, second] = errors
+    .map(({ details: { waitMs } }) => (typeof waitMs === 'number' && waitMs > 0 ? waitMs : 0))
+    .sort((a, b) => b - a);
+  return (second ?? longest) || undefined;
+}
+
+type Progress = 'pending' | 'ready' | 'invalid';
+
+function progressOf(states: readonly (AuthorizationState | undefined)[]): Progress {
+  if (states.some((state) => state?.status === 'invalid')) return 'invalid';
+  return states.every((state) => state?.status === 'valid') ? 'ready' : 'pending';
+}
 
 export class Quorum {
   readonly #state: CaState;
   readonly #holder: AcmeHolder;
   readonly #deps: QuorumDeps;
   /** Only a cache, which saves polls a round trip. */
-  readonly #verdicts = new BoundedMap<`${Serial}/${number}`, Verdict>(REMEMBERED_ORDERS);
+  readonly #verdicts = new BoundedMap<string, Verdict>(REMEMBERED_ORDERS);
+  /** Until when success waits for a holder that claims to be probing, on the monotonic clock. */
+  readonly #patience = new BoundedMap<string, number>(REMEMBERED_ORDERS);
 
   constructor(state: CaState, holder: AcmeHolder, deps: QuorumDeps) {
     this.#state = state;
@@ -57,59 +78,93 @@ export class Quorum {
     this.#deps = deps;
   }
 
-  /** Returns undefined while the authorization is pending. */
-  async authorization(order: Order, index: number): Promise<Verdict | undefined> {
+  /** Asks the holders, unless this host runs the validation or knows its result. */
+  async authorization(order: Order, index: number): Promise<AuthorizationState> {
     const { clock, self } = this.#deps;
-    const known = () => this.#known(order, index);
+    const id = idOf(order, index);
+    const own = this.#ownState(order, index);
+    const patience = this.#patience.get(id);
+    if (own && (patience ?? -Infinity) <= clock.now()) return own;
     const isNew =
+      own === undefined &&
       Math.abs(clock.wallMs() - order.createdAt) < NEW_ORDER_MS &&
       isHolder(this.#state.key, self) &&
-      !this.#holder.results(order.serial).some((result) => result.index === index);
-    if (!isNew && !known()) await this.#poll(order, () => known() !== undefined);
-    return known();
+      !this.#holder.hasSeen(order.serial, index);
+    if (isNew) return { status: 'pending' };
+    const survey = await this.#poll(order, () => this.#known(order, index)?.status === 'invalid');
+    const state = this.#ownState(order, index) ?? this.#tally(survey, index);
+    const isWaiting = (this.#patience.get(id) ?? -Infinity) > clock.now();
+    if (state.status === 'valid' && isWaiting && isProbing(survey.reports, index))
+      return { status: 'processing', type: state.type };
+    this.#patience.delete(id);
+    return state;
   }
 
   /** The status of an order that has no certificate, as of the last request to the holders. */
-  progress(order: Order): 'pending' | 'ready' | 'invalid' {
-    const verdicts = order.names.map((_, index) => this.#known(order, index));
-    if (verdicts.some((verdict) => verdict?.failure)) return 'invalid';
-    return verdicts.includes(undefined) ? 'pending' : 'ready';
+  progress(order: Order): Progress {
+    return progressOf(order.names.map((_, index) => this.#ownState(order, index)));
   }
 
   /** Asks the holders if the certificate has not reached this host. */
   async certificate(order: Order): Promise<Uint8Array | undefined> {
     const stored = await this.#holder.certificate(order.serial);
-    return stored ?? this.#poll(order, () => this.progress(order) === 'invalid');
+    return (
+      stored ?? (await this.#poll(order, () => this.progress(order) === 'invalid')).certificate
+    );
   }
 
-  /** @throws Problem if too few holders respond for either verdict. */
-  async validate(order: Order, index: number, jws: Uint8Array): Promise<Verdict> {
+  /**
+   * Starts a validation in the background, and briefly waits for its verdict.
+   * @param sender identifies the client for concurrency limits.
+   * @throws Problem if too few holders are connected; BUSY.
+   */
+  async validate(
+    order: Order,
+    { index, type }: ChallengeId,
+    jws: Uint8Array,
+    sender: string,
+  ): Promise<AuthorizationState> {
     const { keyId, threshold } = this.#state.key;
-    const known = this.#known(order, index);
-    if (known) return known;
-    // Success must wait for every holder. The client withdraws its response next, and the fastest
-    // holders may include one that will not sign.
-    const hasFailed = () => this.#known(order, index)?.failure !== undefined;
-    const survey = await this.#askAll(order, { op: 'validate', keyId, jws }, hasFailed);
-    const verdict = this.#known(order, index);
-    if (verdict) return verdict;
-    const detail = `${threshold} holders must validate the name (${this.#explain(survey, index)})`;
-    const isBusy = [...survey.errors.values()].some(isRateLimit);
-    throw new Problem(isBusy ? 'rateLimited' : 'serverInternal', detail);
+    if (this.#ownState(order, index)) return this.authorization(order, index);
+    const undecided = (survey: Survey): Problem => {
+      const detail = `${threshold} holders must validate the name (${this.#explain(survey, index)})`;
+      const isBusy = [...survey.errors.values()].some(isRateLimit);
+      return new Problem(isBusy ? 'rateLimited' : 'serverInternal', detail);
+    };
+    if (this.#holders().length < threshold) throw undecided(newSurvey());
+    const id = idOf(order, index);
+    await this.#deps.validations.start({
+      id,
+      type,
+      sender,
+      attempt: async (onFailed) => {
+        const survey = await this.#askAll(order, { op: 'validate', keyId, jws }, () => {
+          if (this.#known(order, index)?.status === 'invalid') onFailed();
+          return false;
+        });
+        this.#patience.delete(id);
+        return this.#known(order, index) ? undefined : undecided(survey);
+      },
+      giveUp: ({ type: problem, message }) =>
+        this.#decide(id, { status: 'invalid', type, failure: { type: problem, detail: message } }),
+    });
+    return this.#ownState(order, index) ?? { status: 'processing', type };
   }
 
   /** Returns the order's certificate, and has it signed if there is none yet. @throws Problem. */
   async finalize(order: Order, { jws, account }: SignedRequest): Promise<Uint8Array> {
-    const isDecided = () => this.progress(order) !== 'pending';
+    // Slow holders do not matter here: another host may have told the client that it has passed.
+    const verdicts = () => order.names.map((_, index) => this.#known(order, index));
+    const isDecided = () => progressOf(verdicts()) !== 'pending';
     const issued =
       (await this.#holder.certificate(order.serial)) ??
-      (isDecided() ? undefined : await this.#poll(order, isDecided));
+      (isDecided() ? undefined : (await this.#poll(order, isDecided)).certificate);
     if (issued) return issued;
-    const progress = this.progress(order);
+    const progress = progressOf(verdicts());
     if (progress !== 'ready')
       throw new Problem('orderNotReady', `the order is ${progress}: not all its names are valid`);
     const hasValidated = (peer: PeerId): number =>
-      Number(order.names.every((_, index) => this.#known(order, index)?.holders.includes(peer)));
+      Number(verdicts().every((one) => one?.status === 'valid' && one.holders.includes(peer)));
     const request = { op: 'finalize', keyId: this.#state.key.keyId, jws } as const;
     const survey = newSurvey();
     for (const peer of this.#holders().sort((a, b) => hasValidated(b) - hasValidated(a))) {
@@ -123,13 +178,32 @@ export class Quorum {
     }
     const errors = [...survey.errors.values()];
     const detail = `the certificate was not signed (${this.#explain(survey)})`;
-    if (errors.some(isRateLimit)) throw new Problem('rateLimited', detail);
+    const revoked = errors.filter(({ details }) => details.rule === 'ca-revoked-key').length;
+    if (revoked > 0 && errors.length - revoked < this.#state.key.threshold) {
+      const advice = 'create a new private key, and order the certificate again';
+      throw new Problem('badCSR', `the key in the CSR belongs to a revoked certificate; ${advice}`);
+    }
+    if (errors.some(isRateLimit))
+      throw new Problem('rateLimited', detail, { waitMs: waitOf(errors) });
     const isFinal = errors.length > 0 && errors.every(({ code }) => code === 'REFUSED_BY_POLICY');
     throw new Problem(isFinal ? 'unauthorized' : 'serverInternal', detail);
   }
 
-  #known({ serial }: Order, index: number): Verdict | undefined {
-    return this.#verdicts.get(`${serial}/${index}`);
+  #known(order: Order, index: number): Verdict | undefined {
+    return this.#verdicts.get(idOf(order, index));
+  }
+
+  /** A verdict is final. */
+  #decide(id: string, verdict: Verdict): void {
+    if ((this.#verdicts.get(id) ?? verdict).status === verdict.status)
+      this.#verdicts.set(id, verdict);
+  }
+
+  /** What this host knows without asking. Success does not count while its validation runs. */
+  #ownState(order: Order, index: number): AuthorizationState | undefined {
+    const known = this.#known(order, index);
+    const type = this.#deps.validations.typeOf(idOf(order, index));
+    return type && known?.status !== 'invalid' ? { status: 'processing', type } : known;
   }
 
   /** The connected holders, with this host first. */
@@ -138,22 +212,37 @@ export class Quorum {
     return [self, ...peers()].filter((peer) => isHolder(this.#state.key, peer));
   }
 
-  /** Updates the verdicts, and returns the certificate if a holder has it. */
-  async #poll(order: Order, isEnough: () => boolean): Promise<Uint8Array | undefined> {
+  #poll(order: Order, isEnough: () => boolean): Promise<Survey> {
     const request = { op: 'status', keyId: this.#state.key.keyId, serial: order.serial } as const;
-    return (await this.#askAll(order, request, isEnough)).certificate;
+    return this.#askAll(
+      order,
+      request,
+      ({ certificate }) => isEnough() || (!!certificate && this.progress(order) === 'ready'),
+    );
   }
 
-  async #askAll(order: Order, request: HolderRequest, isEnough: () => boolean): Promise<Survey> {
+  /** Updates the verdicts after each holder's response. */
+  async #askAll(
+    order: Order,
+    request: HolderRequest,
+    isEnough: (survey: Survey) => boolean,
+  ): Promise<Survey> {
     const survey = newSurvey();
     const enough = Promise.withResolvers<void>();
     const all = this.#holders().map(async (peer) => {
       await this.#ask(peer, order, request, survey);
       for (const index of order.names.keys()) {
-        const verdict = this.#tally(survey, index);
-        if (verdict) this.#verdicts.set(`${order.serial}/${index}`, verdict);
+        const [id, state] = [idOf(order, index), this.#tally(survey, index)];
+        if (state.status === 'pending' || state.status === 'processing') continue;
+        if (
+          state.status === 'valid' &&
+          !this.#verdicts.get(id) &&
+          !this.#deps.validations.typeOf(id)
+        )
+          this.#patience.set(id, this.#deps.clock.now() + TIMEOUTS_MS.validate);
+        this.#decide(id, state);
       }
-      if (isEnough() || (survey.certificate && this.progress(order) === 'ready')) enough.resolve();
+      if (isEnough(survey)) enough.resolve();
     });
     await Promise.race([Promise.all(all), enough.promise]);
     return survey;
@@ -166,16 +255,17 @@ export class Quorum {
     const timeoutMs = isSigning ? SIGN_TIMEOUT_MS : TIMEOUTS_MS[request.op];
     const { signal, end } = deadline(clock, timeoutMs);
     try {
-      const { results, certificate }: Report = await unlessAborted(
+      const report: Report = await unlessAborted(
         signal,
         peer === self
           ? this.#holder.respond(self, request)
           : caAcme.call(direct, peer, request, timeoutMs),
       );
+      const { certificate } = report;
       if (certificate && !this.#belongsTo(order, certificate))
         throw new BzzzError('BAD_MESSAGE', 'sent a certificate that is not for this order');
       survey.certificate ??= certificate;
-      survey.results.set(peer, results);
+      survey.reports.set(peer, report);
     } catch (error) {
       survey.errors.set(peer, toBzzzError(error));
     } finally {
@@ -190,33 +280,18 @@ export class Quorum {
     return leaf?.serial === serial && String(leaf.names) === String(names);
   }
 
-  /** A challenge is invalid only if the holders that have not failed are too few to sign. */
-  #tally(survey: Survey, index: number): Verdict | undefined {
-    const { threshold, parties } = this.#state.key;
-    let invalid: Verdict | undefined;
-    for (const type of ACME_CHALLENGES) {
-      const votes = [...survey.results].flatMap(([peer, results]) => {
-        const result = results.find((one) => isSameChallenge(one, { index, type }));
-        return result ? [{ peer, failure: result.failure }] : [];
-      });
-      const holders = votes.filter(({ failure }) => !failure).map(({ peer }) => peer);
-      if (holders.length >= threshold) return { index, type, holders };
-      const failures = votes.flatMap(({ failure }) => failure ?? []);
-      const [first] = failures;
-      if (first === undefined || parties.length - failures.length >= threshold) continue;
-      const detail = `too few holders validated the name (${this.#explain(survey, index)})`;
-      invalid = { index, type, holders, failure: { type: first.type, detail } };
-    }
-    return invalid;
+  #tally(survey: Survey, index: number): AuthorizationState {
+    return tally(survey.reports, index, this.#state.key, () => this.#explain(survey, index));
   }
 
   /** Lists what each holder reported. */
-  #explain({ results, errors }: Survey, index?: number): string {
+  #explain({ reports, errors }: Survey, index?: number): string {
     const lines = this.#state.key.parties.map(({ peerId }) => {
-      const result = results.get(peerId)?.find((one) => one.index === index);
+      const result = reports.get(peerId)?.results.find((one) => one.index === index);
       const error = errors.get(peerId);
       const outcome = result && (result.failure?.detail ?? 'valid');
-      const text = error ? publicText(error) : (outcome ?? 'no result');
+      const silence = this.#holders().includes(peerId) ? 'no result' : 'not connected';
+      const text = error ? publicText(error) : (outcome ?? silence);
       return `${this.#deps.nameOf(peerId)}: ${text.slice(0, DETAIL_LENGTH)}`;
     });
     return lines.join('; ');

@@ -24,28 +24,25 @@ import {
   ORDER_LIFETIME_MS,
   type Order,
   orderOf,
+  readNewOrder,
   tokenOf,
 } from './order.ts';
-import { type AcmeResponse, Problem, problemDocument } from './problem.ts';
-import type { Quorum, Verdict } from './quorum.ts';
+import { type AcmeResponse, jsonResponse, Problem, problemDocument } from './problem.ts';
+import type { Quorum } from './quorum.ts';
+import { certificateIdOf, findCertificate } from './renewal-info.ts';
+import type { AuthorizationState } from './verdict.ts';
 
 interface Call extends Pick<Env, 'clock' | 'random'> {
   readonly state: CaState;
   readonly quorum: Quorum;
   readonly request: SignedRequest;
+  /** Identifies the client for concurrency limits. */
+  readonly sender: string;
+  /** Frees the request's concurrency slot. */
+  readonly release: () => void;
 }
 
 type Resource = (call: Call) => AcmeResponse | Promise<AcmeResponse>;
-
-export const jsonResponse = (
-  value: object,
-  headers: AcmeResponse['headers'] = {},
-  status = 200,
-): AcmeResponse => ({
-  status,
-  headers: { 'content-type': 'application/json', ...headers },
-  body: JSON.stringify(value),
-});
 
 const urlOf = ({ state }: Call, path: string): string => `${baseUrlOf(state.key)}/${path}`;
 const expiryOf = ({ createdAt }: Order): string => timeText(createdAt + ORDER_LIFETIME_MS);
@@ -87,7 +84,18 @@ const existingAccount: Resource = (call) => {
   return jsonResponse(view, { location: account.url });
 };
 
-function orderResponse(call: Call, order: Order, status: string, code = 200): AcmeResponse {
+function replacedBy({ state }: Call, { replacedPrefix }: Order): string | undefined {
+  const [entry] = state.inventory.inRange(replacedPrefix);
+  return entry && certificateIdOf(state, entry);
+}
+
+function orderResponse(
+  call: Call,
+  order: Order,
+  status: string,
+  code = 200,
+  replaces = replacedBy(call, order),
+): AcmeResponse {
   const url = (step: string): string => urlOf(call, `${step}/${order.encoded}`);
   const view = {
     status,
@@ -95,15 +103,19 @@ function orderResponse(call: Call, order: Order, status: string, code = 200): Ac
     identifiers: order.names.map((value) => ({ type: 'dns', value })),
     authorizations: order.names.map((_, index) => `${url('authz')}/${index}`),
     finalize: url('finalize'),
+    replaces,
     ...(status === 'valid' && { certificate: url('cert') }),
   };
   return jsonResponse(view, { location: url('order') }, code);
 }
 
 const createOrder: Resource = (call) => {
-  const order = newOrder(call.state.key.keyId, call.request, call);
+  const { names, replaces } = readNewOrder(call.request);
+  // `replaces` grants nothing, so no value is a reason to fail a renewal.
+  const replaced = replaces === undefined ? undefined : findCertificate(call.state, replaces);
+  const order = newOrder(call.state.key.keyId, call.request, names, replaced?.id, call);
   checkOrder(call.state, order, call.clock.wallMs());
-  return orderResponse(call, order, 'pending', 201);
+  return orderResponse(call, order, 'pending', 201, replaces);
 };
 
 const readOrder: Resource = async (call) => {
@@ -113,19 +125,18 @@ const readOrder: Resource = async (call) => {
   return orderResponse(call, order, isIssued ? 'valid' : call.quorum.progress(order));
 };
 
-function statusOf(verdict: Verdict | undefined): string {
-  if (verdict === undefined) return 'pending';
-  return verdict.failure ? 'invalid' : 'valid';
-}
+/** Clients that poll a fixed number of times need this long to outlast the retries. */
+const pollAgain = ({ status }: AuthorizationState): AcmeResponse['headers'] =>
+  status === 'pending' || status === 'processing' ? { 'retry-after': '2' } : {};
 
 function challengeView(
   call: Call,
   order: Order,
   { type, name, path }: OfferedChallenge,
-  verdict: Verdict | undefined,
+  current: AuthorizationState,
 ): object {
-  const own = verdict?.type === type ? verdict : undefined;
-  const status = statusOf(own);
+  const own = current.type === type ? current : ({ status: 'pending' } as const);
+  const { status } = own;
   return {
     type,
     status,
@@ -133,7 +144,9 @@ function challengeView(
     token: tokenOf(order, name),
     // The field is required. Each holder has its own time, and this is their lower bound.
     ...(status === 'valid' && { validated: timeText(order.createdAt) }),
-    ...(own?.failure && { error: problemDocument(own.failure.type, own.failure.detail) }),
+    ...(own.status === 'invalid' && {
+      error: problemDocument(own.failure.type, own.failure.detail),
+    }),
   };
 }
 
@@ -144,17 +157,18 @@ const authorization: Resource = async (call) => {
   const name = order.names[index];
   if (name === undefined) throw notFound('no such authorization');
   const offered = offeredChallenges(call.state.key, order).filter((one) => one.index === index);
-  const verdict = await call.quorum.authorization(order, index);
+  const current = await call.quorum.authorization(order, index);
+  const isFinal = current.status === 'valid' || current.status === 'invalid';
   const view = {
-    status: statusOf(verdict),
+    status: isFinal ? current.status : 'pending',
     expires: expiryOf(order),
     identifier: { type: 'dns', value: baseName(name) },
     ...(name !== baseName(name) && { wildcard: true }),
     challenges: offered
-      .filter(({ type }) => verdict === undefined || verdict.type === type)
-      .map((one) => challengeView(call, order, one, verdict)),
+      .filter(({ type }) => !isFinal || current.type === type)
+      .map((one) => challengeView(call, order, one, current)),
   };
-  return jsonResponse(view, verdict ? {} : { 'retry-after': '1' });
+  return jsonResponse(view, pollAgain(current));
 };
 
 const challengeSchema = z.object({});
@@ -168,12 +182,17 @@ const challenge: Resource = async (call) => {
   if (!isPoll) {
     readJson(request.payload, challengeSchema, 'the challenge response');
     checkOrder(state, order, call.clock.wallMs());
+    // The validation has a limit of its own.
+    call.release();
   }
-  const verdict = await (isPoll
+  const current = await (isPoll
     ? quorum.authorization(order, offered.index)
-    : quorum.validate(order, offered.index, request.jws));
+    : quorum.validate(order, offered, request.jws, call.sender));
   const link = `<${urlOf(call, `authz/${order.encoded}/${offered.index}`)}>;rel="up"`;
-  return jsonResponse(challengeView(call, order, offered, verdict), { link });
+  return jsonResponse(challengeView(call, order, offered, current), {
+    link,
+    ...pollAgain(current),
+  });
 };
 
 const finalize: Resource = async (call) => {

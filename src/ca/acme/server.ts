@@ -8,34 +8,39 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { Env } from '../../base/ports.ts';
 import { TokenBuckets } from '../../base/token-buckets.ts';
 import type { AuthorityRequest } from '../../mpc/policy/authority.ts';
 import type { Authorities } from '../service/authorities.ts';
 import type { Authority } from '../service/authority.ts';
+import type { CaState } from '../state/ca-state.ts';
 import { MINUTE_MS } from '../types.ts';
 import { baseUrlOf, servesAcme } from './certificate.ts';
 import { FairLimit } from './fair-limit.ts';
-import { AcmeHolder, type HolderDeps, REMEMBERED_ORDERS } from './holder.ts';
+import { AcmeHolder, type HolderDeps, PROBES, REMEMBERED_ORDERS } from './holder.ts';
 import { verifyRequest } from './jws.ts';
 import { caAcme } from './messages.ts';
 import { Nonces } from './nonces.ts';
-import { type AcmeResponse, Problem, problemResponse } from './problem.ts';
+import { type AcmeResponse, jsonResponse, Problem, problemResponse } from './problem.ts';
 import { Quorum, type QuorumDeps } from './quorum.ts';
-import { jsonResponse, resourceAt } from './resources.ts';
+import { renewalInfo } from './renewal-info.ts';
+import { resourceAt } from './resources.ts';
+import { Validations } from './validations.ts';
 
 /** This also keeps ACME from filling the queues of peer messages, which signing shares. */
 const REQUESTS = { what: 'ACME requests', total: 128, perSender: 8, waitMs: 10_000 };
-/** For these two, the sender is the forwarding host. */
-const PROBES = { what: 'ACME validations', total: 128, perSender: 48, waitMs: 2_000 };
+/** The sender is the forwarding host. */
 const SIGNATURES = { what: 'ACME signatures', total: 2, perSender: 2, waitMs: 10_000 };
 /** For all clients together, because one machine can have many addresses. */
 const SIGNED_REQUEST_RATE = { burst: 4_096, everyMs: 10 };
 const WARNING_RATE = { burst: 1, everyMs: MINUTE_MS };
 
-export interface AcmeDeps extends Env, QuorumDeps, Pick<HolderDeps, 'probes' | 'rememberedOrders'> {
+export interface AcmeDeps
+  extends Env,
+    Omit<QuorumDeps, 'validations'>,
+    Pick<HolderDeps, 'probes' | 'rememberedOrders'> {
   readonly authorities: Pick<Authorities, 'get' | 'list'>;
 }
 
@@ -62,7 +67,10 @@ function checkMethod({ method }: AcmeRequest, ...allowed: readonly string[]): vo
 }
 
 /** The resources that need no signature. Clients may also read them with POST-as-GET. */
-function publicResource(base: string, path: string, method: string): AcmeResponse | undefined {
+function publicResource(state: CaState, path: string, method: string): AcmeResponse | undefined {
+  const base = baseUrlOf(state.key);
+  const [, certificateId] = /^renewal-info\/+(.*)$/.exec(path) ?? [];
+  if (certificateId !== undefined) return renewalInfo(state, certificateId);
   if (path === 'new-nonce') return { status: method === 'HEAD' ? 200 : 204, headers: {} };
   if (path !== 'directory') return undefined;
   return jsonResponse({
@@ -71,6 +79,7 @@ function publicResource(base: string, path: string, method: string): AcmeRespons
     newOrder: `${base}/new-order`,
     revokeCert: `${base}/revoke-cert`,
     keyChange: `${base}/key-change`,
+    renewalInfo: `${base}/renewal-info`,
     meta: { externalAccountRequired: false },
   });
 }
@@ -88,6 +97,7 @@ export class AcmeServer {
     this.#nonces = new Nonces(deps);
     this.#requests = new FairLimit(REQUESTS, clock);
     const probeLimit = new FairLimit(PROBES, clock);
+    const validations = new Validations(clock);
     const failed: HolderDeps['failed'] = new BoundedMap(REMEMBERED_ORDERS / 4);
     const signLimits = new Map<PeerId, FairLimit>();
     this.#rolesIn = memoizeWeak((authority: Authority) => {
@@ -95,7 +105,7 @@ export class AcmeServer {
       const signLimit = signLimits.get(creator) ?? new FairLimit(SIGNATURES, clock);
       signLimits.set(creator, signLimit);
       const holder = new AcmeHolder(authority, { ...deps, failed, probeLimit, signLimit });
-      return { holder, quorum: new Quorum(authority.state, holder, deps) };
+      return { holder, quorum: new Quorum(authority.state, holder, { ...deps, validations }) };
     });
     caAcme.handle(direct, async (from, request) =>
       this.#rolesIn(await authorities.get(request.keyId)).holder.respond(from, request),
@@ -126,7 +136,7 @@ export class AcmeServer {
     const authority = this.#find(reference, http.siteOwner);
     const { state } = authority;
     const base = baseUrlOf(state.key);
-    const open = publicResource(base, path, http.method);
+    const open = publicResource(state, path, http.method);
     if (open !== undefined) {
       checkMethod(http, 'GET', 'HEAD', 'POST');
       return open;
@@ -137,15 +147,17 @@ export class AcmeServer {
       throw new Problem('malformed', 'the content type must be application/jose+json', {
         status: 415,
       });
-    const serve = async (): Promise<AcmeResponse> => {
-      if (this.#buckets.take('requests', SIGNED_REQUEST_RATE, clock.now()) > 0)
-        throw new BzzzError('BUSY', 'this host receives too many ACME requests; retry later');
+    const serve = async (release: () => void): Promise<AcmeResponse> => {
+      const waitMs = this.#buckets.take('requests', SIGNED_REQUEST_RATE, clock.now());
+      if (waitMs > 0)
+        throw new Problem('rateLimited', 'this host receives too many ACME requests', { waitMs });
       const request = verifyRequest(http.body, base);
       if (request.path !== path || reference !== state.key.keyId)
         throw new Problem('unauthorized', 'the signed URL is not the URL of the request');
       if (!this.#nonces.redeem(request.nonce))
         throw new Problem('badNonce', 'the nonce is invalid, has expired or was already used');
-      return resource({ state, request, clock, random, quorum: this.#rolesIn(authority).quorum });
+      const { quorum } = this.#rolesIn(authority);
+      return resource({ state, request, clock, random, quorum, sender: http.sender, release });
     };
     return this.#requests.run(http.sender, serve, http.signal);
   }

@@ -30,6 +30,8 @@ const id = field.hash<string>();
 const jws: z.ZodType<Uint8Array> = field.bytesUpTo(CLAIM_BYTES);
 const list: z.ZodType<Uint8Array> = field.bytesUpTo(CA_LIMITS.listBytes);
 const serials = z.array(serialField).max(CA_LIMITS.serialsPerRequest).readonly();
+/** The revocation leaves the certificates' keys usable (state/revoked-keys.ts). */
+const isRoutine = z.boolean().optional();
 const certificates = z
   .array(wireObject({ ...attributionFields, certificate: certificateField }))
   .max(PAGE.items)
@@ -59,7 +61,7 @@ const requestSchema = z.discriminatedUnion('op', [
   wireObject({ op: z.literal('search'), keyId, filter: filterSchema, after: field.text(64) }),
   wireObject({ op: z.literal('add-chain'), keyId, chain: chainField }),
   wireObject({ op: z.literal('add-certificates'), keyId, certificates }),
-  wireObject({ op: z.literal('add-list'), keyId, list, serials }),
+  wireObject({ op: z.literal('add-list'), keyId, list, serials, isRoutine }),
 ]);
 export type SyncRequest = z.infer<typeof requestSchema>;
 
@@ -93,7 +95,7 @@ export const caSync = rpc(
 
 const claimSchema = z.discriminatedUnion('kind', [
   /** Without serials, it renews the list. */
-  wireObject({ kind: z.literal('list'), from: timeField, serials }),
+  wireObject({ kind: z.literal('list'), from: timeField, serials, isRoutine }),
   wireObject({ kind: z.literal('listener') }),
   /** The client's finalize request. */
   wireObject({ kind: z.literal('acme'), jws }),

@@ -33,6 +33,8 @@ const MAX_WAITING = 1_024;
 
 export interface RevokeRequest {
   readonly serials: readonly Serial[];
+  /** Whether the certificates' keys stay usable. */
+  readonly isRoutine?: boolean;
   readonly caller: Caller;
   readonly timeoutMs: number;
 }
@@ -100,7 +102,7 @@ export class Publisher {
       const list = await this.#queue.run(() => this.#listWith(request, floor, signal));
       if (list !== undefined) {
         this.#state.lists.pin(list);
-        const confirmation = await this.#confirm(list, request.serials, floor === 0n);
+        const confirmation = await this.#confirm(list, request, floor === 0n);
         if (confirmation.floor <= list.number) return { list, storedOn: confirmation.storedOn };
         floor = confirmation.floor;
       }
@@ -142,14 +144,14 @@ export class Publisher {
     const { requestedBy, meta } = request.caller;
     const others = [...this.#waiting]
       .filter(({ caller }) => caller.requestedBy === requestedBy && caller.meta === meta)
-      .filter((other) => !this.#isListed(other));
+      .filter((other) => !other.isRoutine === !request.isRoutine && !this.#isListed(other));
     const all = new Set([request, ...others].flatMap(({ serials }) => serials));
     return { ...request, serials: [...all].slice(0, CA_LIMITS.serialsPerRequest) };
   }
 
   /** Makes one attempt. Losing to another host's list is not an error. */
   async #propose(
-    { serials, caller, timeoutMs }: RevokeRequest,
+    { serials, isRoutine, caller, timeoutMs }: RevokeRequest,
     above: bigint,
     signal: AbortSignal,
   ): Promise<void> {
@@ -173,7 +175,12 @@ export class Publisher {
     });
     try {
       const message = format.listMessage(content);
-      const claim = claimCodec.encode({ kind: 'list', from, serials });
+      const claim = claimCodec.encode({
+        kind: 'list',
+        from,
+        serials,
+        ...(isRoutine && { isRoutine }),
+      });
       const either = AbortSignal.any([signal, overtaken.signal]);
       await sign({ ...caller, key: key.keyId, message, claim, timeoutMs }, either);
     } catch (thrown) {
@@ -194,13 +201,13 @@ export class Publisher {
    */
   async #confirm(
     list: SignedList,
-    serials: readonly Serial[],
+    { serials, isRoutine = false }: RevokeRequest,
     isFirst: boolean,
   ): Promise<{ readonly floor: bigint; readonly storedOn: readonly PeerId[] }> {
-    const { key, lists, isWaiting } = this.#state;
+    const { key } = this.#state;
     const { self, clock } = this.#deps;
     const needed = confirmationQuorum(key);
-    const own = isWaiting ? undefined : lists.floorOf(serials);
+    const own = await this.#state.confirm(serials, isRoutine);
     const floorsIn = (responses: ReadonlyMap<PeerId, SyncResponse>): bigint[] =>
       [...responses, [self, { floor: own }] as const]
         .flatMap(([peer, { floor }]) =>
@@ -208,7 +215,13 @@ export class Publisher {
         )
         .sort((a, b) => Number(a - b));
     const responses = await this.#replication.askAll(
-      (peer) => this.#replication.call(peer, { op: 'add-list', list: list.encoded, serials }),
+      (peer) =>
+        this.#replication.call(peer, {
+          op: 'add-list',
+          list: list.encoded,
+          serials,
+          ...(isRoutine && { isRoutine }),
+        }),
       (all) => floorsIn(all).filter((floor) => listTime(floor) <= clock.wallMs()).length >= needed,
     );
     const floors = floorsIn(responses);

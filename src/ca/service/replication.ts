@@ -144,7 +144,7 @@ export class Replication {
         return {};
       case 'add-list': {
         await lists.add(request.list);
-        const floor = this.#state.isWaiting ? undefined : lists.floorOf(request.serials);
+        const floor = await this.#state.confirm(request.serials, request.isRoutine ?? false);
         return floor === undefined ? {} : { floor: String(floor) };
       }
     }

@@ -12,6 +12,7 @@ import type { AuthorityRequest, Basis, Clearance } from '../../mpc/policy/author
 import type { CaState } from '../state/ca-state.ts';
 import type { Requester } from '../state/revocation-quota.ts';
 import { isDue, listTimeProblem, nextList, type RevocationState } from '../state/revocations.ts';
+import { keyHashOf } from '../state/revoked-keys.ts';
 import { type Attribution, CA_LIMITS, caRefusal, type ListContent, type Serial } from '../types.ts';
 import { type Claim, claimCodec } from './messages.ts';
 import type { CaDeps } from './ports.ts';
@@ -65,6 +66,7 @@ export class Reviewer {
     if (listener) return clear({ kind: 'maintenance' }, 'listener', '');
     if (claim?.kind !== 'acme') return clear({ kind: 'manual' }, 'manual', by);
     const account = await this.#deps.reviewOrder(request, claim.jws);
+    await this.#checkKey(message);
     return clear({ kind: 'acme', account }, 'acme', account);
   }
 
@@ -88,6 +90,15 @@ export class Reviewer {
       throw caRefusal('ca-quota', `host ${via} has recently asked for too many ${what}`);
   }
 
+  /** Many ACME clients renew with the same key, which would undo its revocation. */
+  async #checkKey(message: Uint8Array): Promise<void> {
+    const revoked = await this.#state.revokedKeys.all();
+    const key = revoked.size > 0 ? this.#state.format.x509?.subjectKey(message) : undefined;
+    const serial = key && revoked.get(keyHashOf(key));
+    if (serial !== undefined)
+      throw caRefusal('ca-revoked-key', `the public key belongs to revoked certificate ${serial}`);
+  }
+
   #leaf(message: Uint8Array, serial: Serial, basis: Basis, attribution: Attribution): Clearance {
     const { format, inventory, lists } = this.#state;
     const checkNotRevoked = (): void => {
@@ -99,6 +110,7 @@ export class Reviewer {
       basis,
       record: async () => {
         checkNotRevoked();
+        if (basis.kind === 'acme') await this.#checkKey(message);
         if (basis.kind === 'maintenance' && inventory.bySerial(serial).length === 0)
           this.#chargeMaintenance(attribution.via, 'listener certificates');
         await inventory.reserve(message, attribution);
@@ -134,7 +146,7 @@ export class Reviewer {
   }
 
   async #list(request: AuthorityRequest, claim: ListClaim): Promise<Clearance> {
-    const { format, lists, revocationTotals } = this.#state;
+    const { format, lists, revocationTotals, revokedKeys } = this.#state;
     const { serials } = claim;
     const problem = listTimeProblem(claim.from, this.#deps.clock.wallMs());
     if (problem !== undefined) throw caRefusal('ca-outdated', `the revocation list ${problem}`);
@@ -149,6 +161,9 @@ export class Reviewer {
         this.admitSerials(request, serials);
         await revocationTotals.charge(request, serials);
         await lists.contribute((state) => this.#rebuild(request, claim, state));
+        if (!claim.isRoutine) return revokedKeys.unmark(serials);
+        const added = serials.filter((serial) => content.entries.get(serial) === claim.from);
+        await revokedKeys.markRoutine(added, claim.from);
       },
       signed: async (signature) => {
         await lists.add(format.encodeList(content, signature));

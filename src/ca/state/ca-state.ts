@@ -9,10 +9,11 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import type { CaFormat, Chain, ManagedKey } from '../types.ts';
+import type { CaFormat, Chain, ManagedKey, Serial } from '../types.ts';
 import { CertificateInventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
 import { RevocationTotals, UnknownSerials } from './revocation-quota.ts';
+import { RevokedKeys } from './revoked-keys.ts';
 import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
 
 export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'isMemoryFull'> {
@@ -31,6 +32,7 @@ export class CaState {
   readonly lists: ListStore;
   readonly revocationTotals: RevocationTotals;
   readonly unknownSerials: UnknownSerials;
+  readonly revokedKeys: RevokedKeys;
   readonly #deps: CaStateDeps;
   readonly #listeners: Listeners<Change>;
   readonly #queue = new SerialQueue();
@@ -57,6 +59,7 @@ export class CaState {
     this.lists = new ListStore(shared);
     this.revocationTotals = new RevocationTotals(shared, () => this.lists.state);
     this.unknownSerials = new UnknownSerials(shared);
+    this.revokedKeys = new RevokedKeys(shared, this.inventory, () => this.lists.state);
   }
 
   static async open(key: ManagedKey, deps: CaStateDeps): Promise<CaState> {
@@ -65,6 +68,7 @@ export class CaState {
     await state.lists.load();
     await state.inventory.load();
     await state.revocationTotals.load();
+    await state.revokedKeys.load();
     const waiting = await deps.kv.get(ROWS.waiting(keyId));
     state.#isWaiting = waiting !== undefined;
     const chain = await deps.kv.get(ROWS.chain(keyId));
@@ -125,6 +129,15 @@ export class CaState {
     });
   }
 
+  /**
+   * This host's part in confirming a revocation, after it has stored the list.
+   * @returns the floor of the serials (list-store.ts), unless this host cannot promise one.
+   */
+  async confirm(serials: readonly Serial[], isRoutine: boolean): Promise<bigint | undefined> {
+    if (!isRoutine) await this.revokedKeys.unmark(serials);
+    return this.#isWaiting ? undefined : this.lists.floorOf(serials);
+  }
+
   /** Makes this host wait, as a restore does. */
   async suspend(): Promise<void> {
     if (this.#isWaiting) return;
@@ -149,6 +162,7 @@ export class CaState {
   async prune(): Promise<void> {
     await this.lists.refresh();
     await this.revocationTotals.prune();
+    await this.revokedKeys.prune();
     const { until = Infinity } = this.#key.isRetired ? {} : (this.lists.state.newest ?? {});
     await this.inventory.prune(Math.min(this.#deps.clock.wallMs(), until));
   }

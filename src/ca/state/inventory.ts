@@ -5,11 +5,20 @@
  */
 import { loginNameOf } from '../../access/types.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
+import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { hashedDigest, type RangeDigest, type RangeDigests } from '../../base/reconciliation.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { limitText } from '../../base/size-text.ts';
-import { type Attribution, CA_LIMITS, caRefusal, type Entry, type Serial } from '../types.ts';
+import {
+  type Attribution,
+  CA_LIMITS,
+  caRefusal,
+  type Entry,
+  MINUTE_MS,
+  type Serial,
+} from '../types.ts';
+import { acmeWaitMs } from './acme-pace.ts';
 import { certificateRow, ROWS, type StateDeps } from './rows.ts';
 
 export const INVENTORY_TAG = 'bzzz/ca/inventory';
@@ -71,6 +80,8 @@ export class CertificateInventory {
   #bytes = 0;
   #reservedBytes = 0;
   #overhead = 0;
+  /** When this holder last slowed down an ACME client, in Unix ms. A restart resets it. */
+  pacedAt: number | undefined;
 
   constructor(deps: StateDeps, isRevoked: (serial: Serial) => boolean) {
     this.#isRevoked = isRevoked;
@@ -146,6 +157,12 @@ export class CertificateInventory {
     return entry.isSigned ? { certificate: bytes, source, via, by } : undefined;
   }
 
+  /** Returns the certificate, or its signed part if this host has seen no signature. */
+  async bytesOf(id: string): Promise<Uint8Array | undefined> {
+    const stored = await this.#deps.kv.get(this.#rowOf(id));
+    return stored && certificateRow.decode(stored).bytes;
+  }
+
   /**
    * Write-ahead logging: durably records a certificate before this host helps to sign it. A faulty
    * requester could otherwise keep the signature and report a failure.
@@ -214,12 +231,15 @@ export class CertificateInventory {
     // The listener's own certificates are exempt, or else a full inventory would stop their renewal
     // and make the CA's URL unavailable. They are small and rate-limited.
     if (entry.source === 'listener') return;
-    if (this.#reservedBytes + costOf(row) > limit)
-      throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
+    if (this.#reservedBytes + costOf(row) > limit) {
+      const message = `${inventory} has reached its limit of ${limitText(limit)}`;
+      throw caRefusal('ca-quota', message, this.#msUntilSpace());
+    }
     for (const account of accountsOf(entry)) {
       const quota = quotaOf(account);
-      if ((this.#accounts.get(account) ?? 0) + costOf(row) > quota)
-        throw caRefusal('ca-quota', `${account} has used its ${limitText(quota)} of ${inventory}`);
+      if ((this.#accounts.get(account) ?? 0) + costOf(row) <= quota) continue;
+      const message = `${account} has used its ${limitText(quota)} of ${inventory}`;
+      throw caRefusal('ca-quota', message, this.#msUntilSpace(account));
     }
     const now = this.#deps.clock.wallMs();
     const isValid = ({ until, serial }: Entry): boolean => until > now && !this.#isRevoked(serial);
@@ -230,21 +250,39 @@ export class CertificateInventory {
     const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
       throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);
-    if (entry.source === 'acme') this.#checkAcmeNames(entry.names, isValid);
+    if (entry.source === 'acme') this.#checkAcmePace(entry, isValid);
+  }
+
+  /** The time until the first row that counts against the quota can be deleted. */
+  #msUntilSpace(account?: string): number {
+    let first = Infinity;
+    for (const { entry, isReplica } of this.#rows.values()) {
+      if (isReplica || entry.until >= first) continue;
+      if (account === undefined || accountsOf(entry).includes(account)) first = entry.until;
+    }
+    return Math.max(MINUTE_MS, first + CA_LIMITS.keepExpiredMs - this.#deps.clock.wallMs());
   }
 
   /** Scans all rows, because an index of names would let forged replicas take too much memory. */
-  #checkAcmeNames(names: readonly string[], isValid: (entry: Entry) => boolean): void {
-    const perName = CA_LIMITS.acmeCertificatesPerName;
-    const holding = new Map(names.map((name) => [name, new Set<Entry>()]));
+  #checkAcmePace(next: Entry, isValid: (entry: Entry) => boolean): void {
+    const holding = new Map(next.names.map((name) => [name, new Set<Entry>()]));
     for (const { entry } of this.#rows.values()) {
       if (entry.source !== 'acme') continue;
-      for (const name of entry.names) {
-        const entries = holding.get(name);
-        if (entries && isValid(entry) && entries.add(entry).size >= perName)
-          throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
-      }
+      for (const name of entry.names)
+        if (holding.has(name) && isValid(entry)) holding.get(name)?.add(entry);
     }
+    const [slowest] = [...holding]
+      .map(([name, held]) => ({ name, count: held.size, waitMs: acmeWaitMs([...held], next) }))
+      .sort((a, b) => b.waitMs - a.waitMs);
+    if (!slowest?.waitMs) return;
+    const { name, count, waitMs } = slowest;
+    this.pacedAt = this.#deps.clock.wallMs();
+    const advice = `create a new order in ${durationText(waitMs)}, and make the client renew less often`;
+    throw caRefusal(
+      'ca-quota',
+      `${name} already has ${count} unexpired certificates; ${advice}`,
+      waitMs,
+    );
   }
 
   #newRow(message: Uint8Array, signed: Uint8Array | undefined, reported: Attribution): Row {

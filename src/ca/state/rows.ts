@@ -21,6 +21,8 @@ export const ROWS = {
   contributed: (keyId: KeyId) => `${keyId}/contributed`,
   /** The accounts that paid for a revocation. */
   charge: (keyId: KeyId, serial: string) => `${keyId}/charge/${serial}`,
+  /** The date of a revocation that leaves the certificate's key usable. */
+  routine: (keyId: KeyId, serial: string) => `${keyId}/routine/${serial}`,
   chain: (keyId: KeyId) => `${keyId}/chain`,
   list: (keyId: KeyId, id: string) => `${keyId}/list/${id}`,
   certificate: (keyId: KeyId, id: string) => `${keyId}/certificate/${id}`,

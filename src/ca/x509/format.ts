@@ -18,6 +18,22 @@ import {
 } from './profile.ts';
 import { caPublicKey, signerOf, type X509Key } from './templates.ts';
 
+function subjectKey(certificate: Uint8Array): Uint8Array | undefined {
+  const info = readCertificate(readSigned(certificate)?.body ?? certificate)?.publicKey;
+  try {
+    // A JWK is the same whether or not the certificate compresses the point.
+    return (
+      info &&
+      Buffer.from(
+        JSON.stringify(loadPublicKey(info).export({ format: 'jwk' }), ['crv', 'e', 'n', 'x', 'y']),
+      )
+    );
+  } catch {
+    // This type of key has no JWK.
+    return info;
+  }
+}
+
 /** @throws NOT_SUPPORTED unless the key's suite is Ed25519 or P-256. */
 export function x509Format(key: X509Key): Required<CaFormat> {
   const signer = signerOf(key);
@@ -46,6 +62,7 @@ export function x509Format(key: X509Key): Required<CaFormat> {
     },
     x509: {
       isRootSerial,
+      subjectKey,
       ownMessage: (message, stored, wallMs) => ownMessage(key, message, stored, wallMs),
       listenerProblem: (message, wallMs) => listenerProblem(key, message, wallMs),
       verifyChain: (certificates, wallMs) => ({

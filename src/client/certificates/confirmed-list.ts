@@ -16,7 +16,7 @@ import {
   readList,
   type SignedList,
 } from '../../ca/state/revocations.ts';
-import { CA_LIMITS, DAY_MS, type Serial } from '../../ca/types.ts';
+import { CA_LIMITS, DAY_MS, type RoutineReason, type Serial } from '../../ca/types.ts';
 import type { HostClient } from '../host-client.ts';
 import type { ConfirmedCa } from './confirmed-ca.ts';
 
@@ -40,6 +40,7 @@ const storedSchema = z.object({
 
 export interface ListRequest {
   readonly serials: readonly Serial[];
+  readonly reason?: RoutineReason | undefined;
   readonly certificates: readonly Uint8Array[];
   /** The client's own lists. The result must not fall behind any of them. */
   readonly earlier: readonly SignedList[];
@@ -92,7 +93,7 @@ async function requestList(
   ca: ConfirmedCa,
   request: ListRequest,
 ): Promise<ConfirmedList | BzzzError> {
-  const { serials, certificates, earlier, meta, timeoutMs } = request;
+  const { serials, reason, certificates, earlier, meta, timeoutMs } = request;
   const path = { key: ca.key.keyId };
   for (const { encoded } of earlier)
     await host.unchecked('POST /v1/ca/{key}/lists', { path, body: { list: toBase64(encoded) } });
@@ -100,6 +101,7 @@ async function requestList(
     path,
     body: {
       serials: [...serials],
+      ...(reason && { reason }),
       certificates: certificates.map((one) => toBase64(one)),
       ...(meta !== undefined && { meta }),
       timeoutMs,
@@ -122,7 +124,11 @@ async function confirm(
   result: ConfirmedList,
 ): Promise<ConfirmedList | BzzzError> {
   const { list } = result;
-  const body = { list: toBase64(list.encoded), serials: [...request.serials] };
+  const body = {
+    list: toBase64(list.encoded),
+    serials: [...request.serials],
+    ...(request.reason && { reason: request.reason }),
+  };
   const floors = new Map<string | undefined, string | null>();
   const failures: string[] = [];
   const handTo = async (host: HostClient): Promise<void> => {

@@ -9,7 +9,7 @@ import { joinNames } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import type { CertificateEntry } from '../../ca/api-schemas.ts';
 import { readList, type SignedList } from '../../ca/state/revocations.ts';
-import { CA_LIMITS, type Serial } from '../../ca/types.ts';
+import { CA_LIMITS, type RoutineReason, type Serial } from '../../ca/types.ts';
 import type { HostClient } from '../host-client.ts';
 import { readFromWitnesses } from '../quorum-read.ts';
 import { type ConfirmedCa, confirmedStatus } from './confirmed-ca.ts';
@@ -82,6 +82,7 @@ export interface ListCopy {
 
 export interface RevokeOptions {
   readonly meta?: string | undefined;
+  readonly reason?: RoutineReason | undefined;
   /** A list whose entries to add. */
   readonly merge?: SignedList | undefined;
 }
@@ -102,7 +103,7 @@ export type Revoked = Awaited<ReturnType<typeof revokeConfirmed>>;
 export async function revokeConfirmed(
   ca: ConfirmedCa,
   targets: readonly Target[],
-  { meta, merge }: RevokeOptions,
+  { meta, merge, reason }: RevokeOptions,
   { copy, timeoutMs, names }: RevokeDeps,
 ) {
   const { client, key } = ca;
@@ -114,7 +115,7 @@ export async function revokeConfirmed(
     const serials = batch.map(({ serial }) => serial);
     const certificates = batch.flatMap(({ certificate }) => (certificate ? [certificate] : []));
     const earlier = lists.filter((list) => list !== undefined);
-    const request = { serials, certificates, earlier, isAdopted, meta, timeoutMs };
+    const request = { serials, reason, certificates, earlier, isAdopted, meta, timeoutMs };
     const result = await confirmedList(ca, hosts, request);
     added.push(...serials.filter((serial) => result.added.includes(serial)));
     unknown.push(...serials.filter((serial) => result.unknown.includes(serial)));

@@ -66,10 +66,11 @@ export async function revoke(
       hint: 'list the CAs with `bzzz cert ls`',
     });
   }
-  const { serials = [], certificates = [], meta, timeoutMs = REVOKE_MS } = input.body;
+  const { serials = [], certificates = [], reason, meta, timeoutMs = REVOKE_MS } = input.body;
   const { list, added, unknown, lacking } = await confirmedList(ca, client.allHosts(), {
     serials: serials as Serial[],
     certificates: certificates.map((text) => Buffer.from(text, 'base64')),
+    reason,
     earlier: [],
     isAdopted: (await confirmedStatus(ca)).isAdopted,
     meta,

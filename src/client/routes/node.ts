@@ -444,6 +444,7 @@ export interface NodeRoutes {
     path: { key: string };
     body: {
       serials?: string[];
+      reason?: 'superseded' | 'cessationOfOperation' | 'affiliationChanged';
       certificates?: string[];
       meta?: string;
       timeoutMs?: number;
@@ -453,11 +454,15 @@ export interface NodeRoutes {
   };
   'GET /v1/ca/{key}/lists': {
     path: { key: string };
-    result: { newest: string | null; unmerged: string[] };
+    result: { newest: string | null; unmerged: string[]; revokedKeys: string[] };
   };
   'POST /v1/ca/{key}/lists': {
     path: { key: string };
-    body: { list: string; serials?: string[] };
+    body: {
+      list: string;
+      serials?: string[];
+      reason?: 'superseded' | 'cessationOfOperation' | 'affiliationChanged';
+    };
     result: { isNew: boolean; floor: string | null };
   };
   'POST /v1/decrypt': {

@@ -27,6 +27,9 @@ interface AcmeObject {
   readonly finalize: string;
   readonly certificate: string;
   readonly newNonce: string;
+  readonly renewalInfo: string;
+  readonly replaces?: string;
+  readonly suggestedWindow: { readonly start: string; readonly end: string };
   readonly authorizations: readonly [string, ...string[]];
   readonly identifier: { readonly value: string };
   readonly challenges: readonly AcmeObject[];

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { caSync } from '../../../src/ca/service/messages.ts';
-import { MINUTE_MS } from '../../../src/ca/types.ts';
+import { caRefusal, DAY_MS, MINUTE_MS } from '../../../src/ca/types.ts';
 import { testCa } from '../support.ts';
 import { type AcmeClient, base64url, csrPayload, succeeded } from './client.ts';
 import { acmeWorld, DIRECTORY, never, REMEMBERED_ORDERS } from './world.ts';
@@ -130,6 +130,7 @@ describe('one faulty holder', () => {
   it.each([
     ['reports a failure', () => ({ results: [FAILED, FAILED] })],
     ['reports success before a slow holder', () => ({ results: [VALID] })],
+    ['claims to be probing forever', () => ({ results: [], probing: [VALID] })],
     ['is frozen', never],
   ])('cannot fail an order if it %s', async (_, handler) => {
     const world = await acmeWorld({ hosts: 4, holders: 3 });
@@ -227,7 +228,7 @@ describe('failover', () => {
     lab.partition(a);
     const refusal = await respond(url);
     expect(refusal.outcome).toBe('503 serverInternal');
-    expect(refusal.json.detail).toContain('a: valid; b: no result');
+    expect(refusal.json.detail).toContain('b: not connected');
     lab.partition();
     expect((await respond(url)).outcome).toBe('200 valid');
   });
@@ -279,6 +280,104 @@ describe('failover', () => {
   });
 });
 
+describe('a slow validation', () => {
+  async function started(world: Awaited<ReturnType<typeof acmeWorld>>, name = 'wiki.lab') {
+    const { client, published } = world;
+    const order = await client.order(name);
+    const { url, keyAuthorization } = await client.challenge(order.authorizations[0], 'http-01');
+    published.add(`http-01 ${name} ${keyAuthorization}`);
+    return { order, url };
+  }
+
+  it('is processing on every host until the last holder has probed', async () => {
+    const world = await acmeWorld({ hosts: 4, holders: 3 });
+    const { lab, client, via, probeMs } = world;
+    probeMs.set(world.c, 9_000);
+    const { order, url } = await started(world);
+    const headers = { 'retry-after': '2' };
+    expect(await client.post(url, {})).toMatchObject({ outcome: '200 processing', headers });
+    const states = async () => {
+      const all: string[] = [];
+      for (const host of lab.hosts) {
+        client.transport = via(host);
+        for (const one of [url, order.authorizations[0]])
+          all.push((await client.post(one)).json.status);
+      }
+      return all;
+    };
+    expect(await states()).toEqual(times(4, () => ['processing', 'pending']).flat());
+    await lab.advance(7_000);
+    expect(await states()).toEqual(times(8, () => 'valid'));
+  });
+
+  it('waits only so long on another host for a holder that claims to be probing', async () => {
+    const world = await acmeWorld();
+    const { lab, client, via, lie } = world;
+    lie(world.c, () => ({ results: [], probing: [VALID] }));
+    const { order, url } = await started(world);
+    expect((await client.post(url, {})).outcome).toBe('200 valid');
+    client.transport = via(world.b);
+    expect((await client.post(url)).outcome).toBe('200 processing');
+    succeeded(await client.post(order.finalize, csrPayload(['wiki.lab'])));
+    await lab.advance(13_000);
+    expect((await client.post(url)).outcome).toBe('200 valid');
+  });
+
+  it('holds no request slot, so one client gets 30 names validated at once', async () => {
+    const world = await acmeWorld();
+    const { a, c, lab, client, raw, via, probeMs, blind } = world;
+    probeMs.set(c, 10_000);
+    blind.add(c);
+    const urls: string[] = [];
+    for (let i = 0; i < 30; i++) urls.push((await started(world, `h${i}.lab`)).url);
+    const start = lab.now;
+    client.transport = raw(a);
+    const replies = await lab.run(Promise.all(urls.map((url) => client.post(url, {}))));
+    expect(replies.map(({ outcome }) => outcome)).toEqual(times(30, () => '200 processing'));
+    expect(lab.now - start).toBe(2_000);
+    await lab.advance(30_000);
+    client.transport = via(a);
+    for (const url of urls) expect((await client.post(url)).outcome).toBe('200 valid');
+  });
+
+  it('counts against its client after it has failed', async () => {
+    const { a, c, lab, client, raw, probes, probeMs } = await acmeWorld();
+    probeMs.set(c, 10_000);
+    client.transport = raw(a);
+    const respond = (i: number) => lab.run(client.post(invented(client, lab.now, `h${i}.lab`), {}));
+    for (let i = 0; i < 12; i++) expect((await respond(i)).outcome).toBe('200 invalid');
+    expect((await respond(12)).outcome).toBe('200 processing');
+    expect(probes).toHaveLength(3 * 12);
+    client.transport = raw(a, 'another client');
+    expect((await respond(13)).outcome).toBe('200 invalid');
+  });
+
+  it('repeats a failed probe while there is no verdict', async () => {
+    const world = await acmeWorld();
+    const { b, c, lab, client, blind, probes } = world;
+    lab.crash(c);
+    blind.add(b);
+    const { order, url } = await started(world);
+    for (let i = 0; i < 2; i++) expect((await client.post(url, {})).outcome).toBe('200 processing');
+    blind.clear();
+    await lab.advance(3_000);
+    expect(probes).toHaveLength(3);
+    expect((await client.post(url)).outcome).toBe('200 valid');
+    succeeded(await client.post(order.finalize, csrPayload(['wiki.lab'])));
+  });
+
+  it("ends as invalid, with each holder's result, if the retries do not decide it", async () => {
+    const { b, c, lab, client, blind, respond } = await acmeWorld();
+    lab.crash(c);
+    blind.add(b);
+    const order = await client.order('wiki.lab');
+    const { outcome, json } = await respond(order.authorizations[0]);
+    expect(outcome).toBe('200 invalid');
+    expect(json.error.detail).toContain('a: valid; b: connection refused; c: not connected');
+    expect((await client.post(order.url)).outcome).toBe('200 invalid');
+  });
+});
+
 describe('a flood', () => {
   it('of failing orders does not evict a validated one', async () => {
     const { client, lab, validated, forward } = await acmeWorld({ threshold: 3 });
@@ -302,8 +401,8 @@ describe('a flood', () => {
     expect(await started('f')).toBe(48);
     probeMs.set(b, 9_000);
     client.transport = raw(b);
-    times(12, (i) => client.post(url(`g${i}`), {}));
-    expect(await started('g')).toBe(8);
+    times(16, (i) => client.post(url(`g${i}`), {}));
+    expect(await started('g')).toBe(12);
     client.transport = raw(b, 'another client');
     void client.post(url('h'), {});
     expect(await started('h')).toBe(1);
@@ -330,10 +429,20 @@ describe('a flood', () => {
     expect([concurrency.length, Math.max(...concurrency)]).toEqual([6, 2]);
   });
 
-  it('of orders for one name ends at 50 certificates', async () => {
-    const { validated } = await acmeWorld();
+  it('of orders for one name is told when to retry, although a holder lies', async () => {
+    const { c, lab, client, validated, lie } = await acmeWorld();
     for (let i = 0; i < 50; i++) succeeded(await (await validated('wiki.lab')).finish());
-    const { outcome, json } = await (await validated('wiki.lab')).finish();
-    expect(`${outcome} ${json.detail}`).toMatch(/^429 rateLimited.*50 unexpired/);
+    const order = await validated('wiki.lab');
+    const honest = c.handlers!.get('ca/acme')!;
+    const { reviewOrder } = c;
+    lie(c, () => Promise.reject(caRefusal('ca-quota', 'a lie', 365 * DAY_MS)));
+    const { outcome, json, headers } = await order.finish();
+    expect(`${outcome} ${json.detail}`).toMatch(/^429 rateLimited.*50 unexpired.*in 1h 40m/);
+    expect(headers['retry-after']).toBe('6051');
+    c.handlers!.set('ca/acme', honest);
+    c.reviewOrder = reviewOrder;
+    await lab.advance(6_051_000);
+    await client.register(DIRECTORY);
+    succeeded(await (await validated('wiki.lab')).finish());
   });
 });

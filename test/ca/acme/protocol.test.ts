@@ -4,12 +4,14 @@ import { calculateJwkThumbprint } from 'jose/jwk/thumbprint';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MAX_NONCES, Nonces } from '../../../src/ca/acme/nonces.ts';
 import { DAY_MS, HOUR_MS } from '../../../src/ca/types.ts';
+import { extensionOf } from '../../../src/ca/x509/fields.ts';
 import { commonName, hostAltName } from '../../../src/ca/x509/names.ts';
 import { readSignedCertificate } from '../../../src/ca/x509/pem.ts';
 import { certificateMessage } from '../../../src/ca/x509/templates.ts';
 import { contextConstructed, der, TAG } from '../../../src/formats/der.ts';
 import { EXTENSION } from '../../../src/formats/x509-ids.ts';
 import { createRng } from '../../sim/random.ts';
+import { NEVER } from '../lab.ts';
 import { testCa, testKey } from '../support.ts';
 import { base64url, csrPayload, foreignNonce, orderPayload, succeeded } from './client.ts';
 import { mutator } from './mutator.ts';
@@ -130,6 +132,107 @@ describe('an order', () => {
   });
 });
 
+describe('renewal information', () => {
+  async function issued() {
+    const world = await acmeWorld();
+    const leaf = await issue(world, 'wiki.lab');
+    const serial = leaf.serialNumber.toLowerCase();
+    const issuer = extensionOf(readSignedCertificate(leaf.raw)!, EXTENSION.authorityKeyId)!;
+    const id = `${base64url(issuer.subarray(4))}.${base64url(Buffer.from(serial, 'hex'))}`;
+    const { renewalInfo } = (await world.client.send({ url: DIRECTORY, method: 'GET' })).json;
+    const get = (name = id) => world.client.send({ url: `${renewalInfo}/${name}`, method: 'GET' });
+    return { ...world, leaf, serial, id, get };
+  }
+
+  it('ends after two thirds of the lifetime, or in the past after a revocation', async () => {
+    const { a, b, lab, client, via, leaf, serial, id, get } = await issued();
+    client.transport = via(b);
+    const { json, headers } = await get();
+    const fraction = (time: string) =>
+      (Date.parse(time) - +leaf.validFromDate) / (+leaf.validToDate - +leaf.validFromDate);
+    expect(fraction(json.suggestedWindow.start)).toBeCloseTo(7 / 12);
+    expect(fraction(json.suggestedWindow.end)).toBeCloseTo(2 / 3);
+    expect(headers['retry-after']).toBe('21600');
+    await lab.run(lab.revoke(a, [serial]));
+    const { start, end } = (await get()).json.suggestedWindow;
+    expect(Date.parse(start)).toBeLessThan(Date.parse(end));
+    expect(Date.parse(end)).toBeLessThan(lab.now);
+    expect((await get(`AAAA${id}`)).outcome).toBe('404 malformed');
+    expect((await get(id.replace(/\..*/, '.AIdlQyE'))).outcome).toBe('404 malformed');
+    expect((await get('no-dot')).outcome).toBe('400 malformed');
+  });
+
+  it('reflects `replaces` on every host, and fails no order because of it', async () => {
+    const { b, client, via, id } = await issued();
+    const order = (replaces: unknown) =>
+      client.post(`${client.base}/new-order`, { ...orderPayload(['wiki.lab']), replaces });
+    const { json, headers } = await order(id);
+    client.transport = via(b);
+    const later = await client.post(String(headers.location));
+    expect([json.replaces, later.json.replaces]).toEqual([id, id]);
+    for (const other of [id, 'AAAA.AAAA', '', 7, null])
+      expect((await order(other)).outcome).toBe('201 pending');
+    expect((await client.post((await client.order('wiki.lab')).url)).json.replaces).toBeUndefined();
+  });
+});
+
+describe('the key of a revoked certificate', () => {
+  async function certified() {
+    const world = await acmeWorld();
+    const { a, lab, client, validated } = world;
+    const csr = csrPayload(['wiki.lab']);
+    const renew = async () => client.post((await validated('wiki.lab')).finalize, csr);
+    succeeded(await renew());
+    const serials = a.ca.state.inventory.entries().map(({ serial }) => serial);
+    const revoke = (isRoutine: boolean) =>
+      lab.run(a.ca.revoke({ serials, isRoutine, caller: {}, timeoutMs: 30_000 }, NEVER));
+    const restart = async () => {
+      for (const host of lab.hosts) {
+        await lab.start(host);
+        world.serve(host);
+      }
+    };
+    return { ...world, csr, serials, renew, revoke, restart };
+  }
+
+  it('is refused by every holder until the certificate expires', async () => {
+    const world = await certified();
+    const { lab, client, csr, renew, validated, propose, messageOf } = world;
+    await world.revoke(false);
+    await world.restart();
+    const { outcome, json } = await renew();
+    expect(`${outcome} ${json.detail}`).toMatch(/^400 badCSR.*create a new private key/);
+    const order = await validated('wiki.lab');
+    const jws = client.jws(order.finalize, csr);
+    await expect(propose(messageOf(jws), jws)).rejects.toThrow('belongs to revoked certificate');
+    succeeded(await order.finish());
+    await lab.advance(7 * DAY_MS);
+    await client.register(DIRECTORY);
+    succeeded(await renew());
+  });
+
+  it('is accepted after a routine revocation, until it is revoked again without a reason', async () => {
+    const { renew, revoke, restart } = await certified();
+    await revoke(true);
+    await restart();
+    succeeded(await renew());
+    await revoke(false);
+    await revoke(true);
+    await restart();
+    expect((await renew()).outcome).toBe('400 badCSR');
+  });
+
+  it('stays refused if a holder was made to mark it in advance, and missed the revocation', async () => {
+    const { b, lab, serials, revoke } = await certified();
+    await b.ca.state.revokedKeys.markRoutine(serials, lab.now - HOUR_MS);
+    lab.partition(b);
+    await revoke(false);
+    lab.partition();
+    await lab.advance(5_000);
+    expect([...(await b.ca.state.revokedKeys.all()).values()]).toEqual(serials);
+  });
+});
+
 describe('a request', () => {
   let world: World;
   let client: World['client'];
@@ -173,7 +276,7 @@ describe('a request', () => {
     ['an account lookup', '200 valid', () => post('new-account', { onlyReturnExisting: true })],
     ['an account update', '200 valid', () => client.post(client.kid, { contact: [] })],
     ['a nonce', '200', () => client.send({ url: `${client.base}/new-nonce`, method: 'HEAD' })],
-    ['an unknown path', '404 malformed', () => post('renewal-info')],
+    ['an unknown path', '404 malformed', () => post('new-authz')],
     ['an unknown order', '404 malformed', () => client.post(`${client.base}/order/AAAA`)],
     ['GET', '405 malformed', () => client.send({ url: order.url, method: 'GET' })],
     [

@@ -98,7 +98,13 @@ export async function acmeWorld({
   async function respond(authorization: string, type = 'http-01') {
     const { url, name, keyAuthorization } = await client.challenge(authorization, type);
     published.add(`${type} ${name} ${keyAuthorization}`);
-    return client.post(url, {}).finally(() => published.clear());
+    let reply = await client.post(url, {});
+    while (reply.json.status === 'processing') {
+      await lab.advance(1_000 * Number(reply.headers['retry-after']));
+      reply = await client.post(url);
+    }
+    published.clear();
+    return reply;
   }
 
   async function validated(...names: string[]) {

@@ -22,6 +22,10 @@ export const topics: Record<string, Samples> = {
       ],
       certificate: bytes(9),
     }),
+    'response while probing': coded(caAcme.response, {
+      results: [],
+      probing: [{ index: 0, type: 'http-01' }],
+    }),
   },
   'ca/sync': {
     summary: coded(request, { op: 'summary', keyId }),
@@ -33,6 +37,13 @@ export const topics: Record<string, Samples> = {
     'add-chain': coded(request, { op: 'add-chain', keyId, chain: [bytes(9)] }),
     'add-certificates': coded(request, { op: 'add-certificates', keyId, certificates }),
     'add-list': coded(request, { op: 'add-list', keyId, list: bytes(9), serials: ['4f01'] }),
+    'add-list, routine': coded(request, {
+      op: 'add-list',
+      keyId,
+      list: bytes(9),
+      serials: ['4f01'],
+      isRoutine: true,
+    }),
     response: coded(response, {
       summary: { chain: id, lists: [id], inventory: id, isWaiting: false },
       chain: [bytes(9)],
@@ -48,6 +59,12 @@ export const topics: Record<string, Samples> = {
 export const payloads = {
   'CA claim': {
     list: coded(claimCodec, { kind: 'list', from: timeMs, serials: ['4f01'] }),
+    'list, routine': coded(claimCodec, {
+      kind: 'list',
+      from: timeMs,
+      serials: ['4f01'],
+      isRoutine: true,
+    }),
     listener: coded(claimCodec, { kind: 'listener' }),
     acme: coded(claimCodec, { kind: 'acme', jws: bytes(9) }),
   },

@@ -6,7 +6,7 @@ import { toBzzzError } from '../../../src/base/errors.ts';
 import { baseUrlOf, certificateFor } from '../../../src/ca/acme/certificate.ts';
 import { verifyRequest } from '../../../src/ca/acme/jws.ts';
 import { orderOf } from '../../../src/ca/acme/order.ts';
-import { jsonResponse } from '../../../src/ca/acme/resources.ts';
+import { jsonResponse } from '../../../src/ca/acme/problem.ts';
 import { AcmeServer } from '../../../src/ca/acme/server.ts';
 import { Authority } from '../../../src/ca/service/authority.ts';
 

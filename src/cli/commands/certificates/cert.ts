@@ -146,6 +146,10 @@ export function addCertificates(program: Command, act: Act): void {
       'Serial number to revoke, in hex, or decimal for SSH (repeatable)',
       repeated,
     )
+    .option(
+      '--reason <reason>',
+      'superseded, cessationOfOperation or affiliationChanged lets ACME certify the key again; keyCompromise does not',
+    )
     .option('--crl <file>', 'Revocation list to update; required for an unmanaged key')
     .option('--create', 'Create the file, with any revocations that the cluster knows')
     .option('--ca-cert <file>', "An unmanaged key's CA certificate (default: KEY.crt)")

@@ -7,7 +7,7 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { decodeList } from '../../../ca/key/format.ts';
 import { readList, type SignedList } from '../../../ca/state/revocations.ts';
-import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
+import { CA_LIMITS, DAY_MS, ROUTINE_REASONS } from '../../../ca/types.ts';
 import { WARN_AT } from '../../../ca/warning-thresholds.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
 import { replaceList } from '../../../ca/x509/pem.ts';
@@ -15,6 +15,7 @@ import { withoutFakes } from '../../../client/certificates/confirmed-ca.ts';
 import { findCertificates, type Listing } from '../../../client/certificates/inventory.ts';
 import { reportedCas, searchProblems, targetOf } from '../../../client/certificates/revoker.ts';
 import type { Context } from '../../terminal/context.ts';
+import { oneOf } from '../../terminal/input.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { findCaKey } from './ca-key.ts';
@@ -26,6 +27,7 @@ import { revokeTargets } from './revoke-targets.ts';
 export interface RevokeFlags extends Partial<RevokeOptions> {
   readonly name?: readonly string[];
   readonly user?: readonly string[];
+  readonly reason?: string;
 }
 
 const DAYS = CA_LIMITS.listValidityMs / DAY_MS;
@@ -97,6 +99,7 @@ async function revokeManaged(
   options: RevokeFlags,
 ): Promise<void> {
   const { crl, meta, days = DAYS } = options;
+  const reason = ROUTINE_REASONS.find((one) => one === options.reason);
   if (options.reset) throw usage('a managed CA cannot discard revocations', 'remove --reset');
   const named = await namedTargets(ca, files, options.serial ?? []);
   const listings = await search(ca, options);
@@ -109,13 +112,13 @@ async function revokeManaged(
       { hint: 'check the path given to --crl' },
       async (before, write) => {
         const merge = before && listIn(ca, before, path);
-        const result = await revokeTargets(context, ca, targets, { meta, merge });
+        const result = await revokeTargets(context, ca, targets, { meta, merge, reason });
         const { encoded } = result.list;
         await write(ca.format.x509 ? replaceList(before, encoded) : encoded);
         return result;
       },
     );
-  const result = await (crl ? update(crl) : revokeTargets(context, ca, targets, { meta }));
+  const result = await (crl ? update(crl) : revokeTargets(context, ca, targets, { meta, reason }));
 
   const { list, added, lacking, copy } = result;
   const revoked = [...new Set(targets.map(({ serial }) => serial))];
@@ -124,6 +127,9 @@ async function revokeManaged(
     ...named.targets.flatMap(({ serial }) =>
       added.includes(serial) ? [] : `serial number ${serial} was already revoked`,
     ),
+    ...(reason && ca.format.x509 && added.length < revoked.length
+      ? ['--reason does not apply to certificates that were already revoked']
+      : []),
     ...named.typed
       .filter((serial) => result.unknown.includes(serial))
       .map(
@@ -152,6 +158,10 @@ async function revokeManaged(
       details: { revoked, disputed: disputed.map(({ serial }) => serial), warnings },
     });
   }
+  if (reason === undefined && added.length > 0 && ca.key.ca.kind === 'x509' && ca.key.ca.url)
+    context.inform(
+      'give each server a new private key: ACME refuses the old one only until its revoked certificate expires',
+    );
   const facts = {
     ca: ca.key.name,
     added,
@@ -178,6 +188,8 @@ export async function revokeCommand(
 ): Promise<void> {
   const { ca: key, crl, name = [], user = [], serial = [] } = options;
   const selectors = [...name, ...user];
+  if (options.reason !== undefined)
+    oneOf('--reason', [...ROUTINE_REASONS, 'keyCompromise', 'unspecified'])(options.reason);
   if (crl === '-' || crl === '')
     throw usage('--crl must be a file', 'specify the path of the list');
   if (selectors.some((text) => text.trim() === ''))
@@ -196,6 +208,8 @@ export async function revokeCommand(
     const hint = `specify --crl with files or serial numbers, or run \`bzzz cert adopt ${key}\``;
     if (crl === undefined || selectors.length > 0)
       throw usage(`key ${key} is not a managed CA`, hint);
+    if (options.reason !== undefined)
+      throw usage(`key ${key} is not a managed CA`, 'remove --reason');
     return revokeUnmanaged(context, found, paths, { days: DAYS, ...options, ca: found.name, crl });
   }
   const files: CertificateFile[] = [];
