@@ -108,7 +108,9 @@ it('audits the user on every holder, and merges one row per operation', async ()
     decrypted,
     decrypted,
   ]);
-  expect((await cluster.node(2).cli(['top', '--once'])).stdout).toContain('by ada via ');
+  const top = await cluster.node(2).cli(['top', '--once']);
+  expect(top.stdout).toContain('by ada (verified) via ');
+  expect(top.stdout).toContain('by ada (reported) via ');
   expect(await cluster.founder.get('/v1/keys/release/usage')).toMatchObject({
     details: expect.arrayContaining([{ name: 'users', values: ['ada (sign:release)'] }]),
   });
