@@ -164,7 +164,10 @@ async function run(
     log,
     signal: end.signal,
   });
-  const stopSaving = saveMemoryWhileIdle({ clock });
+  const stopSaving = saveMemoryWhileIdle({
+    clock,
+    operations: () => (node ? operationsOf(node) : 0),
+  });
   const stopWatching = watchOverload(clock, (isOverloaded) => {
     if (isOverloaded) log.info({}, 'this host is short of CPU time; extending its timeouts');
     else log.info({}, 'this host has enough CPU time again');
@@ -230,6 +233,10 @@ async function start(node: Node, effective: EffectiveConfig): Promise<void> {
     log.info({ error: errorText(error) }, 'cannot load the libsodium addon; signing is slower');
   await clearFailure(effective.config.dataDir);
 }
+
+/** Every use of a key adds an audit log entry on its hosts, and every put adds a version on all. */
+const operationsOf = ({ audit, records }: Node): number =>
+  audit.log.state.last + records.versions.count;
 
 const controlSockets = ({ controlSocket, groupSocket }: Config): readonly SocketAddress[] => [
   { path: controlSocket, access: 'owner' },

@@ -1,9 +1,9 @@
 /**
  * Releases memory while the daemon is idle. In V8's *memory saver mode*, the garbage collector
  * shrinks the young generation, compacts the heap in incremental steps and lets it grow only
- * slowly. That costs CPU time under load, so the mode is on only while CPU usage is low. An idle
- * process allocates too little to trigger a full collection, so this file starts one if resident
- * memory has grown since the last collection.
+ * slowly. That costs CPU time under load, so the mode is on only while the daemon uses little CPU
+ * time and serves almost no requests. An idle process allocates too little to trigger a full
+ * collection, so this file starts one if resident memory has grown since the last collection.
  *
  * This file also sets the daemon's other V8 flags that cannot go on the command line.
  * @module
@@ -18,11 +18,16 @@ import { every } from '../base/task.ts';
 const CHECK_MS = 2_000;
 /** The share of one core above which the daemon is busy. One collection stays below it. */
 const BUSY_SHARE = 0.15;
+/**
+ * The operations per check from which the daemon is busy. A replica that stores ten files per
+ * second stays below `BUSY_SHARE`, but forced collections would add a fifth to its CPU time.
+ */
+const BUSY_OPERATIONS = 2;
 /** How long the daemon must be idle before it saves memory. Shorter pauses are part of a burst. */
 const SETTLE_MS = 10_000;
 /** The growth that is worth a collection. It is more than an idle daemon gains after one. */
 const GROWTH_BYTES = 5 * 2 ** 20;
-/** The minimum time between collections, which limits their cost under a light, steady load. */
+/** The minimum time between collections, which limits their cost under a steady load of reads. */
 const GAP_MS = 30_000;
 /** V8 starts a collection when the memory outside its heap has grown by 64 MiB. */
 const PRESSURE_BYTES = 80 * 2 ** 20;
@@ -58,6 +63,8 @@ export const BUSY_FLAGS = `--no-memory-saver-mode --heap-growing-percent=${BUSY_
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
+  /** A counter of the work that clients and peers cause. Periodic tasks must not increase it. */
+  readonly operations: () => number;
   /** The CPU time that the process has used. */
   readonly cpuMs?: () => number;
   readonly residentBytes?: () => number | undefined;
@@ -94,18 +101,22 @@ export function startCollection(): void {
 }
 
 export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
-  const { clock, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
+  const { clock, operations, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
   const { setFlag = setFlagsFromString, collect = startCollection } = deps;
-  let last = { at: clock.now(), cpuMs: cpuMs() };
+  const sample = () => ({ at: clock.now(), cpuMs: cpuMs(), operations: operations() });
+  let last = sample();
   let isSaving: boolean | undefined;
   let settledAt = last.at + SETTLE_MS;
   let notBefore = 0;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
-    const now = { at: clock.now(), cpuMs: cpuMs() };
-    // An overloaded host may use little CPU time only because it is starved.
-    const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at) && graceMs(clock) === 0;
+    const now = sample();
+    const isIdle =
+      now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at) &&
+      now.operations - last.operations < BUSY_OPERATIONS &&
+      // An overloaded host may use little CPU time only because it is starved.
+      graceMs(clock) === 0;
     last = now;
     if (!isIdle) settledAt = now.at + SETTLE_MS;
     const isSettled = now.at >= settledAt;

@@ -12,6 +12,7 @@ it('saves memory only while the process is idle', () => {
   let cpuMs = 0;
   const stop = saveMemoryWhileIdle({
     clock,
+    operations: () => 0,
     cpuMs: () => cpuMs,
     setFlag: (f) => flags.push(f),
     collect: () => {},
@@ -41,6 +42,7 @@ it('collects only when the process is idle and has grown', () => {
   let [cpuMs, mb, collections] = [0, 140, 0];
   saveMemoryWhileIdle({
     clock,
+    operations: () => 0,
     cpuMs: () => cpuMs,
     residentBytes: () => mb * 2 ** 20,
     setFlag: () => {},
@@ -67,6 +69,31 @@ it('collects only when the process is idle and has grown', () => {
   expect(collectionsAfter(16, 0.01)).toBe(2);
   expect(collectionsAfter(10, 0.1, 10)).toBe(2);
   expect(collectionsAfter(600, 0.01)).toBe(3);
+});
+
+it('forces no collection under a light load, but does between occasional requests', () => {
+  const clock = testClock();
+  let [operations, mb, collections] = [0, 140, 0];
+  const flags: string[] = [];
+  saveMemoryWhileIdle({
+    clock,
+    operations: () => operations,
+    cpuMs: () => 0,
+    residentBytes: () => mb * 2 ** 20,
+    setFlag: (flag) => flags.push(flag),
+    collect: () => collections++,
+  });
+  const serve = (requests: number, everyMs: number): void => {
+    for (let i = 0; i < requests; i++) {
+      operations++;
+      mb++;
+      clock.advance(everyMs);
+    }
+  };
+  serve(120, 1_000);
+  expect({ flags, collections }).toEqual({ flags: [OFF], collections: 0 });
+  serve(4, 5_000);
+  expect({ flags, collections }).toEqual({ flags: [OFF, ON], collections: 1 });
 });
 
 it('starts an incremental collection that reduces memory in this runtime', async () => {
