@@ -116,6 +116,7 @@ export class Quorum {
   /**
    * Starts a validation in the background, and briefly waits for its verdict.
    * @param sender identifies the client for concurrency limits.
+   * @param release frees the request's slot once the validation's own limit applies.
    * @throws Problem if too few holders are connected; BUSY.
    */
   async validate(
@@ -123,6 +124,7 @@ export class Quorum {
     { index, type }: ChallengeId,
     jws: Uint8Array,
     sender: string,
+    release: () => void,
   ): Promise<AuthorizationState> {
     const { keyId, threshold } = this.#state.key;
     if (this.#ownState(order, index)) return this.authorization(order, index);
@@ -133,6 +135,7 @@ export class Quorum {
     };
     if (this.#holders().length < threshold) throw undecided(newSurvey());
     const id = idOf(order, index);
+    release();
     await this.#deps.validations.start({
       id,
       type,

@@ -182,12 +182,10 @@ const challenge: Resource = async (call) => {
   if (!isPoll) {
     readJson(request.payload, challengeSchema, 'the challenge response');
     checkOrder(state, order, call.clock.wallMs());
-    // The validation has a limit of its own.
-    call.release();
   }
   const current = await (isPoll
     ? quorum.authorization(order, offered.index)
-    : quorum.validate(order, offered, request.jws, call.sender));
+    : quorum.validate(order, offered, request.jws, call.sender, call.release));
   const link = `<${urlOf(call, `authz/${order.encoded}/${offered.index}`)}>;rel="up"`;
   return jsonResponse(challengeView(call, order, offered, current), {
     link,

@@ -323,6 +323,25 @@ describe('a slow validation', () => {
     expect((await client.post(url)).outcome).toBe('200 valid');
   });
 
+  it('keeps the request slot of a repeated response that only polls the holders', async () => {
+    const world = await acmeWorld();
+    const { b, c, lab, client, via, raw, lie } = world;
+    lie(c, () => ({ results: [], probing: [VALID] }));
+    const { url } = await started(world);
+    await client.post(url, {});
+    client.transport = via(b);
+    expect((await client.post(url)).outcome).toBe('200 processing');
+    let polls = 0;
+    lie(c, () => {
+      polls++;
+      return never();
+    });
+    client.transport = raw(b);
+    times(20, () => client.post(url, {}));
+    await lab.advance(1_000);
+    expect(polls).toBe(8);
+  });
+
   it('holds no request slot, so one client gets 30 names validated at once', async () => {
     const world = await acmeWorld();
     const { a, c, lab, client, raw, via, probeMs, blind } = world;
