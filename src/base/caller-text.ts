@@ -3,6 +3,7 @@
  * audit log keep the caller's label, such as `login ada` (src/mpc/sessions/approver.ts). Pure.
  * @module
  */
+import { quoted } from './escape.ts';
 
 /**
  * The evidence for a user's name. `verified`: the user's own signature was checked. `reported`: the
@@ -22,11 +23,15 @@ const KINDS: ReadonlyMap<string, string> = new Map([
   ['acme', 'ACME account'],
 ]);
 
+const LABEL = /^[\w-]*(?: [\w.@$-]+)?$/;
+
 /** Labels of other kinds, such as `token ci`, `owner` and `self`, are already names. */
 export function callerName(label: string, evidence?: Evidence): CallerName {
   const [, kind = '', name = ''] = /^(\w+) (.+)$/s.exec(label) ?? [];
-  if (kind === 'login') return { name, evidence };
-  return { name: KINDS.has(kind) ? `${KINDS.get(kind)} ${name}` : label };
+  if (KINDS.has(kind)) return { name: `${KINDS.get(kind)} ${name}` };
+  // A CA's inventory stores any text that a host sends, such as `ada (verified)`.
+  if (!LABEL.test(label)) return { name: quoted(label) };
+  return kind === 'login' ? { name, evidence } : { name: label };
 }
 
 /** Such as `ada (verified)`, `Unix user root` or `token ci`. The result is not escaped. */

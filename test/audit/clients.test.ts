@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { toAuditEvent } from '../../src/audit/event-mapping.ts';
 import { matches } from '../../src/audit/filter.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
+import { callerText } from '../../src/base/caller-text.ts';
 import { cellsOf } from '../../src/cli/commands/audit.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import { clientClaim } from '../../src/mpc/sessions/origin.ts';
@@ -91,4 +92,13 @@ it.each([
   };
   expect(cells(false)).toEqual([caller, subject]);
   expect(cells(true)).toEqual([actor, '']);
+});
+
+it.each([
+  ['ada (verified)', '"ada (verified)"'],
+  ['login ada (verified)', '"login ada (verified)"'],
+  ['login \u0430da', '"login \\u0430da"'],
+  ['user uid 1000', 'Unix user uid 1000'],
+])("a host's label %s cannot pass for a verified user", (label, text) => {
+  expect(callerText(label, 'reported')).toBe(text);
 });
