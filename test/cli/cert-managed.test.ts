@@ -1,6 +1,14 @@
 /** `cert issue`, `renew`, `ca` and `request` on a managed CA, for a user whose hosts may lie. */
 
-import { existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { toBase64 } from '../../src/base/base64.ts';
@@ -230,6 +238,22 @@ describe('renew', () => {
     const { succeeds, file, home } = await setUp(aged(7));
     symlinkSync('missing/record', join(home, '.file.loaded'));
     expect((await succeeds('renew FILE --exec mkdir FILE.ran')).stderr).toContain('cannot repeat');
+    expect(existsSync(`${file}.ran`)).toBe(true);
+  });
+
+  it.each([
+    ['a symbolic link', symlinkSync, '1234\n'],
+    ['a link to a missing file', symlinkSync, undefined],
+    ['a hard link', linkSync, 'root:x:0:0\n'],
+  ])('does not write through a record that is %s', async (_, link, content) => {
+    const { succeeds, file, home } = await setUp(aged(7));
+    const other = join(home, 'other');
+    if (content !== undefined) writeFileSync(other, content);
+    link(other, join(home, '.file.loaded'));
+    const { stderr } = await succeeds('renew FILE --exec mkdir FILE.ran');
+    await succeeds('renew FILE --exec true');
+    expect(existsSync(other) ? readFileSync(other, 'utf8') : undefined).toBe(content);
+    expect(stderr).toContain('cannot repeat');
     expect(existsSync(`${file}.ran`)).toBe(true);
   });
 

@@ -3,16 +3,22 @@
  * A record beside the file has the serial number that the server is known to have loaded.
  * @module
  */
-import { existsSync, realpathSync } from 'node:fs';
+import { constants, realpathSync } from 'node:fs';
+import { open, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { utf8Bytes } from '../../../base/bytes.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, errorText, systemCode } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type ExecProgram, runProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 
 const OPTIONS = { hint: 'check the permissions of the file and its directory' };
+const RECORD_BYTES = 256;
+const UNUSABLE = ['ENOENT', 'ENAMETOOLONG', 'ELOOP', 'EISDIR', 'ENXIO', 'EACCES', 'EPERM', 'EROFS'];
+
+/** A crash or a full disk can leave a new record empty. */
+const isRecord = (bytes: Uint8Array): boolean => /^[\da-f]*$/.test(fileText(bytes).trim());
 
 export class Reload {
   readonly #context: Context;
@@ -37,15 +43,17 @@ export class Reload {
    */
   async expect(oldSerial: string): Promise<readonly string[]> {
     try {
-      await updateOutput(this.#context, this.#record, OPTIONS, async (before, write) => {
-        if (before === undefined) await write(utf8Bytes(`${oldSerial}\n`));
-      });
+      // An exclusive create follows no link.
+      await writeFile(this.#record, `${oldSerial}\n`, { flag: 'wx', mode: 0o644, flush: true });
       return [];
     } catch (thrown) {
-      const { code, message } = toBzzzError(thrown);
-      if (code !== 'DISK_FAILED') throw thrown;
+      const exists = systemCode(thrown) === 'EEXIST';
+      if (exists && (await this.#isUsable())) return [];
       this.#isUnrecorded = true;
-      return [`${message}, so later runs cannot repeat the --exec program`];
+      const why = exists ? 'it is a link, is read-only or has other content' : errorText(thrown);
+      return [
+        `cannot write ${this.#record} (${why}), so later runs cannot repeat the --exec program`,
+      ];
     }
   }
 
@@ -56,13 +64,33 @@ export class Reload {
    */
   async run(serial: string, onStart: () => void): Promise<string | undefined> {
     if (this.#isUnrecorded) return runProgram(this.#program, this.#context.io.env, '');
-    if (!existsSync(this.#record)) return undefined;
+    if (!(await this.#isUsable())) return undefined;
     return updateOutput(this.#context, this.#record, OPTIONS, async (before, write) => {
-      if (before === undefined || fileText(before).trim() === serial) return undefined;
+      // The file may have been swapped since the check.
+      if (before === undefined || !isRecord(before) || fileText(before).trim() === serial)
+        return undefined;
       onStart();
       const failure = await runProgram(this.#program, this.#context.io.env, '');
       if (failure === undefined) await write(utf8Bytes(`${serial}\n`));
       return failure;
     });
+  }
+
+  /**
+   * Root may renew in a directory that a server's user can write. A link there must not make it
+   * overwrite another file.
+   */
+  async #isUsable(): Promise<boolean> {
+    try {
+      await using file = await open(this.#record, constants.O_RDWR | constants.O_NOFOLLOW);
+      const info = await file.stat();
+      return info.isFile() && info.size <= RECORD_BYTES && isRecord(await file.readFile());
+    } catch (thrown) {
+      if (UNUSABLE.includes(systemCode(thrown))) return false;
+      throw new BzzzError('DISK_FAILED', `cannot read ${this.#record}`, {
+        cause: thrown,
+        ...OPTIONS,
+      });
+    }
   }
 }
