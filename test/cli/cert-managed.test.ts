@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -173,6 +173,26 @@ describe('issue', () => {
   });
 });
 
+it.each([
+  [`${ISSUE} --out FILE.crt`, testCsr(['wiki.lab'])],
+  ['renew FILE', aged(7)],
+])('%s writes no certificate that expired while it waited', async (line, content) => {
+  const { cert, hosts, file } = await setUp(content);
+  const before = readFileSync(file);
+  const now = vi.spyOn(Date, 'now');
+  onTestFinished(() => now.mockRestore());
+  for (const host of hosts) {
+    const honest = host.serve!;
+    host.serve = (request, response) => {
+      const result = honest(request, response);
+      if (request.path === '/v1/sign') now.mockReturnValue(daysAgo(-31));
+      return result;
+    };
+  }
+  expect((await cert(line)).stderr).toContain('the certificate expired before it was signed');
+  expect([readFileSync(file), existsSync(`${file}.crt`)]).toEqual([before, false]);
+});
+
 it('ca and request use the configured subject, even after the root has expired', async () => {
   const { succeeds, fails, hosts } = await setUp();
   serve(hosts, { root: ca.root(daysAgo(9), 5) });
@@ -255,6 +275,12 @@ describe('renew', () => {
     expect(existsSync(other) ? readFileSync(other, 'utf8') : undefined).toBe(content);
     expect(stderr).toContain('cannot repeat');
     expect(existsSync(`${file}.ran`)).toBe(true);
+  });
+
+  it("warns if the new certificate is not valid by the host's clock", async () => {
+    const { succeeds, hosts } = await setUp(aged(7));
+    for (const host of hosts) host.clockAheadMs = -8 * 60_000;
+    expect((await succeeds('renew FILE')).stderr).toContain("not valid yet by the host's clock");
   });
 
   it('warns if a daily timer or the clock would miss the expiry', async () => {

@@ -28,6 +28,7 @@ import { checkProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { randomSerial } from './ca-key.ts';
+import { clockWarnings, signInTime } from './clocks.ts';
 import { findManagedCa, type ManagedCa } from './managed.ts';
 import { Reload } from './reload.ts';
 import { readBytes } from './x509-files.ts';
@@ -113,8 +114,10 @@ async function renewLocked(
   const request = renewalRequest(leaf, options.days);
   const draft = draftLeaf(x509KeyOf(ca), await storedPath(ca), request, randomSerial(), Date.now());
   const unrecorded = (await reload?.expect(serialText(leaf.serial))) ?? [];
-  await write(update(await ca.sign(draft.message), draft.intermediates));
-  return { ...draft, warnings: [...draft.warnings, ...unrecorded], renewed: true };
+  const clocks = clockWarnings(ca.client, draft.certificate);
+  const signed = await signInTime(context, draft.certificate, clocks, () => ca.sign(draft.message));
+  await write(update(signed, draft.intermediates));
+  return { ...draft, warnings: [...draft.warnings, ...clocks, ...unrecorded], renewed: true };
 }
 
 /** @returns the exit code. */
