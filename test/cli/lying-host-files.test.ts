@@ -93,10 +93,9 @@ it.each([
   const refusal = userLacks({ user: user('ada'), keys: [], paths: [] }, 'this', 'unseal:PATH');
   const { a, b, bzzz } = await setUp({ resolve: [HEAD], unseal: [refusal] });
   for (const host of [a, b]) host.members = [{ ...a.address, peerId: self }];
-  expect(await bzzz('get secrets/db')).toMatchObject({
-    code: 7,
-    stderr: expect.stringContaining(text),
-  });
+  const { code, stderr } = await bzzz('get secrets/db');
+  expect(stderr).toContain(text);
+  expect([code, stderr]).toEqual([7, expect.stringContaining('(UNAUTHORISED)')]);
 });
 
 it('edit refuses to merge versions without a common reader', async () => {

@@ -80,6 +80,7 @@ export async function* decryptStream(
 /**
  * A host checks the user's permission before the readers. If every reader has left the cluster, the
  * permission would not help. Otherwise this names the file in the permission that is suggested.
+ * Only the texts change, because scripts depend on the code.
  */
 async function explainRefusal(
   client: ControlClient,
@@ -91,9 +92,10 @@ async function explainRefusal(
   const { at, readers } = readPreamble(preamble);
   const { members } = await client.unchecked('GET /v1/whoami');
   if (!readers.some(({ peer }) => members.some(({ peerId }) => peerId === peer))) {
-    throw new BzzzError('NOT_A_READER', 'no host of the cluster can decrypt this content', {
+    throw new BzzzError(code, 'no host of the cluster can decrypt this content', {
       why: `it is encrypted only for former members: ${readers.map(({ peer }) => peer).join(', ')}`,
       hint: 'with a snapshot and the recovery key of one of those hosts, `bzzz offline unseal` decrypts it',
+      details,
     });
   }
   throw new BzzzError(code, message, {
