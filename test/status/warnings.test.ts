@@ -2,12 +2,14 @@
 
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { compareSettings } from '../../src/config/shared.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
   approvalWarnings,
   auditWarnings,
   contentWarnings,
+  leaderRefreshWarnings,
   localWarnings,
   recordStoreWarnings,
   removedHolderWarnings,
@@ -145,4 +147,18 @@ it('warns about removed holders only for the keys that no replacement will move'
   expect(removedHolderWarnings(facts, all)).toEqual([
     expect.stringContaining('key c has holders that were removed'),
   ]);
+});
+
+it('names a leader that refreshes keys on another schedule than this host', () => {
+  const [attic, cellar, shed] = ['attic', 'cellar', 'shed'] as [PeerId, PeerId, PeerId];
+  const settings = compareSettings([
+    { peerId: attic, settings: [] },
+    { peerId: cellar, settings: [['sessions.key_refresh', 'off']] },
+    { peerId: shed, settings: undefined },
+  ]);
+  const under = (leader: PeerId) => leaderRefreshWarnings(settings, attic, leader, String);
+  expect(under(cellar)).toEqual([
+    expect.stringMatching(/leader cellar .* off there but auto here/),
+  ]);
+  expect([under(attic), under(shed)]).toEqual([[], []]);
 });
