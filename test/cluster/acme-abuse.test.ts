@@ -6,6 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { Agent, request } from 'node:https';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { AcmeClient, csrPayload, digest, succeeded, type Transport } from '../ca/acme/client.ts';
 import { mutator } from '../ca/acme/mutator.ts';
@@ -40,7 +41,13 @@ async function validated(client: AcmeClient, name: string) {
   const order = await client.order(name);
   const { url, keyAuthorization } = await client.challenge(order.authorizations[0], 'dns-01');
   records.set(`_acme-challenge.${name}`, { TXT: [digest(keyAuthorization)] });
-  expect(succeeded(await client.post(url, {})).outcome).toBe('200 valid');
+  let reply = succeeded(await client.post(url, {}));
+  // During the flood, a validation can take longer than the host holds the response.
+  while (reply.json.status === 'processing') {
+    await sleep(1_000 * Number(reply.headers['retry-after']));
+    reply = succeeded(await client.post(url));
+  }
+  expect(reply.outcome).toBe('200 valid');
   records.delete(`_acme-challenge.${name}`);
   return order;
 }
