@@ -1,6 +1,6 @@
 /**
- * Warns about options that have no effect, or probably not the intended one. They are not errors, because scripts override
- * an option by repeating it, and pass empty variables to get the default.
+ * Warns about options that have no effect, or probably not the intended one. They are not errors,
+ * because scripts override an option by repeating it, and pass empty variables to get the default.
  * @module
  */
 import type { Command, Option } from 'commander';
