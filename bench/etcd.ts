@@ -16,6 +16,8 @@ export interface EtcdTiming {
   readonly electionMs: number;
 }
 
+export const ETCD_DEFAULTS: EtcdTiming = { heartbeatMs: 100, electionMs: 1_000 };
+
 /** @returns the etcd version, or undefined if etcd is not installed. */
 export function etcdVersion(): string | undefined {
   const { status, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8' });

@@ -21,7 +21,7 @@ import { Cluster, until } from '../test/support/cluster.ts';
 import { agreedLeader } from '../test/support/election.ts';
 import { holdKeys } from '../test/support/held-keys.ts';
 import { cpuMs, watchUsage } from './cpu.ts';
-import { EtcdCluster, etcdVersion } from './etcd.ts';
+import { ETCD_DEFAULTS, EtcdCluster, etcdVersion } from './etcd.ts';
 import { fillCluster, metricOf, REPUBLISHED } from './seed-results.ts';
 import { createKey } from './signing.ts';
 import { mean, report, round } from './stats.ts';
@@ -32,7 +32,6 @@ const SUITES = ['ed25519', 'secp256k1-tr', 'ecdsa-p256'];
 /** A daemon that uses less CPU time than this per second has finished its checks. */
 const QUIET_MS = 30;
 const CHECK_TIMEOUT_MS = 300_000;
-const ETCD_DEFAULTS = { heartbeatMs: 100, electionMs: 1_000 };
 
 const { values } = parseArgs({
   options: {

@@ -19,12 +19,12 @@ import { createPublicKey, randomBytes, verify } from 'node:crypto';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { bzzzPath, Cluster, type TestNode } from '../test/support/cluster.ts';
-import { freePort } from '../test/support/free-port.ts';
+import { bzzzPath } from '../test/support/cluster.ts';
 import { lacks } from '../test/support/programs.ts';
 import { cpuMs } from './cpu.ts';
-import { EtcdCluster } from './etcd.ts';
+import { ETCD_DEFAULTS, EtcdCluster } from './etcd.ts';
 import { bodyOf, type ServerAddress } from './http.ts';
+import { HttpCluster } from './http-cluster.ts';
 import { interleave } from './interleave.ts';
 import { medianOf, quantiles, report, round, timed } from './stats.ts';
 import { startVault } from './vault.ts';
@@ -117,77 +117,12 @@ async function compare<S extends Side>(
   report('peers', { measurement, ...Object.fromEntries(results) });
 }
 
-const addressOf = (name: string): string => `ucxl://shared:files@lab:bench/${name}`;
-
-/** Three daemons. The first serves writes and Transit requests, and the second serves reads. */
-class Bzzz implements TransitSide, FileSide {
-  readonly name: string;
-  readonly cluster: Cluster;
-  readonly #listeners: { host: string; port: number; token?: string }[] = [];
-
-  private constructor(name: string, cluster: Cluster) {
-    this.name = name;
-    this.cluster = cluster;
-  }
-
-  /** The HTTP listeners open at the next restart. */
-  static async start(name: string, program: string): Promise<Bzzz> {
-    const side = new Bzzz(name, await Cluster.start(3, {}, undefined, program));
-    clusters.push(side.cluster);
-    for (const { name, suite } of usesVault ? KEYS : []) {
-      const limits = { perMinute: 60_000 };
-      await side.cluster.founder.post('/v1/keys', {
-        name,
-        suite,
-        threshold: 2,
-        parties: 3,
-        limits,
-      });
-    }
-    for (const node of side.cluster.nodes) {
-      const port = await freePort();
-      node.setEnv({ BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
-      side.#listeners.push({ host: '127.0.0.1', port });
-    }
-    return side;
-  }
-
-  get api(): ServerAddress {
-    return this.#listeners[0]!;
-  }
-
-  processes(): readonly TestNode[] {
-    return this.cluster.nodes;
-  }
-
-  async restart(): Promise<void> {
-    const { nodes } = this.cluster;
-    const isProfiled = values.profile !== undefined && this.name === 'bzzz';
-    const options = `--cpu-prof --cpu-prof-dir=${resolve(values.profile ?? '')}`;
-    await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
-    await Promise.all(nodes.map((node) => node.start(isProfiled ? { NODE_OPTIONS: options } : {})));
-    await this.cluster.meshed();
-    const may = ['read', 'write', 'sign', ...(usesVault ? ['decrypt:box'] : [])];
-    for (const [i, listener] of this.#listeners.entries()) {
-      listener.token ??= (await nodes[i]!.post<{ token: string }>('/v1/tokens', { may })).token;
-    }
-  }
-
-  put(name: string, bytes: string): Promise<unknown> {
-    const json = { address: addressOf(name), bytes, encoding: 'base64', ack: 'quorum' };
-    return bodyOf(this.api, '/v1/records/put', json);
-  }
-
-  async get(name: string): Promise<string> {
-    const path = `/v1/records/get?address=${encodeURIComponent(addressOf(name))}`;
-    const body = await bodyOf<{ response: { data: { bytes: string } } }>(this.#listeners[1]!, path);
-    return Buffer.from(body.response.data.bytes, 'hex').toString('base64');
-  }
-}
-
 /** The daemons check their records and prepare ECDSA in their first ten seconds. */
-async function restartAll(ours: readonly Bzzz[]): Promise<void> {
-  for (const side of ours) await side.restart();
+async function restartAll(ours: readonly HttpCluster[]): Promise<void> {
+  const profiled = { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${resolve(values.profile ?? '')}` };
+  for (const side of ours) {
+    await side.restart(values.profile !== undefined && side.name === 'bzzz' ? profiled : {});
+  }
   await sleep(settleMs);
 }
 
@@ -224,7 +159,7 @@ async function compareSigning(sides: readonly TransitSide[], key: string): Promi
   }
 }
 
-async function compareWithVault(ours: readonly Bzzz[]): Promise<void> {
+async function compareWithVault(ours: readonly HttpCluster[]): Promise<void> {
   const vault = await startVault(ours[0]!.cluster.home);
   try {
     for (const { name, type } of KEYS)
@@ -253,8 +188,8 @@ async function compareWithVault(ours: readonly Bzzz[]): Promise<void> {
   }
 }
 
-async function compareWithEtcd(ours: readonly Bzzz[]): Promise<void> {
-  const etcd = new EtcdCluster({ heartbeatMs: 100, electionMs: 1_000 });
+async function compareWithEtcd(ours: readonly HttpCluster[]): Promise<void> {
+  const etcd = new EtcdCluster(ETCD_DEFAULTS);
   try {
     await etcd.start();
     await restartAll(ours);
@@ -290,17 +225,13 @@ async function compareWithEtcd(ours: readonly Bzzz[]): Promise<void> {
 
 const usesVault = values.only !== 'etcd' && !lacks('vault');
 const usesEtcd = values.only !== 'vault' && !lacks('etcd');
-const clusters: Cluster[] = [];
-try {
-  const ours = [await Bzzz.start('bzzz', bzzzPath)];
-  if (values.old !== undefined) ours.push(await Bzzz.start('old', resolve(values.old, 'bin/bzzz')));
+{
+  await using cleanup = new AsyncDisposableStack();
+  const start = async (name: string, program: string): Promise<HttpCluster> =>
+    cleanup.use(await HttpCluster.start(name, program, usesVault ? KEYS : []));
+  const ours = [await start('bzzz', bzzzPath)];
+  if (values.old !== undefined) ours.push(await start('old', resolve(values.old, 'bin/bzzz')));
   if (usesVault) await compareWithVault(ours);
   if (usesEtcd) await compareWithEtcd(ours);
-} finally {
-  for (const cluster of clusters) {
-    // A daemon writes its profile only on a clean exit.
-    await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
-    await cluster.stop();
-  }
 }
 process.exit();

@@ -52,3 +52,18 @@ export function medianOf(samples: readonly number[]) {
     interval: [at(low), at(-1 - low)],
   };
 }
+
+/**
+ * Returns the ratio of the means of paired samples, and its approximate 95 % confidence interval
+ * (delta method). Unlike a median, it counts rare costs such as a full garbage collection.
+ */
+export function ratioOfMeans(ours: readonly number[], theirs: readonly number[]) {
+  const ratio = mean(ours) / mean(theirs);
+  const freedom = ours.length - 1;
+  const squares = ours.map((value, i) => (value - ratio * (theirs[i] ?? Number.NaN)) ** 2);
+  // An approximation of the quantile of Student's t-distribution.
+  const t = 1.96 + 2.4 / freedom + 3 / freedom ** 2 + 5.3 / freedom ** 5;
+  const margin = (t * Math.sqrt(mean(squares) / freedom)) / mean(theirs);
+  const interval = [Math.max(0, ratio - margin), ratio + margin].map((end) => round(end, 3));
+  return { ratio: round(ratio, 3), interval };
+}
