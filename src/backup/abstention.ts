@@ -90,7 +90,7 @@ export class Abstention {
   get #remedy(): string {
     if (this.#stage === 'demoted') return 'restart the daemon to re-enable voting';
     const demote = `\`bzzz roster demote ${this.#self}\``;
-    return `run ${demote} on another voter, then restart this daemon (if all voters were restored, see docs/how-to/back-up-and-recover.md)`;
+    return `run ${demote} on another voter, then restart this daemon (if all voters were restored, see docs/how-to/recover.md)`;
   }
 }
 

@@ -1,4 +1,4 @@
-/** Follows "Recover a key" in docs/how-to/back-up-and-recover.md with real daemons. */
+/** Follows "Recover a key" in docs/how-to/recover.md with real daemons. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';

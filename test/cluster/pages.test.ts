@@ -1,6 +1,6 @@
 /**
  * Runs the commands in the docs verbatim, on hosts with the names that the docs use. The last tests
- * lose hosts and recover them as described in docs/how-to/back-up-and-recover.md.
+ * lose hosts and recover them as described in docs/how-to/restore.md.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

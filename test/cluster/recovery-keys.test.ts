@@ -1,4 +1,4 @@
-/** The `recovery` commands on real daemons, following docs/how-to/back-up-and-recover.md. */
+/** The `recovery` commands on real daemons, following docs/how-to/back-up.md. */
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

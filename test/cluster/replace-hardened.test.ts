@@ -1,4 +1,4 @@
-/** Replaces a host of a hardened cluster with recovery keys, following docs/how-to/manage-hosts.md. */
+/** Replaces a host of a hardened cluster with recovery keys, following docs/how-to/replace-a-host.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

@@ -1,5 +1,5 @@
 /**
- * Replaces a lost host on real daemons, following docs/how-to/manage-hosts.md. `TEST_REPLACE_KEYS`
+ * Replaces a lost host on real daemons, following docs/how-to/replace-a-host.md. `TEST_REPLACE_KEYS`
  * sets the number of keys.
  */
 import { writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Approvals with named tokens on real daemons, following docs/reference/host-approvals.md. */
+/** Approvals with named tokens on real daemons, following docs/compatibility.md. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
