@@ -10,9 +10,10 @@ import { COMMAND_MODULES, moduleFor } from './commands/index.ts';
 import type { Act } from './terminal/command.ts';
 import { createAct } from './terminal/command.ts';
 import type { Context, Io } from './terminal/context.ts';
-import { addExamples, Command, namesOf, pathOf } from './terminal/examples.ts';
+import { addExamples, Command, pathOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
-import { groupCommands, HELP_COMMAND, type HelpGroups } from './terminal/help-groups.ts';
+import { GROUPS, HELP_CONFIGURATION, helpFooter, isOverview, topicHelp } from './terminal/help.ts';
+import { groupCommands, HELP_COMMAND } from './terminal/help-groups.ts';
 import { watchIgnoredOptions } from './terminal/ignored-options.ts';
 import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
@@ -21,76 +22,6 @@ const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves, as `agent --transit` does too. */
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
-
-const GROUPS: HelpGroups = {
-  'Get started': [
-    'dev',
-    'demo',
-    'init',
-    'invite',
-    'join',
-    'daemon',
-    'status',
-    'login',
-    'logout',
-    'whoami',
-  ],
-  'Keys, signing and encryption': [
-    'key',
-    'sign',
-    'verify',
-    'encrypt',
-    'decrypt',
-    'cert',
-    'approve',
-    'deny',
-    'session',
-    'agent',
-    'recovery',
-    'offline',
-  ],
-  'Manage the cluster': [
-    'user',
-    'access',
-    'roster',
-    'harden',
-    'peers',
-    'leader',
-    'leave',
-    'config',
-    'snapshot',
-    'backup',
-    'restore',
-    'resume',
-  ],
-  'Monitor and troubleshoot': [
-    'top',
-    'ui',
-    'doctor',
-    'health',
-    'events',
-    'audit',
-    'metrics',
-    'dht',
-    'notify',
-    'bundle',
-  ],
-  'Store files': [
-    'put',
-    'get',
-    'ls',
-    'edit',
-    'rm',
-    'history',
-    'diff',
-    'resolve',
-    'discover',
-    'watch',
-    'links',
-  ],
-  'API clients': ['token', 'channel', 'mcp', 'queue'],
-  'Other commands': ['job', 'backend', 'isolate', 'completion', 'version'],
-};
 
 /**
  * Defines the global options and the commands.
@@ -102,22 +33,21 @@ export async function buildProgram(
   argv: readonly string[] = [],
 ): Promise<Command> {
   const program = new Command('bzzz')
-    .description('Threshold signing for small clusters, without a central server')
+    .description('Peer-to-peer storage, messaging and threshold signing, without a central server')
     .examples(
-      'bzzz init --cluster lab',
-      'bzzz key create release --threshold 2 --parties 3',
+      'bzzz dev -- bash',
+      'bzzz key create release',
       'bzzz sign release --file app.tar.gz --out app.sig',
-      'bzzz help key create',
     )
     .option('--json', 'Print JSON (one document per line for streams)')
     .option('--socket <path>', "Path of the daemon's control socket")
     .option(
       '--endpoint <url>',
-      'URL of a remote daemon, such as http://attic:8750, or with a login its name',
+      'Host to use: its name with a login, or a URL such as https://attic:4750',
     )
     .option(
       '--token-file <file>',
-      'Login file, or file with API tokens (default: BZZZ_TOKEN or BZZZ_TOKEN_FILE)',
+      'Login file or host tokens (default: BZZZ_TOKEN or BZZZ_TOKEN_FILE)',
     )
     .option('--login', 'Use the saved login instead of your local daemon')
     .option('--data-dir <dir>', 'Data directory')
@@ -138,16 +68,15 @@ export async function buildProgram(
       writeErr: (text) => void io.err.write(text),
       outputError: () => undefined,
     })
-    .configureHelp({
-      showGlobalOptions: true,
-      helpWidth: 100,
-      subcommandTerm: (command) => namesOf(command).join(', '),
-    });
+    .configureHelp(HELP_CONFIGURATION)
+    .addHelpText('afterAll', helpFooter);
+  addExamples(program);
+  if (isOverview(argv)) return program;
   const named = moduleFor(program, argv);
   const modules = named === undefined ? COMMAND_MODULES : [named];
   for (const add of await Promise.all(modules.map(([, load]) => load()))) add(program, act);
   if (named === undefined) groupCommands(program, GROUPS);
-  addExamples(program);
+  for (const command of program.commands) addExamples(command);
   return program;
 }
 
@@ -216,6 +145,11 @@ export async function run(
     io,
     withVersionCommand(words),
   );
+  const topic = topicHelp(program, words);
+  if (topic !== undefined) {
+    io.out.write(topic);
+    return { code, exitNow };
+  }
   // There is no field for these warnings, so they are printed with --json too.
   watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
   const argv = normalizeArgs(words, program);

@@ -448,8 +448,8 @@ describe('usage', () => {
     expect((await run(['config', 'check', '--connector-timeout', '5s'])).code).toBe(0);
   });
 
-  it('help lists the commands', async () => {
-    const help = await run(['--help']);
+  it('`help all` lists the commands', async () => {
+    const help = await run(['help', 'all']);
     expect(help.code).toBe(0);
     for (const word of ['init', 'daemon', 'leader', 'job', 'sign', 'resolve', 'watch', 'demo']) {
       expect(help.stdout).toMatch(new RegExp(`^  ${word} `, 'm'));

@@ -43,20 +43,61 @@ function groupsIn(help: string): Record<string, string[]> {
   return Object.fromEntries(sections);
 }
 
+const sorted = (names: readonly string[]): readonly string[] =>
+  names.filter((name) => name !== 'help').toSorted();
+
 describe('--help', () => {
   it.each([
-    ['', 'Get started', 'init'],
+    ['all', 'Get started', 'init'],
     ['key', 'Common commands', 'create'],
-  ])('of `bzzz %s` lists every command once, in a group', async (path, heading, common) => {
+  ])('`bzzz help %s` lists every command once, in a group', async (path, heading, common) => {
     const command = program.commands.find((one) => one.name() === path) ?? program;
-    const groups = groupsIn((await run(...(path === '' ? [] : [path]), '--help')).stdout);
+    const groups = groupsIn((await run('help', path)).stdout);
     expect(Object.keys(groups)[0]).toBe(heading);
     expect(groups[heading]).toContain(common);
     // Commander uses this heading for commands that were not added to a group.
     expect(groups).not.toHaveProperty('Commands');
     const names = visibleCommands(command).map((one) => one.name());
-    expect(Object.values(groups).flat().toSorted()).toEqual(names.toSorted());
+    expect(sorted(Object.values(groups).flat())).toEqual(sorted(names));
   });
+
+  it('fits on one screen, and names only commands and topics that have help', async () => {
+    const { stdout } = await run('--help');
+    const lines = stdout.trimEnd().split('\n');
+    expect(lines.length).toBeLessThanOrEqual(50);
+    expect(lines.filter((line) => line.length > 100)).toEqual([]);
+    const [, rows = ''] = /^Common commands:\n(.*?)\n\n/ms.exec(stdout) ?? [];
+    const common = rows.split('\n').flatMap((row) => row.split(/ {2,}/).at(-1)?.split(', ') ?? []);
+    expect(common).toEqual(expect.arrayContaining(['peers', 'dht', 'put', 'key', 'user']));
+    expect(program.commands.map((one) => one.name())).toEqual(expect.arrayContaining(common));
+    const topics = [...stdout.matchAll(/bzzz help ([a-z]+)/g)].map(([, name = '']) => name);
+    expect(topics).toEqual(['all', 'network', 'files', 'recovery', 'compatibility']);
+    for (const topic of topics) {
+      expect(await run('help', topic)).toMatchObject({ code: 0, stderr: '' });
+    }
+  });
+
+  it('`bzzz help recovery` has both the command and the topic', async () => {
+    const { stdout } = await run('help', 'recovery');
+    expect(stdout).toMatch(/^Usage: bzzz recovery .*^ {2}keygen .*^ {2}roster replace /ms);
+    expect((await run('help', 'recovery', 'set')).stdout).toMatch(/^Usage: bzzz recovery set /);
+  });
+
+  it("lists the global options only at the top, but a parent's options under its commands", async () => {
+    expect((await run('--help')).stdout).toContain('--data-dir');
+    const { stdout } = await run('audit', 'verify', '--help');
+    expect(stdout).not.toContain('--data-dir');
+    expect(stdout).toMatch(/^ {2}--since .*`bzzz --help` for the global options/ms);
+  });
+
+  it.each(['key create', 'key import', 'key rules', 'cert init'])(
+    'of `%s` has approvals by users before those by hosts',
+    async (path) => {
+      const { stdout } = await run('help', ...path.split(' '));
+      const options = stdout.match(/(?<=^ {2})--(?:guard|approvals|policy)/gm);
+      expect(options).toEqual(['--guard', '--approvals', '--policy']);
+    },
+  );
 
   it('of a command without groups has one list', async () => {
     expect(groupsIn((await run('job', '--help')).stdout)).toEqual({
@@ -65,7 +106,7 @@ describe('--help', () => {
   });
 
   it('shows aliases', async () => {
-    expect((await run('--help')).stdout).toMatch(/^ {2}roster, members +List/m);
+    expect((await run('help', 'all')).stdout).toMatch(/^ {2}roster, members +List/m);
     const { stdout } = await run('key', '--help');
     expect(stdout).toMatch(/^ {2}ls, list +List keys/m);
     expect(stdout).toMatch(/^ {2}refresh, rotate +Rotate/m);

@@ -34,6 +34,10 @@ describe('the index of commands', () => {
     async (line) => expect(await defined(line)).toHaveLength(all.commands.length),
   );
 
+  it.each(['--help', '-h', 'help'])('defines no command for `%s`', async (line) => {
+    expect(await defined(line)).toEqual([]);
+  });
+
   it('gives a command the same help whether or not the others are defined', async () => {
     for (const command of all.commands) {
       const alone = await buildProgram(act, io, [command.name()]);

@@ -212,7 +212,7 @@ async function restore(context: Context, file: string, options: Options): Promis
 export function addBackup(program: Command, act: Act): void {
   const creating = program
     .command('backup')
-    .description("Write this host's identity, key shares and API tokens to an encrypted file")
+    .description("Back up this host's identity and key shares, if you cannot use `snapshot`")
     .examples('bzzz backup cellar.backup --passphrase-file pass')
     .argument('<file>', 'Backup file to create (mode 0600)')
     .requiredOption('--passphrase-file <file>', 'File containing the backup passphrase')
@@ -225,7 +225,7 @@ export function addBackup(program: Command, act: Act): void {
   addBackupVerify(creating, act, backup);
   const restoring = program
     .command('restore')
-    .description('Restore the data directory from a backup (the daemon must be stopped)')
+    .description('Restore a stopped host from a backup; for a snapshot, use `snapshot restore`')
     .examples('bzzz restore cellar.backup --passphrase-file pass')
     .argument('<file>', 'Backup file created by `bzzz backup`')
     .requiredOption('--passphrase-file <file>', 'File containing the backup passphrase')

@@ -66,7 +66,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
 
 /**
  * Returns the module of the command that `argv` names. Returns undefined if all commands are
- * needed: for the main help, for the suggestions after a typing mistake, and for shell completion.
+ * needed: for the help topics, for the suggestions after a typing mistake, and for shell completion.
  * @param program the root command, which has the global options.
  */
 export function moduleFor(program: Command, argv: readonly string[]): CommandModule | undefined {

@@ -20,6 +20,7 @@ import {
   type GuardOptions,
   guardOf,
   NAMED_TOKENS,
+  POLICY,
   type RuleOptions,
   ruleList,
   warningsFor,
@@ -158,25 +159,25 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .command('rules')
     .description('Change the requesters, signing rules, approval policy or limits of a key')
     .examples(
-      'bzzz key rules release --policy approve',
-      'bzzz key rules release --guard --approvals 2',
+      'bzzz key rules release --guard',
+      'bzzz key rules release --approvals 2',
       'bzzz key rules release --requester attic,cellar --max-rate 10',
     )
     .argument('<name>', 'Key name or ID')
+    .option(...GUARD)
+    .option('--no-guard', 'Remove the guard and its approvals')
+    .option(...APPROVALS)
+    .option('--allow <rule>', `${ALLOW}; \`anything\` removes all rules`, ruleList)
     .option(
       '--requester <hosts>',
       'Hosts that may use the key (comma-separated), or `holders`',
       commaList,
     )
-    .option('--policy <policy>', 'Approval policy: auto or approve')
     .option('--max-message <bytes>', 'Maximum message size, or `none`')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
+    .option('--policy <policy>', POLICY)
     .option('--named-tokens', NAMED_TOKENS)
     .option('--no-named-tokens', 'Accept requests from all clients again')
-    .option(...GUARD)
-    .option('--no-guard', 'Remove the guard and its approvals')
-    .option(...APPROVALS)
-    .option('--allow <rule>', `${ALLOW}; \`anything\` removes all rules`, ruleList)
     .option(...ACCEPT_RULES)
     .addHelpText(
       'after',

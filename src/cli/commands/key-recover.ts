@@ -284,9 +284,10 @@ function throwFailures(failures: readonly Failure[], results: readonly object[])
 export function addKeyRecover(key: Command, act: Act): void {
   key
     .command('recover')
-    .description('Make a key usable again from older shares or backups')
+    .description('Make a key usable again from older shares, a snapshot or backups')
     .examples(
       'bzzz key recover release --participants attic,cellar',
+      'bzzz key recover --all --participants attic,cellar --from lab.snap -i - --dry-run < attic.key',
       'bzzz key recover --all --participants attic,cellar --from attic.backup',
     )
     .argument('[name]', 'Key name or ID')

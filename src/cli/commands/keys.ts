@@ -177,7 +177,7 @@ export function addKeys(program: Command, act: Act): void {
       'bzzz key create release',
       'bzzz key create release --threshold 2 --parties 3 --guard',
       'bzzz key create coins --suite secp256k1-tr --threshold 2 --participants attic,cellar,shed',
-      'bzzz key create release --threshold 3 --parties 5 --policy approve --purpose releases',
+      'bzzz key create release --threshold 3 --parties 5 --approvals 2 --purpose releases',
       'bzzz key create ca --threshold 2 --parties 3 --allow ssh-cert:principal=deploy,max=8h',
       'bzzz key create treasury --suite ecdsa-secp256k1 --threshold 2 --parties 3',
       'bzzz key create backups --suite x25519 --threshold 2 --parties 3',
@@ -191,7 +191,7 @@ export function addKeys(program: Command, act: Act): void {
       '\nBy default, up to five persistent hosts hold the key, and a majority of them must sign.\n' +
         'One compromised requester can use an unguarded key with policy auto. In a cluster with\n' +
         'users, prevent that with --guard, which is the default in a hardened cluster.\n' +
-        'With policy approve, an operator must run `bzzz approve` on each holder that signs.\n' +
+        'With --approvals, other users must also run `bzzz approve` for each request.\n' +
         'The suites secp256k1, p256 and ristretto255 create RFC 9591 Schnorr signatures, which\n' +
         'only `bzzz verify` and other implementations of that RFC can verify.\n' +
         'Keys of the suites tdh2 (Vault transit API) and x25519 (age) decrypt and never sign.\n' +

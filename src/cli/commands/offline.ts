@@ -51,8 +51,8 @@ export function addOffline(program: Command, act: Act): void {
     .command('sign')
     .description("Sign with the shares in a snapshot or backups, ignoring the key's rules")
     .examples(
-      'bzzz offline sign release --from a.backup --from b.backup --file app.tar.gz --out app.sig',
       'bzzz offline sign release --from lab.snap -i a.key -i b.key --file app.tar.gz',
+      'bzzz offline sign release --from a.backup --from b.backup --file app.tar.gz --out app.sig',
     );
   addFormats(addMessage(addSources(signing))).action(
     act<OfflineSignOptions>(async (context, options, [key = '', dash]) => {
@@ -62,7 +62,10 @@ export function addOffline(program: Command, act: Act): void {
   );
   addSources(offline.command('decrypt'))
     .description("Decrypt with the shares in a snapshot or backups, ignoring the key's rules")
-    .examples('bzzz offline decrypt box --from a.backup --from b.backup --file db.age --out db.tar')
+    .examples(
+      'bzzz offline decrypt box --from lab.snap -i a.key -i b.key --file db.age --out db.tar',
+      'bzzz offline decrypt box --from a.backup --from b.backup --file db.age --out db.tar',
+    )
     .argument('[-]', 'Read the input from stdin')
     .option('--file <file>', 'An age file, or a file with a ciphertext such as vault:v1:...')
     .option('--out <file>', 'Write the plaintext to a file with mode 0600 (default: stdout)')

@@ -282,7 +282,7 @@ async function certificate(context: Context, out: string | undefined): Promise<v
 export function addTokens(program: Command, act: Act): void {
   const tokens = program
     .command('token')
-    .description('Manage API tokens for remote clients (see BZZZ_HTTP_LISTEN)');
+    .description("Manage this host's API tokens, for clients that cannot log in as a user");
   tokens
     .command('create')
     .description('Create an API token for this host')

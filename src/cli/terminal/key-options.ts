@@ -63,6 +63,8 @@ export async function confirmRules(
   });
 }
 
+export const POLICY = "Approval by the hosts' operators instead of users: auto or approve";
+
 export const NAMED_TOKENS =
   'Accept requests only from users, and from API tokens created with --name';
 
@@ -104,22 +106,6 @@ interface KeyConfigOptions extends GuardOptions {
   readonly maxRate?: string;
   readonly namedTokens?: boolean;
 }
-
-const addKeyConfigOptions = (command: Command): Command =>
-  command
-    .option('--purpose <text>', 'Purpose of the key')
-    .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
-    .option(
-      '--policy <policy>',
-      'Approval policy: auto or approve (default: BZZZ_SIGN_POLICY)',
-      oneOf('--policy', POLICIES),
-    )
-    .option('--max-message <bytes>', 'Maximum message size')
-    .option('--max-rate <n>', 'Maximum requests per minute for each requester')
-    .option('--named-tokens', NAMED_TOKENS)
-    .option(...GUARD)
-    .option('--no-guard', 'Leave the key unguarded, even in a hardened cluster')
-    .option(...APPROVALS);
 
 /**
  * Converts the options to request fields.
@@ -168,16 +154,28 @@ export const THRESHOLD = [
 
 /** Adds all of {@link NewKeyOptions} except {@link THRESHOLD}, which commands list earlier. */
 export function addNewKeyOptions(command: Command): Command {
-  command
+  return command
     .option('--parties <n>', 'Number of holders')
     .option(
       '--role <role=count>',
       'Number of holders with a given role (can be repeated)',
       composition,
     )
-    .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList);
-  return addKeyConfigOptions(command)
+    .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList)
+    .option(...GUARD)
+    .option('--no-guard', 'Leave the key unguarded, even in a hardened cluster')
+    .option(...APPROVALS)
     .option('--allow <rule>', ALLOW, ruleList)
+    .option('--purpose <text>', 'Purpose of the key')
+    .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
+    .option('--max-message <bytes>', 'Maximum message size')
+    .option('--max-rate <n>', 'Maximum requests per minute for each requester')
+    .option(
+      '--policy <policy>',
+      `${POLICY} (default: BZZZ_SIGN_POLICY)`,
+      oneOf('--policy', POLICIES),
+    )
+    .option('--named-tokens', NAMED_TOKENS)
     .option(...ACCEPT_RULES)
     .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
     .option('--meta <text>', 'Note to attach to the session, shown by `session show`');

@@ -43,7 +43,7 @@ export function addCertificates(program: Command, act: Act): void {
   cert
     .command('ca')
     .description('Create or renew a self-signed root certificate for a key')
-    .examples('bzzz cert ca tls --subject "O=Lab,CN=Lab CA"')
+    .examples('bzzz cert ca tls', 'bzzz cert ca tls --subject "O=Lab,CN=Lab CA"')
     .argument('<key>', 'Key name or ID')
     .option('--subject <name>', SUBJECT)
     .option('--days <n>', 'Validity in days', parseDays, 3_650)

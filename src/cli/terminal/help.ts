@@ -1,0 +1,216 @@
+/**
+ * The top-level help. `bzzz --help` shows the common commands and the global options on one screen.
+ * `bzzz help all` and the help topics describe the other commands.
+ * @module
+ */
+import { type Command, Help, type HelpConfiguration } from 'commander';
+import { namesOf } from './examples.ts';
+import type { HelpGroups } from './help-groups.ts';
+
+const WIDTH = 100;
+
+/** The rows of `bzzz --help`. */
+const COMMON: HelpGroups = {
+  'Try it': ['dev', 'demo'],
+  'Set up hosts': ['init', 'invite', 'join', 'daemon'],
+  'Use the network': ['peers', 'leader', 'channel', 'dht', 'discover', 'resolve'],
+  'Store files': ['put', 'get', 'ls', 'watch'],
+  'Manage people': ['login', 'whoami', 'user', 'access'],
+  'Use keys': ['key', 'sign', 'verify', 'encrypt', 'decrypt', 'cert', 'agent', 'approve'],
+  'Back up': ['recovery', 'snapshot'],
+  Operate: ['status', 'doctor', 'top', 'ui', 'roster', 'audit', 'config'],
+};
+
+/** The sections of `bzzz help all`, which have every command once. */
+export const GROUPS = {
+  'Get started': ['dev', 'demo', 'init', 'invite', 'join', 'daemon'],
+  'Peer-to-peer network': ['peers', 'leader', 'channel', 'dht', 'job', 'backend', 'isolate'],
+  'Files and UCXL records': [
+    'put',
+    'get',
+    'ls',
+    'edit',
+    'rm',
+    'history',
+    'diff',
+    'watch',
+    'resolve',
+    'discover',
+    'links',
+  ],
+  People: ['login', 'logout', 'whoami', 'user', 'access'],
+  'Keys, signing and encryption': [
+    'key',
+    'sign',
+    'verify',
+    'encrypt',
+    'decrypt',
+    'cert',
+    'agent',
+    'approve',
+    'deny',
+    'session',
+  ],
+  'Manage the cluster': ['roster', 'harden', 'leave', 'config'],
+  'Monitor and troubleshoot': [
+    'status',
+    'doctor',
+    'top',
+    'ui',
+    'audit',
+    'events',
+    'health',
+    'metrics',
+    'notify',
+    'bundle',
+  ],
+  'Back up and recover': ['recovery', 'snapshot', 'resume', 'offline'],
+  Compatibility: ['token', 'backup', 'restore'],
+  'Other commands': ['mcp', 'queue', 'completion', 'version'],
+} as const satisfies HelpGroups;
+
+interface Topic {
+  readonly summary: string;
+  readonly groups: HelpGroups;
+  readonly notes: readonly string[];
+}
+
+const only = (heading: keyof typeof GROUPS): HelpGroups => ({ [heading]: GROUPS[heading] });
+
+const TOPICS: Readonly<Record<string, Topic>> = {
+  all: {
+    summary: 'Every command, with a description',
+    groups: GROUPS,
+    notes: ['Run `bzzz help COMMAND` for the options and examples of a command.'],
+  },
+  network: {
+    summary: 'Peers, the leader, channels and the DHT',
+    groups: only('Peer-to-peer network'),
+    notes: [
+      'Hosts find each other through mDNS, the DHT and the bootstrap hosts in dht.bootstrap_nodes.',
+      'See docs/how-to/configure-network.md.',
+    ],
+  },
+  files: {
+    summary: 'Versioned files and UCXL addresses',
+    groups: only('Files and UCXL records'),
+    notes: [
+      'A path such as handbook/page.md names the same file on every host. Every host can read it,',
+      'unless you encrypt it with `bzzz put --for`. See docs/how-to/store-files.md.',
+    ],
+  },
+  recovery: {
+    summary: 'Recovery keys, snapshots and lost hosts',
+    groups: {
+      ...only('Back up and recover'),
+      'After a failure': ['roster replace', 'key repair', 'key recover', 'roster recover'],
+    },
+    notes: [
+      '`bzzz status` lists the remaining steps of a restore or replacement.',
+      'See docs/how-to/back-up.md and docs/how-to/restore.md.',
+    ],
+  },
+  compatibility: {
+    summary: 'Host tokens, host backups and other older ways',
+    groups: only('Compatibility'),
+    notes: [
+      'These older ways remain supported, but a new cluster does not need them:',
+      '  Host tokens         Prefer `bzzz user add` and `bzzz login`',
+      '  --policy approve    Prefer --approvals, which counts users instead of hosts',
+      '  Unmanaged CAs       Prefer `bzzz cert init`, or convert one with `bzzz cert adopt`',
+      '  Host backups        Prefer `bzzz snapshot save`',
+      'See docs/compatibility.md.',
+    ],
+  },
+};
+
+function section(heading: string, rows: readonly (readonly [string, string])[], width = 0): string {
+  const help = Object.assign(new Help(), { helpWidth: WIDTH });
+  const column = Math.max(width, ...rows.map(([term]) => term.length));
+  const items = rows.map(([term, text]) => help.formatItem(term, column, text, help));
+  return [`${heading}:`, ...items].join('\n');
+}
+
+/** Needs no command to be defined, so `bzzz --help` loads none. */
+function overview(program: Command, help: Help): string {
+  const sections = [
+    'Usage: bzzz [options] <command>',
+    program.description(),
+    section(
+      'Common commands',
+      Object.entries(COMMON).map(([task, names]) => [task, names.join(', ')]),
+    ),
+    section('More help', [
+      ['bzzz help COMMAND', 'The options and examples of a command'],
+      ...Object.entries(TOPICS).map(
+        ([name, { summary }]) => [`bzzz help ${name}`, summary] as const,
+      ),
+    ]),
+    section(
+      'Global options',
+      help.visibleOptions(program).map(({ flags, description }) => [flags, description]),
+    ),
+  ];
+  return `${sections.join('\n\n')}\n`;
+}
+
+/** Whether the command line asks only for the top-level help. */
+export const isOverview = (argv: readonly string[]): boolean =>
+  argv.length === 1 && ['help', '--help', '-h'].includes(argv[0] ?? '');
+
+/** Subcommands inherit this configuration from the root command. */
+export const HELP_CONFIGURATION: HelpConfiguration = {
+  helpWidth: WIDTH,
+  subcommandTerm: (command) => namesOf(command).join(', '),
+  // A subcommand also takes its parent's options, as in `audit verify --since`. Commander calls
+  // those global too. The root's own options are listed only in the overview.
+  showGlobalOptions: true,
+  visibleGlobalOptions: ({ parent }) =>
+    parent?.parent ? parent.options.filter(({ hidden }) => !hidden) : [],
+  formatItemList: (heading, items, help) => {
+    const title = heading === 'Global Options:' ? 'Options of the parent command:' : heading;
+    return Help.prototype.formatItemList.call(help, title, items, help);
+  },
+  formatHelp: (command, help) =>
+    command.parent === null
+      ? overview(command, help)
+      : Help.prototype.formatHelp.call(help, command, help),
+};
+
+/** The last line of the help of every command except the root. */
+export const helpFooter = ({ command }: { readonly command: Command }): string =>
+  command.parent === null ? '' : '\nRun `bzzz --help` for the global options, such as --json.';
+
+function describeCommand(program: Command, path: string): readonly [string, string] {
+  const command = path
+    .split(' ')
+    .reduce<Command | undefined>(
+      (parent, name) => parent?.commands.find((one) => one.name() === name),
+      program,
+    );
+  if (command === undefined) throw new Error(`unknown command ${path} in a help topic`);
+  return [[path, ...command.aliases()].join(', '), command.description()];
+}
+
+/**
+ * Returns the text for `bzzz help TOPIC`, or undefined for any other command line. If a command has
+ * the topic's name, its own help comes first.
+ */
+export function topicHelp(program: Command, argv: readonly string[]): string | undefined {
+  const [first, name = '', ...rest] = argv.filter((word) => !word.startsWith('-'));
+  const topic = Object.hasOwn(TOPICS, name) ? TOPICS[name] : undefined;
+  if (first !== 'help' || argv[0] !== first || topic === undefined || rest.length > 0) {
+    return undefined;
+  }
+  const groups = Object.entries(topic.groups).map(
+    ([heading, paths]) => [heading, paths.map((path) => describeCommand(program, path))] as const,
+  );
+  const width = Math.max(...groups.flatMap(([, rows]) => rows.map(([term]) => term.length)));
+  const namesake = program.commands.find((command) => command.name() === name);
+  const sections = [
+    ...(namesake === undefined ? [] : [namesake.helpInformation().trimEnd()]),
+    ...groups.map(([heading, rows]) => section(heading, rows, width)),
+    topic.notes.join('\n'),
+  ];
+  return `${sections.join('\n\n')}\n`;
+}
