@@ -24,17 +24,24 @@ interface OpenApi {
 /** Uses the OpenAPI document, which adds the streams, downloads and probes to `ROUTES`. */
 function table(): string {
   const { paths } = openApiDocument(ROUTES, '') as OpenApi;
-  const rows = Object.entries(paths)
+  const routes = Object.entries(paths)
     .sort(([a], [b]) => compareText(a, b))
     .flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, one]) => [
-        `\`${method.toUpperCase()} ${path}\``,
-        ...[one['x-scope'], one['x-retry'], one['x-trust']].map((value) => `\`${value}\``),
-      ]),
+      Object.entries(methods).map(([method, one]) => ({
+        name: `\`${method.toUpperCase()} ${path}\``,
+        group: `\`${one['x-scope']}\` | \`${one['x-retry']}\``,
+        trust: one['x-trust'],
+      })),
     );
-  return [['Route', 'Scope', 'Retry', 'Trust'], ['---', '---', '---', '---'], ...rows]
-    .map((cells) => `| ${cells.join(' | ')} |`)
-    .join('\n');
+  const namesOf = (list: typeof routes): string => list.map(({ name }) => name).join(', ');
+  const rows = [...Map.groupBy(routes, ({ group }) => group)]
+    .sort(([a], [b]) => compareText(a, b))
+    .map(([group, list]) => `| ${group} | ${namesOf(list)} |`);
+  const checked = namesOf(routes.filter(({ trust }) => trust !== 'one-host'));
+  const head = ['| Scope | Retry | Routes |', '| --- | --- | --- |'];
+  return [...head, ...rows, '', `A login verifies or confirms the responses of ${checked}.`].join(
+    '\n',
+  );
 }
 
 function oneHostTable(): string {

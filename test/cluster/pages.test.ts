@@ -189,7 +189,7 @@ describe('a healthy cluster', () => {
 
 describe('a key that requires approval', () => {
   it('signs when one operator approves, although another denies', async () => {
-    await type('attic', steps('policy:create', { release: 'paid' }));
+    await type('attic', steps('policy:create', { release: 'paid', 30: '30 --policy approve' }));
     writeFileSync(join(host('attic').home, 'SHA256SUMS'), 'sums');
     const lines = steps('policy:approve', { release: 'paid' }).split('\n');
     const [sign = '', look = '', deny = ''] = lines;

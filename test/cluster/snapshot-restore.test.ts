@@ -153,7 +153,7 @@ beforeAll(async () => {
     await sh(
       attic,
       steps('sops:configure'),
-      'rm recovery.key',
+      'rm sops-offline.key',
       steps('transit:environment', listener),
       encrypt,
     );

@@ -14,10 +14,13 @@ it('the table of routes is current; `npm run generate routes` updates it', () =>
 });
 
 it('the table lists every route with its scope, except the static files', () => {
-  const page = generatedPage();
+  const rows = generatedPage().split('\n');
   const missing = ALL_ROUTES.filter(({ name, operation }) => {
     const [method, path] = name.replaceAll(/:(\w+)/g, '{$1}').split(' ');
-    return !page.includes(`| \`${method} ${path}\` | \`${operation.scope}\` |`);
+    return !rows.some(
+      (row) =>
+        row.startsWith(`| \`${operation.scope}\` |`) && row.includes(`\`${method} ${path}\``),
+    );
   });
   expect(missing.map(({ path }) => path).sort()).toEqual([...PAGE_PATHS, '/openapi.json'].sort());
 });
