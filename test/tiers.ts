@@ -203,7 +203,7 @@ export function budgetProblems(names: readonly string[], times: Times): readonly
     if (minutes <= budget) continue;
     problems.push(
       `the ${tier} tier costs ${minutes.toFixed(1)} minutes, but its budget is ${budget}; ` +
-        'see "Time budgets" in CONTRIBUTING.md',
+        'see "Time budgets" in test/README.md',
     );
   }
   return problems;

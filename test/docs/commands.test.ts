@@ -96,7 +96,7 @@ const found: readonly Found[] = [
   ...typedBlocks.flatMap(({ page, text }) =>
     commandsIn(typedOf(text)).map((command) => ({ page, command, inline: false })),
   ),
-  ...[...pages(), 'SECURITY.md', 'CONTRIBUTING.md'].flatMap((page) =>
+  ...[...pages(), 'SECURITY.md', 'CONTRIBUTING.md', 'test/README.md'].flatMap((page) =>
     inlineCode(page)
       .filter((code) => /\s/.test(code) && isCommand(code))
       .flatMap((code) => variantsOf(code).flatMap(commandsIn))

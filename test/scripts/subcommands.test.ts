@@ -23,7 +23,7 @@ async function namesOf(name: string): Promise<readonly string[]> {
 describe.each(['generate', 'sim', 'bench'])('npm run %s', { timeout: 60_000 }, (name) => {
   it('lists every name that the docs use', async () => {
     const mention = new RegExp(`(?<=npm run ${name} (?:-- )?)[a-z][a-z-]+`, 'g');
-    const used = textOf('CONTRIBUTING.md', '{docs,src}/**/*.md').match(mention) ?? [];
+    const used = textOf('CONTRIBUTING.md', '{docs,src,test}/**/*.md').match(mention) ?? [];
     expect(used.length).toBeGreaterThan(0);
     expect(await namesOf(name)).toEqual(expect.arrayContaining(used));
   });

@@ -167,10 +167,10 @@ describe('the source tree', () => {
     expect(direct.filter((name) => !used.has(name))).toEqual([]);
   });
 
-  it('gives a reason for every runtime dependency in CONTRIBUTING.md, and lists no others', () => {
-    const section = read('CONTRIBUTING.md')
+  it('gives a reason for every runtime dependency, and lists no others', () => {
+    const section = read('docs/internals/dependencies.md')
       .split('\n## ')
-      .find((text) => text.startsWith('Dependencies\n'));
+      .find((text) => text.startsWith('Runtime dependencies\n'));
     const rows = [...(section ?? '').matchAll(/^\| `([^`]+)` \| \S.* \|$/gm)];
     const direct = Object.keys(JSON.parse(read('package.json')).dependencies);
     expect(rows.map(([, name]) => name).sort()).toEqual(direct.sort());

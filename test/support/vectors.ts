@@ -1,4 +1,4 @@
-/** Locates the public test vectors, which are not part of the repository (CONTRIBUTING.md). */
+/** Locates the public test vectors, which are not part of the repository (test/README.md). */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 

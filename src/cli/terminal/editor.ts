@@ -2,6 +2,9 @@
  * Runs the user's editor on a text, and merges concurrent changes with the system's `diff3`. The
  * text is kept in a private temporary directory. If the command fails or is killed, the file stays
  * there, so that the user's work is never lost.
+ *
+ * `node-diff3` 4.0.0 is not used: its time is quadratic when many lines repeat, and it blocks the
+ * event loop, so Ctrl-C would not work.
  * @module
  */
 import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';

@@ -1,5 +1,8 @@
 /**
  * Parses OpenPGP packets (RFC 9580 §4.2) and version 4 signatures (§5.2.3).
+ *
+ * OpenPGP.js 6.3 is not used: its LGPL would add obligations to the bundled program, and it has
+ * 1.2 MB of code. test/formats/files/differential.test.ts compares our verdicts with sqv and gpgv.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';

@@ -1,5 +1,5 @@
 /**
- * The list of threshold protocols. To add one, see "Adding a protocol" in CONTRIBUTING.md.
+ * The list of threshold protocols. To add one, see "Adding a protocol" in src/mpc/README.md.
  * @module
  */
 
