@@ -51,7 +51,7 @@ function startDev(...args: string[]) {
   return dev;
 }
 
-it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples", async () => {
+it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples, ssh and sops", async () => {
   const key = join(home, '.ssh/id_ed25519');
   mkdirSync(join(home, '.ssh'));
   await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
@@ -60,10 +60,15 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples", async () =>
   const login = ['ssh', ...sshd.options('SSH_AUTH_SOCK'), '127.0.0.1', 'echo logged in'];
   const script = [
     steps('readme:encrypt'),
-    steps('readme:import'),
+    'bzzz key import ~/.ssh/id_ed25519 --name desk --threshold 2 --parties 3 --allow ssh',
+    'eval "$(bzzz agent)"',
+    'ssh-add -l',
     `rm ${key}`,
     login.map(shellQuote).join(' '),
-    steps('readme:sops'),
+    'bzzz key create secrets --suite tdh2 --threshold 2 --parties 3',
+    'echo "password: hunter2" > db.yaml',
+    'sops encrypt --hc-vault-transit "$VAULT_ADDR/v1/transit/keys/secrets" --in-place db.yaml',
+    'sops decrypt db.yaml',
     'grep -q hunter2 db.yaml && exit 1',
     steps('readme:network'),
     'exit 42',
