@@ -1,4 +1,4 @@
-/** Restricts which source files can read a `Secret`, and checks the audit scope in SECURITY.md. */
+/** Restricts which source files can read a `Secret`, and checks the documented audit scope. */
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
@@ -133,9 +133,10 @@ describe('docs/audit-scope.txt', () => {
     expect(['src/mpc/secret.ts', ...users].filter((file) => !scope.includes(file))).toEqual([]);
   });
 
-  it('has the size that SECURITY.md states, within 5%', () => {
+  it('has the size that the page for auditors states, within 5%', () => {
     const lines = scope.reduce((sum, file) => sum + read(file).split('\n').length - 1, 0);
-    const stated = /about\s([\d,]+)\slines/.exec(read('SECURITY.md'))?.[1]?.replace(',', '');
+    const page = read('docs/security/auditors.md');
+    const stated = /about\s([\d,]+)\slines/.exec(page)?.[1]?.replace(',', '');
     expect(Math.abs(Number(stated) / lines - 1), `it has ${lines} lines`).toBeLessThan(0.05);
   });
 });

@@ -2,7 +2,7 @@
  * The key history rule, which decides what a host believes about a key. Each host keeps its own
  * state of the key. It treats a received certificate (the key's signed public record) only as
  * evidence. Every certificate, agreed change and session result goes through {@link advance}.
- * docs/concepts/key-history.md describes the guarantees.
+ * docs/concepts/key-history.md describes the guarantees, and docs/security/keys.md their limits.
  *
  * The state has two parts:
  *

@@ -68,8 +68,8 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   },
   adjustOutcome: (commitments) => commitments,
   encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
-  // libsodium would be faster, but the signers use it, and SECURITY.md promises a second
-  // implementation.
+  // libsodium would be faster, but the signers use it, and docs/security/auditors.md promises a
+  // second implementation.
   verify: verifyWithOpenssl,
   publicKeyBytes: (groupKey) => new Uint8Array(groupKey),
 });

@@ -62,7 +62,7 @@ export async function faultyMember(options: TrialOptions): Promise<Trial> {
 
 async function runTrial(cluster: Cluster, options: TrialOptions): Promise<Trial> {
   const five = [...cluster.nodes];
-  // The member is not a voter. SECURITY.md describes the further damage that a faulty voter can do.
+  // The member is not a voter. docs/security/membership.md lists what a faulty voter can do.
   const member = await addPatchedDaemon(cluster, 'faulty/liar.ts', ['--no-voter']);
   await prepareKeys(cluster, member);
   const flag = join(member.home, 'lie');
