@@ -129,16 +129,18 @@ describe('issue', () => {
   });
 
   it('warns about the key of a revoked certificate', async () => {
-    const { succeeds, hosts } = await setUp();
+    const { succeeds, hosts, file } = await setUp();
     const first = await succeeds(ISSUE);
+    writeFileSync(file, first.stdout);
     expect(first.stderr).not.toContain('revoked');
     const revokedKeys = [keyHashOf(format.x509.subjectKey(printed(first).encoded)!)];
     for (const host of hosts) {
       const honest = host.serve!;
       host.serve = (request, response) =>
-        request.path.endsWith('/lists') ? { revokedKeys } : honest(request, response);
+        request.path.endsWith('/lists') ? { newest: null, unmerged: [], revokedKeys } : honest(request, response);
     }
-    expect((await succeeds(ISSUE)).stderr).toContain('belongs to a revoked certificate');
+    for (const command of [ISSUE, 'renew FILE --force'])
+      expect((await succeeds(command)).stderr).toContain('belongs to a revoked certificate');
   });
 
   it('accepts the options of an unmanaged key', async () => {

@@ -17,6 +17,7 @@ import {
 } from '../../../ca/x509/renewal.ts';
 import { storedPath, withoutFakes, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { checkLists } from '../../../client/certificates/renewal.ts';
+import { revokedKeyWarnings } from '../../../client/certificates/revoked-key.ts';
 import { quorumRead } from '../../../client/quorum-read.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../formats/x509-key.ts';
@@ -114,10 +115,12 @@ async function renewLocked(
   const request = renewalRequest(leaf, options.days);
   const draft = draftLeaf(x509KeyOf(ca), await storedPath(ca), request, randomSerial(), Date.now());
   const unrecorded = (await reload?.expect(serialText(leaf.serial))) ?? [];
+  const revoked = await revokedKeyWarnings(ca, draft.message);
   const clocks = clockWarnings(ca.client, draft.certificate);
   const signed = await signInTime(context, draft.certificate, clocks, () => ca.sign(draft.message));
   await write(update(signed, draft.intermediates));
-  return { ...draft, warnings: [...draft.warnings, ...clocks, ...unrecorded], renewed: true };
+  const warnings = [...draft.warnings, ...revoked, ...clocks, ...unrecorded];
+  return { ...draft, warnings, renewed: true };
 }
 
 /** @returns the exit code. */

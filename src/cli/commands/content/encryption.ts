@@ -90,7 +90,8 @@ async function explainRefusal(
   const { code, message, reason, hint, details } = toBzzzError(thrown);
   if (code !== 'UNAUTHORISED' || details.scope !== 'unseal') throw thrown;
   const { at, readers } = readPreamble(preamble);
-  const { members } = await client.unchecked('GET /v1/whoami');
+  // The refusal matters more than a failure to explain it.
+  const { members } = await client.unchecked('GET /v1/whoami').catch(() => Promise.reject(thrown));
   if (!readers.some(({ peer }) => members.some(({ peerId }) => peerId === peer))) {
     throw new BzzzError(code, 'no host of the cluster can decrypt this content', {
       why: `it is encrypted only for former members: ${readers.map(({ peer }) => peer).join(', ')}`,
