@@ -79,3 +79,17 @@ it('warns about a pattern that would exclude a file in tar or a shell', () => {
     "--exclude '*.{key,pem}' does not exclude tls/site.pem; write --exclude '*.key' --exclude '*.pem'",
   ]);
 });
+
+it.each([
+  ['.env,*.pem', ".env; write --exclude .env --exclude '*.pem'"],
+  ['*.key *.pem', "tls/site.pem; write --exclude '*.key' --exclude '*.pem'"],
+  ['tls\\site.pem', 'tls/site.pem; write --exclude tls/site.pem'],
+  ['.\\app\\.env', '.env; write --exclude /.env'],
+  [join(process.cwd(), 'app/.env'), '.env; write --exclude /.env'],
+  ['my tls', undefined],
+  ['[a,b]tls', undefined],
+  ['# keys, tls\n*.key', undefined],
+])('checks what %j was meant to exclude', (pattern, advice) => {
+  const warnings = excludeMistakes('app', [pattern], ['.env', 'tls/site.pem']);
+  expect(warnings.map((one) => one.split(' does not exclude ')[1])).toEqual(advice ? [advice] : []);
+});

@@ -2,6 +2,7 @@
  * The patterns of `put --exclude`, which follow gitignore(5).
  * @module
  */
+import { resolve } from 'node:path';
 import ignore from 'ignore';
 import { shellQuote } from '../../../base/shell-quote.ts';
 
@@ -29,7 +30,8 @@ const literalReading = (pattern: string): string =>
     .replaceAll(/[?[\]\\ ]|^[!#]/g, String.raw`\$&`);
 
 /**
- * Finds patterns in the syntax of tar or a shell, which let through the files that they name.
+ * Finds patterns in the syntax of tar, a shell or Windows, and lists in one option, which let
+ * through the files that they name.
  * @param included the paths below `root` that no pattern excludes.
  */
 export function excludeMistakes(
@@ -38,15 +40,27 @@ export function excludeMistakes(
   included: readonly string[],
 ): readonly string[] {
   const plain = (path: string): string => path.replace(/^\.\//, '');
-  const prefix = `${plain(root).replace(/\/+$/, '')}/`;
+  const prefixes = [plain(root), resolve(root)].map((path) => `${path.replace(/\/+$/, '')}/`);
+  const fromRoot = (pattern: string): string => {
+    const prefix = prefixes.find((one) => plain(pattern).startsWith(one));
+    return prefix === undefined ? pattern : plain(pattern).slice(prefix.length - 1);
+  };
   return patterns.flatMap((pattern) => {
-    const isFromRoot = plain(pattern).startsWith(prefix);
-    const relative = isFromRoot ? plain(pattern).slice(prefix.length - 1) : pattern;
-    const [, before, list, after] = /^(.*)\{([^{}]*,[^{}]*)\}(.*)$/.exec(relative) ?? [];
-    const meant = list?.split(',').map((one) => `${before}${one}${after}`) ?? [relative];
+    // Several lines come from a real .gitignore file.
+    if (pattern.includes('\n')) return [];
+    const whole = expandBraces(pattern.replaceAll(/\\(?=[\w.])/g, '/')).map(fromRoot);
+    const items = whole.flatMap((one) => one.split(/(?<!\\)[,; ]+(?![^[]*\])/)).filter(Boolean);
+    // A name such as `My Documents` is not a list of patterns.
+    const isList = /[,;]| [.*]/.test(pattern);
+    const meant = isList ? items.map(fromRoot) : whole;
     const missed = meant[0] === pattern ? undefined : included.find(excludeFilter(meant));
     if (missed === undefined) return [];
     const options = meant.map((one) => `--exclude ${shellQuote(one)}`).join(' ');
     return [`--exclude ${shellQuote(pattern)} does not exclude ${missed}; write ${options}`];
   });
+}
+
+function expandBraces(pattern: string): readonly string[] {
+  const [, before, list, after] = /^(.*)\{([^{}]*,[^{}]*)\}(.*)$/.exec(pattern) ?? [];
+  return list?.split(',').flatMap((one) => expandBraces(`${before}${one}${after}`)) ?? [pattern];
 }
