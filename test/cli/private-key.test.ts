@@ -262,6 +262,8 @@ describe('an intact file in another format is not called damaged', () => {
     ['is a TPM key file', pem('TSS2 PRIVATE KEY', zeros)],
     ['of the type NEBULA X25519 PRIVATE KEY', pem('NEBULA X25519 PRIVATE KEY', zeros)],
     ['of the type DH PARAMETERS', pem('DH PARAMETERS', zeros)],
+    ['in place of its line breaks', pem('PRIVATE KEY', zeros).replaceAll('\n', '\\n')],
+    ['is a base64-encoded PEM file', btoa(pem('PRIVATE KEY', zeros))],
     ['is a JSON Web Key', '{"kty":"OKP","d":"AA"}'],
     ['is a minisign or signify key', 'untrusted comment: minisign encrypted secret key\nAAAA\n'],
     ['is a gzip file', gzipSync('key')],

@@ -65,6 +65,10 @@ export async function readPrivateKey(bytes: Uint8Array, source: Source): Promise
     if (identity !== undefined) return readAgeIdentity(identity, source);
     if (block === undefined) throw whyNoKey(bytes, contents, source);
     if (!READABLE_LABEL.test(block.label)) throw unknownLabel(block.label, source);
+    if (block.bytes === undefined && /-----(?:\\r)?\\n/.test(text)) {
+      const hint = 'pipe the output of `printf %b "$(cat FILE)"` into `bzzz key import -`';
+      throw otherFormat(source, String.raw`a PEM file with \n in place of its line breaks`, hint);
+    }
     if (block.bytes === undefined)
       throw damaged(source, 'the key lacks its BEGIN or END line, or is not valid base64');
     if (block.label === 'OPENSSH PRIVATE KEY') return await readOpenSshKey(block.bytes, source);
@@ -111,6 +115,11 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string, hint?: string])[] = [
     'convert it with `ssh-keygen -i -f FILE`',
   ],
   [/^untrusted comment: .*secret key/m, 'a minisign or signify key'],
+  [
+    /^\s*LS0tLS1CRUdJTi/,
+    'a base64-encoded PEM file',
+    'pipe the output of `base64 -d <FILE` into `bzzz key import -`',
+  ],
   [/"kty"\s*:/, 'a JSON Web Key', 'convert the private key to PKCS#8'],
   [/"kdfparams"\s*:/, 'an Ethereum keystore', 'convert the private key to PKCS#8 or SEC 1'],
   [/^\s*(?:0x)?[\da-f]{64}\s*$/i, 'a bare hexadecimal value', FORMATS_HINT],
