@@ -131,15 +131,17 @@ describe('issue', () => {
   it('warns about the key of a revoked certificate', async () => {
     const { succeeds, hosts, file } = await setUp();
     const first = await succeeds(ISSUE);
-    writeFileSync(file, first.stdout);
+    writeFileSync(`${file}.crt`, first.stdout);
     expect(first.stderr).not.toContain('revoked');
     const revokedKeys = [keyHashOf(format.x509.subjectKey(printed(first).encoded)!)];
     for (const host of hosts) {
       const honest = host.serve!;
       host.serve = (request, response) =>
-        request.path.endsWith('/lists') ? { newest: null, unmerged: [], revokedKeys } : honest(request, response);
+        request.path.endsWith('/lists')
+          ? { newest: listOf([]), unmerged: [], revokedKeys }
+          : honest(request, response);
     }
-    for (const command of [ISSUE, 'renew FILE --force'])
+    for (const command of [ISSUE, 'renew FILE.crt --force'])
       expect((await succeeds(command)).stderr).toContain('belongs to a revoked certificate');
   });
 

@@ -33,6 +33,8 @@ user delete ada
 key get release
 reshare release
 status --wtach
+dev ls -l
+cert renew wiki.crt --exec nginx -s reload
 key
 key create
 key create release --threshold two

@@ -140,8 +140,11 @@ function unknown(
   const synonym = what === 'command' ? synonymOf(typed, typed.args) : undefined;
   const meant = synonym === undefined ? nearest(word, known) : `\`bzzz ${synonym}\``;
   const scope = typed.parent === null ? 'bzzz' : `\`bzzz ${pathOf(typed)}\``;
-  const hint =
-    meant === undefined ? helpOf(typed) : `did you mean ${meant}? If not, ${helpOf(typed)}`;
+  const runsProgram = typed.registeredArguments.some((one) => one.name() === 'program');
+  const help = runsProgram
+    ? `if the option is for the program, put \`--\` before it, or ${helpOf(typed)}`
+    : helpOf(typed);
+  const hint = meant === undefined ? help : `did you mean ${meant}? If not, ${help}`;
   return new BzzzError('BAD_USAGE', `unknown ${what} '${word}'`, {
     why: `${scope} has no such ${what}`,
     hint: KEY_DELETION.has(`${pathOf(typed)} ${word}`) ? KEY_DELETION_HINT : hint,
