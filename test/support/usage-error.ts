@@ -1,5 +1,7 @@
 /** Validates `bzzz` command lines against the real CLI parser. */
 import { buildProgram } from '../../src/cli/run.ts';
+import { topicHelp } from '../../src/cli/terminal/help.ts';
+import { normalizeArgs } from '../../src/cli/terminal/usage.ts';
 
 /** Whether a command has no arguments, which means that the text only mentions it. */
 export const isBare = (command: string): boolean => /^bzzz(?: [a-z-]+)+$/.test(command);
@@ -19,8 +21,12 @@ export async function usageError(args: readonly string[]): Promise<string | unde
     env: {},
     stdin: (async function* () {})(),
   });
+  // The callers replace a placeholder such as COMMAND with `X` or `2`, or leave it.
+  const isHelp = args[0] === 'help';
+  if (isHelp && /^[A-Z2]+$/.test(args[1] ?? '')) return undefined;
+  if (topicHelp(program, args) !== undefined) return undefined;
   try {
-    await program.parseAsync([...args], { from: 'user' });
+    await program.parseAsync([...(isHelp ? normalizeArgs(args, program) : args)], { from: 'user' });
     return undefined;
   } catch (thrown) {
     const { exitCode, message } = thrown as { exitCode?: number; message: string };

@@ -96,7 +96,7 @@ const TOPICS: Readonly<Record<string, Topic>> = {
     groups: only('Files and UCXL records'),
     notes: [
       'A path such as handbook/page.md names the same file on every host. Every host can read it,',
-      'unless you encrypt it with `bzzz put --for`. See docs/how-to/store-files.md.',
+      'unless you encrypt it with the option --for. See docs/how-to/store-files.md.',
     ],
   },
   recovery: {
