@@ -6,7 +6,6 @@
  * @module
  */
 
-import { setImmediate } from 'node:timers/promises';
 import { type AuditEvent, REQUESTED } from '../audit/row.ts';
 import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
 import { checkOwner, checkTarget, type Grant } from '../auth/scope.ts';
@@ -14,6 +13,7 @@ import { NO_QUERY, validate } from '../base/api-input.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { runAs } from '../system/limits/sender.ts';
+import { nextTurn } from '../system/system.ts';
 import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
 import { admitCaller } from './core/admission.ts';
 import { type DaemonContext, requireNode } from './core/context.ts';
@@ -82,7 +82,7 @@ export class Api {
   constructor(deps: ApiDeps) {
     this.#deps = deps;
     this.#limiter = new ApiRateLimiter(deps.clock);
-    this.#shedder = new LoadShedder({ clock: deps.clock, nextTurn: () => setImmediate() });
+    this.#shedder = new LoadShedder({ clock: deps.clock, nextTurn });
   }
 
   /**

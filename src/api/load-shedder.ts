@@ -36,11 +36,16 @@ const MAX_COUNTED_MS = 5_000;
 export const QUEUE_TIMEOUT_MS = 20_000;
 const POLL_MS = 20;
 
+interface RunningRequest {
+  readonly startedAt: number;
+}
+
 export class LoadShedder {
   readonly #deps: LoadShedderDeps;
   /** The functions that start the queued requests, oldest first. */
   readonly #queue = new Set<() => void>();
-  #running = 0;
+  /** The running requests. Their ages are checked only while the event loop lags. */
+  readonly #running = new Set<RunningRequest>();
   #isDraining = false;
 
   constructor(deps: LoadShedderDeps) {
@@ -54,20 +59,26 @@ export class LoadShedder {
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const isLagging = await this.#isLagging();
     signal.throwIfAborted();
-    if (isLagging && this.#running >= LAG_CONCURRENCY) await this.#wait(signal);
-    else this.#running++;
-    let hasEnded = false;
-    const end = (): void => {
-      if (!hasEnded) this.#running--;
-      hasEnded = true;
-    };
-    const cancelTimer = this.#deps.clock.after(MAX_COUNTED_MS, end);
+    const request = isLagging && this.#isFull() ? await this.#wait(signal) : this.#start();
     try {
       return await work();
     } finally {
-      cancelTimer();
-      end();
+      this.#running.delete(request);
     }
+  }
+
+  #start(): RunningRequest {
+    const request = { startedAt: this.#deps.clock.now() };
+    this.#running.add(request);
+    return request;
+  }
+
+  #isFull(): boolean {
+    const oldest = this.#deps.clock.now() - MAX_COUNTED_MS;
+    for (const request of this.#running) {
+      if (request.startedAt <= oldest) this.#running.delete(request);
+    }
+    return this.#running.size >= LAG_CONCURRENCY;
   }
 
   async #isLagging(): Promise<boolean> {
@@ -78,12 +89,9 @@ export class LoadShedder {
   }
 
   /** Resolves when the request has been admitted and counted as running. */
-  async #wait(signal: AbortSignal): Promise<void> {
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const start = (): void => {
-      this.#running++;
-      resolve();
-    };
+  async #wait(signal: AbortSignal): Promise<RunningRequest> {
+    const { promise, resolve, reject } = Promise.withResolvers<RunningRequest>();
+    const start = (): void => resolve(this.#start());
     const onAbort = (): void => reject(signal.reason);
     const cancelTimeout = this.#deps.clock.after(QUEUE_TIMEOUT_MS, () =>
       reject(busy(this.#queue.size)),
@@ -92,7 +100,7 @@ export class LoadShedder {
     this.#queue.add(start);
     if (!this.#isDraining) void this.#drain();
     try {
-      await promise;
+      return await promise;
     } finally {
       this.#queue.delete(start);
       cancelTimeout();
@@ -104,7 +112,7 @@ export class LoadShedder {
   async #drain(): Promise<void> {
     this.#isDraining = true;
     while (this.#queue.size > 0) {
-      const isFull = (await this.#isLagging()) && this.#running >= LAG_CONCURRENCY;
+      const isFull = (await this.#isLagging()) && this.#isFull();
       const newest = [...this.#queue].at(-1);
       if (isFull) await pause(this.#deps.clock, POLL_MS);
       else if (newest !== undefined) {

@@ -14,8 +14,8 @@ export class WriteBatch {
     this.#kv = kv;
   }
 
-  async get(key: string): Promise<Uint8Array | undefined> {
-    return this.#changed.has(key) ? this.#changed.get(key) : this.#kv.get(key);
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#changed.has(key) ? Promise.resolve(this.#changed.get(key)) : this.#kv.get(key);
   }
 
   put(key: string, value: Uint8Array): void {

@@ -74,13 +74,14 @@ export class KeyFilter {
     this.#db = db;
     const get = db.get.bind(db) as (key: string, options?: object) => Promise<unknown>;
     const batch = db.batch.bind(db) as (ops: KeyValueOp[], options: object) => Promise<void>;
-    db.get = (async (key: string, options?: object) => {
-      if (!this.#covers(key)) return get(key, options);
+    const filteredGet = async (key: string, options?: object): Promise<unknown> => {
       if (this.#isComplete && this.#filter?.mayHave(key) === false) return undefined;
       const value = await get(key, options);
       if (value === undefined) this.#onMiss();
       return value;
-    }) as Database['get'];
+    };
+    db.get = ((key: string, options?: object) =>
+      this.#covers(key) ? filteredGet(key, options) : get(key, options)) as Database['get'];
     db.batch = (async (ops: KeyValueOp[], options: object) => {
       const filter = this.#filter;
       this.#add(ops);

@@ -172,17 +172,15 @@ function openingError(thrown: unknown, path: string): BzzzError {
   return toBzzzError(cause, 'DISK_FAILED');
 }
 
+const guard = <T>(work: Promise<T>): Promise<T> =>
+  work.catch((thrown: unknown) => {
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  });
+
 /**
  * Keys are `namespace!namespace!key`. `!` (0x21) sorts before every character in names and keys.
  */
 function keyValueOf(db: Database, prefix: string): KeyValue {
-  const guard = async <T>(work: Promise<T>): Promise<T> => {
-    try {
-      return await work;
-    } catch (thrown) {
-      throw toBzzzError(thrown, 'DISK_FAILED');
-    }
-  };
   return {
     get: (key) => guard(db.get(prefix + key)),
     put: (key, value, options: WriteOptions = {}) => guard(db.put(prefix + key, value, options)),

@@ -44,12 +44,17 @@ export type SizedContent =
  * source propagate.
  */
 export async function splitBySize(source: Source): Promise<SizedContent> {
-  const parts = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
+  // Copy the bytes, because the caller could modify its buffer after they have been hashed.
+  if (source instanceof Uint8Array) return sized(new Uint8Array(source));
+  const parts = new ChunkReader(source);
   const bytes = await parts.peek(LIMITS.contentBytes + 1);
-  if (bytes.length > LIMITS.contentBytes) return { form: 'large', parts: parts.rest() };
-  const isList = asBlockList(bytes) !== undefined;
-  return isList ? { form: 'large', parts: streamOf(bytes) } : { form: 'small', bytes };
+  return bytes.length > LIMITS.contentBytes ? { form: 'large', parts: parts.rest() } : sized(bytes);
 }
+
+const sized = (bytes: Uint8Array): SizedContent =>
+  bytes.length > LIMITS.contentBytes || asBlockList(bytes) !== undefined
+    ? { form: 'large', parts: streamOf(bytes) }
+    : { form: 'small', bytes };
 
 /** Combines the replication outcomes of a block list and its blocks into the weaker of the two. */
 export function weakerOutcome(list: WriteOutcome, blocks: WriteOutcome): WriteOutcome {

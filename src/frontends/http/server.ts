@@ -127,7 +127,13 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
         outgoing.writeContinue();
         watch();
       });
-    } else if (!incoming.complete) watch();
+    } else {
+      // Most bodies arrive with their headers, and are parsed right after this call. Their timers
+      // would only keep finished requests in memory.
+      setImmediate(() => {
+        if (!incoming.complete) watch();
+      });
+    }
     void listener(incoming, outgoing);
   };
   const server = createServer(

@@ -22,7 +22,7 @@ import type { WriteBatch } from '../../base/write-batch.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import type { VersionMetadata } from '../version-reader.ts';
-import { encodeFeedRow, rowKeys, TOTALS_KEY } from './rows.ts';
+import { encodeFeedRow, rowKeys } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
 /** The result of trying to add a version. `known` means that it was already stored. */
@@ -59,6 +59,8 @@ export interface AdmissionContext {
    * Whether `author` may write at `address`. Undefined if this host does not know the author yet.
    */
   mayWrite(author: PeerId, address: Address): boolean | undefined;
+  /** The caller stores the totals with the batch. */
+  addToTotals(change: Totals): void;
 }
 
 const ROW_BYTES = 8_192;
@@ -280,9 +282,6 @@ class Insertion {
     const open = marked + (isMarked ? 0 : 1);
     this.#batch.put(key, encode({ ...latest, marked, open }));
     const conflicts = Number(open > 1) - Number((before?.open ?? 1) > 1);
-    if (before !== undefined && conflicts === 0) return;
-    const total = readTotals(await this.#batch.get(TOTALS_KEY));
-    const addresses = total.addresses + Number(before === undefined);
-    this.#batch.put(TOTALS_KEY, encode({ addresses, conflicts: total.conflicts + conflicts }));
+    this.#context.addToTotals({ addresses: Number(before === undefined), conflicts });
   }
 }

@@ -66,15 +66,32 @@ const keys = {
   large: (pin: string) => `l/${pin}`,
 } as const;
 
+/** The facts about the stored rows that are kept in memory. */
+interface ContentState {
+  /** Bytes used per author. */
+  readonly used: ReadonlyMap<PeerId, number>;
+  /** Most hosts never prune, and need not delete a tombstone for each new content. */
+  readonly mayHaveTombstones: boolean;
+}
+
+async function loadState(kv: KeyValue): Promise<ContentState> {
+  const used = await readUsage(kv, 'b/');
+  for await (const _ of kv.entries(keys.tombstone(''))) return { used, mayHaveTombstones: true };
+  return { used, mayHaveTombstones: false };
+}
+
 /** A write batch that can also add and delete contents, and charges them to their authors. */
 export class ContentBatch extends WriteBatch {
   /** Bytes used per author, including this batch. */
   readonly used: Map<PeerId, number>;
+  /** False if neither the store nor this batch has a tombstone. */
+  mayHaveTombstones: boolean;
   readonly #maxBytes: number;
 
-  constructor(kv: KeyValue, used: ReadonlyMap<PeerId, number>, maxBytes: number) {
+  constructor(kv: KeyValue, { used, mayHaveTombstones }: ContentState, maxBytes: number) {
     super(kv);
     this.used = new Map(used);
+    this.mayHaveTombstones = mayHaveTombstones;
     this.#maxBytes = maxBytes;
   }
 
@@ -93,14 +110,17 @@ export class ContentBatch extends WriteBatch {
     if (!this.#fits(bytes, by)) return 'over quota';
     this.put(keys.content(pin), bytes);
     this.put(keys.metadata(pin), encode({ size: bytes.length, by }));
-    this.del(keys.tombstone(pin));
+    if (this.mayHaveTombstones) this.del(keys.tombstone(pin));
     this.#charge(by, bytes.length + OVERHEAD);
     return 'added';
   }
 
   /** @param offset the feed offset for its tombstone, if it gets one. */
   async dropContent(pin: string, offset: number | undefined): Promise<void> {
-    if (offset !== undefined) this.put(keys.tombstone(pin), encode(offset));
+    if (offset !== undefined) {
+      this.put(keys.tombstone(pin), encode(offset));
+      this.mayHaveTombstones = true;
+    }
     const row = await this.get(keys.metadata(pin));
     if (row === undefined) return;
     const { size, by } = decode('content metadata row', metadataRow, row, ROW_BYTES);
@@ -132,18 +152,17 @@ export class ContentStore {
   readonly #kv: KeyValue;
   readonly #options: ContentStoreOptions;
   readonly #queue = new SerialQueue();
-  /** Bytes used per author. */
-  #used: Map<PeerId, number>;
+  #state: ContentState;
   /**
-   * Set after a failed write, which may still have reached the disk. Usage must then be reloaded.
+   * Set after a failed write, which may still have reached the disk. The state must then be reloaded.
    */
   #needsReload = false;
   #isRefused: (pin: string) => boolean = () => false;
 
-  private constructor(kv: KeyValue, options: ContentStoreOptions, used: Map<PeerId, number>) {
+  private constructor(kv: KeyValue, options: ContentStoreOptions, state: ContentState) {
     this.#kv = kv;
     this.#options = options;
-    this.#used = used;
+    this.#state = state;
   }
 
   /**
@@ -151,7 +170,7 @@ export class ContentStore {
    * @throws DISK_FAILED.
    */
   static async open(kv: KeyValue, options: ContentStoreOptions = {}): Promise<ContentStore> {
-    return new ContentStore(kv, options, await readUsage(kv, 'b/'));
+    return new ContentStore(kv, options, await loadState(kv));
   }
 
   /** @throws DISK_FAILED. */
@@ -203,7 +222,7 @@ export class ContentStore {
   }
 
   get usage(): QuotaUsage {
-    return quotaUsage(this.#used, this.#maxBytes);
+    return quotaUsage(this.#state.used, this.#maxBytes);
   }
 
   /**
@@ -211,7 +230,7 @@ export class ContentStore {
    * regardless of age.
    */
   get authorsToEvict(): ReadonlySet<PeerId> {
-    return authorsToEvict(this.#used, this.#maxBytes);
+    return authorsToEvict(this.#state.used, this.#maxBytes);
   }
 
   /**
@@ -221,23 +240,23 @@ export class ContentStore {
    */
   transaction<T>(work: (batch: ContentBatch, commit: Commit) => Promise<T>): Promise<T> {
     return this.#queue.run(async () => {
-      if (this.#needsReload) await this.#reloadUsage();
-      const batch = new ContentBatch(this.#kv, this.#used, this.#maxBytes);
+      if (this.#needsReload) await this.#reload();
+      const batch = new ContentBatch(this.#kv, this.#state, this.#maxBytes);
       return work(batch, async (options) => {
         if (batch.isEmpty) return;
         this.#needsReload = true;
         await this.#kv.batch(batch.ops, options);
-        this.#used = batch.used;
+        this.#state = { used: batch.used, mayHaveTombstones: batch.mayHaveTombstones };
         this.#needsReload = false;
       });
     });
   }
 
-  async #reloadUsage(): Promise<void> {
+  async #reload(): Promise<void> {
     // Write before reading. After a failure the database reopens on the next write, and until then
     // reads may not match the disk.
     await this.#kv.del(keys.content(''));
-    this.#used = await readUsage(this.#kv, 'b/');
+    this.#state = await loadState(this.#kv);
     this.#needsReload = false;
   }
 
@@ -289,17 +308,17 @@ export class ContentStore {
   }
 
   roomFor(author: PeerId): Room {
-    return contentRoom(author, this.#used, this.#maxBytes);
+    return contentRoom(author, this.#state.used, this.#maxBytes);
   }
 
   /** Whether the quota allows `author` one more content of the maximum size. */
   hasCapacity(author: PeerId): boolean {
-    return fits(author, LIMITS.contentBytes + OVERHEAD, this.#used, this.#maxBytes);
+    return fits(author, LIMITS.contentBytes + OVERHEAD, this.#state.used, this.#maxBytes);
   }
 
   /** The error for a content of `author` that exceeds the quota. */
   quotaError(author: PeerId): BzzzError {
-    const own = (this.#used.get(author) ?? 0) + LIMITS.contentBytes + OVERHEAD;
+    const own = (this.#state.used.get(author) ?? 0) + LIMITS.contentBytes + OVERHEAD;
     const message =
       2 * own > this.#maxBytes
         ? 'this host has reached its quota of half of the small content store'

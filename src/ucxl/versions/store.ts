@@ -16,15 +16,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
-import {
-  addToDigest,
-  decodeDigest,
-  EMPTY_DIGEST,
-  encodeDigest,
-  type RangeDigest,
-  type RangeDigests,
-  rootHash,
-} from '../../base/reconciliation.ts';
+import { type RangeDigests, rootHash } from '../../base/reconciliation.ts';
 import type { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import type { Room } from '../../dht/peer-space.ts';
@@ -37,11 +29,11 @@ import {
   type LatestEntry,
   readLatestRow,
   readRequestRow,
-  readTotals,
   type Totals,
   tryParseAddress,
 } from './admission.ts';
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
+import { CounterChanges, type Counters, loadCounters } from './counters.ts';
 import {
   type Cursor,
   decodeIncarnations,
@@ -64,9 +56,7 @@ import {
   encodeFeedRow,
   INCARNATIONS_KEY,
   readNumber,
-  readUsage,
   rowKeys,
-  TOTALS_KEY,
 } from './rows.ts';
 import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
@@ -98,8 +88,6 @@ interface PendingWrite {
 }
 
 const cursorRow = z.strictObject({ life: z.string(), n: field.uint });
-/** Disk usage of a version's index rows in bytes, as measured. */
-const ROW_OVERHEAD = 400;
 /** Maximum versions per commit, which bounds write latency. */
 const BATCH_SIZE = 1_024;
 /** Versions processed before yielding to the event loop. */
@@ -110,13 +98,9 @@ const RECENT_CACHE_SIZE = 1_024;
 export class VersionStore {
   readonly #deps: VersionStoreDeps;
   readonly #incarnations: readonly Incarnation[];
-  #end: number;
-  #digests: Map<string, RangeDigest>;
-  /** Bytes used per author. */
-  #used: Map<PeerId, number>;
-  #total: Totals;
+  #counters: Counters;
   #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
-  readonly #listeners = new Listeners<Version, [n: number]>();
+  readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
   #pending: PendingWrite[] = [];
   #isWriting = false;
   /** Versions whose rows are corrupt. They count as missing until a peer sends them again. */
@@ -134,10 +118,7 @@ export class VersionStore {
   ) {
     this.#deps = deps;
     this.#incarnations = incarnations;
-    this.#end = counters.end;
-    this.#digests = counters.digests;
-    this.#used = counters.used;
-    this.#total = counters.total;
+    this.#counters = counters;
   }
 
   /**
@@ -168,38 +149,38 @@ export class VersionStore {
    * Returns the offset at which a cursor resumes, or undefined if it does not belong to this feed.
    */
   offsetOf(cursor: Cursor): number | undefined {
-    return resumeOffset(this.#incarnations, this.#end, cursor);
+    return resumeOffset(this.#incarnations, this.#counters.end, cursor);
   }
 
   /** The number of versions, which is also the feed offset of the next one. */
   get end(): number {
-    return this.#end;
+    return this.#counters.end;
   }
 
   get digests(): RangeDigests {
-    return this.#digests;
+    return this.#counters.digests;
   }
 
   get hash(): Uint8Array {
-    return rootHash('ucxl/version/sums', this.#digests);
+    return rootHash('ucxl/version/sums', this.#counters.digests);
   }
 
   /** The number of addresses, and of addresses in conflict. */
   get total(): Totals {
-    return this.#total;
+    return this.#counters.total;
   }
 
   get usage(): QuotaUsage {
-    return quotaUsage(this.#used, this.#limits.maxBytes);
+    return quotaUsage(this.#counters.used, this.#limits.maxBytes);
   }
 
   /** Returns the error that a local write by `author` would get if its quota is used up. */
   quotaError(author: PeerId): BzzzError | undefined {
-    return recordQuotaError(author, 'own', this.#used, this.#limits);
+    return recordQuotaError(author, 'own', this.#counters.used, this.#limits);
   }
 
   roomFor(author: PeerId): Room {
-    return recordRoom(author, this.#used, this.#limits.maxBytes);
+    return recordRoom(author, this.#counters.used, this.#limits.maxBytes);
   }
 
   get #limits(): RecordLimits {
@@ -213,8 +194,11 @@ export class VersionStore {
     return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
 
-  /** Subscribes to new versions. They are reported in feed order, once they are on disk. */
-  onAdded(listener: (version: Version, n: number) => void): () => void {
+  /**
+   * Subscribes to new versions. They are reported in feed order, once they are on disk.
+   * `hasContent` is true if the version's content came with it and is stored too.
+   */
+  onAdded(listener: (version: Version, n: number, hasContent: boolean) => void): () => void {
     return this.#listeners.add(listener);
   }
 
@@ -271,11 +255,7 @@ export class VersionStore {
     await this.#deps.kv.put(INCARNATIONS_KEY, encodeIncarnations(this.#incarnations), {
       sync: true,
     });
-    const { end, digests, used, total } = await loadCounters(this.#deps.kv);
-    this.#end = end;
-    this.#digests = digests;
-    this.#used = used;
-    this.#total = total;
+    this.#counters = await loadCounters(this.#deps.kv);
     this.#recent = new BoundedMap(RECENT_CACHE_SIZE);
     this.#needsReload = false;
   }
@@ -289,49 +269,41 @@ export class VersionStore {
     const limits = this.#limits;
     if (this.#needsReload) await this.#reload();
     const built = new Map<VersionId, Version>();
+    const changes = new CounterChanges(this.#counters);
     const rows: AdmissionContext = {
       mayWrite,
+      addToTotals: (change) => changes.addToTotals(change),
       version: async (id) => built.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
       versionAt: (row) => this.#versionAt(readNumber(row), batch),
     };
-    const digests = new Map(this.#digests);
-    const used = new Map(this.#used);
-    const added: Version[] = [];
+    const added: (readonly [Version, hasContent: boolean])[] = [];
     const admissions: AddResult[] = [];
     for (const [i, write] of group.entries()) {
-      const { version, origin } = write;
+      const { version, origin, content } = write;
       if (i % YIELD_EVERY === YIELD_EVERY - 1) await nextTurn();
       if (this.#corrupt.delete(version.id)) await repair(version, batch);
       const quotaError =
         (await this.#contentQuotaError(write, batch)) ??
-        recordQuotaError(version.author, origin, used, limits);
+        recordQuotaError(version.author, origin, changes.used, limits);
       const admission: Admission =
         quotaError === undefined
-          ? await admit(batch, version, this.#end + added.length, rows)
+          ? await admit(batch, version, changes.end, rows)
           : { state: 'refused', reason: quotaError };
       const lacksContent = await this.#addContent(write, admission, batch);
       admissions.push(lacksContent ? { ...admission, lacksContent } : admission);
       if (admission.state !== 'added') continue;
-      added.push(version);
+      added.push([version, content !== undefined && !lacksContent]);
       built.set(version.id, version);
-      const byte = version.id.slice(0, 2);
-      const digest = addToDigest(digests.get(byte) ?? EMPTY_DIGEST, version.id);
-      digests.set(byte, digest);
-      batch.put(rowKeys.digest(byte), encodeDigest(digest));
-      const bytes = (used.get(version.author) ?? 0) + version.envelope.length + ROW_OVERHEAD;
-      used.set(version.author, bytes);
-      batch.put(rowKeys.author(version.author), encode(bytes));
+      changes.addVersion(version);
     }
     if (batch.isEmpty) return admissions;
+    changes.writeTo(batch);
     await commit({ sync: true, immediate: true });
-    const first = this.#end;
-    this.#end += added.length;
-    this.#digests = digests;
-    this.#used = used;
-    this.#total = readTotals(await batch.get(TOTALS_KEY));
-    for (const [i, version] of added.entries()) {
+    const first = this.end;
+    changes.apply();
+    for (const [i, [version, hasContent]] of added.entries()) {
       this.#recent.set(version.id, version);
-      this.#listeners.emit(version, first + i);
+      this.#listeners.emit(version, first + i, hasContent);
     }
     return admissions;
   }
@@ -433,7 +405,7 @@ export class VersionStore {
   }
 
   async *#feedRows(from: number): AsyncGenerator<StoredEnvelope> {
-    const end = this.#end;
+    const end = this.#counters.end;
     let n = from;
     if (n >= end) return;
     for await (const [key, row] of this.#deps.kv.entries('f/', rowKeys.feed(n))) {
@@ -610,21 +582,6 @@ export async function readBatch(
 /** Whether an error indicates corrupt rows, as opposed to a failed disk. */
 export const isCorruption = (thrown: unknown): boolean =>
   thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
-
-interface Counters {
-  readonly end: number;
-  readonly digests: Map<string, RangeDigest>;
-  readonly used: Map<PeerId, number>;
-  readonly total: Totals;
-}
-
-async function loadCounters(kv: KeyValue): Promise<Counters> {
-  const digests = new Map<string, RangeDigest>();
-  for await (const [key, row] of kv.entries('s/')) digests.set(key.slice(2), decodeDigest(row));
-  const used = await readUsage(kv, 'u/');
-  const end = [...digests.values()].reduce((digest, { count }) => digest + count, 0);
-  return { end, digests, used, total: readTotals(await kv.get(TOTALS_KEY)) };
-}
 
 /**
  * The error for a version that is indexed but missing.

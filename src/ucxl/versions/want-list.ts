@@ -60,7 +60,12 @@ export class WantList {
     this.#deps = deps;
     this.#next = next;
     this.#stored = next;
-    deps.store.onAdded((version, n) => {
+    deps.store.onAdded((version, n, hasContent) => {
+      // The usual case needs no scan. None is running, because all earlier versions are scanned.
+      if (n === this.#next && (hasContent || version.pin === null)) {
+        this.#next++;
+        return;
+      }
       this.#fresh ??= { from: n, versions: [] };
       const { from, versions } = this.#fresh;
       if (versions.length < BATCH_SIZE && from + versions.length === n) versions.push(version);
@@ -85,7 +90,10 @@ export class WantList {
     const { store, kv } = this.#deps;
     await this.#queue.run(async () => {
       while (this.#next < store.end) await this.#addWants(await this.#nextBatch());
-      if (persist) await kv.put(CURSOR_KEY, encode(this.#next));
+      const next = this.#next;
+      if (!persist && next - this.#stored < BATCH_SIZE) return;
+      await kv.put(CURSOR_KEY, encode(next));
+      this.#stored = next;
     });
   }
 

@@ -16,7 +16,8 @@ import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Signer } from '../../base/ports.ts';
+import type { Clock, Signer } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import type { Needs, PeerSpace } from '../../dht/peer-space.ts';
 import { meets, outcomeOf, quorumSizes } from '../../dht/quorum.ts';
@@ -326,8 +327,10 @@ export class VersionWriter {
     }
     const isWon = (): boolean => voters === undefined || votes.length >= majority(voters.length);
     const enough = Promise.withResolvers<void>();
-    const timers: Cancel[] = [];
-    const end = (ms: number): void => void timers.push(clock.after(ms, () => enough.resolve()));
+    const timer = new Timer(clock);
+    const end = (ms: number): void => {
+      if (!timer.isPending) timer.set(ms, () => enough.resolve());
+    };
     const onAck: AckListener = (peer, { lacksContent, isConfirmed }) => {
       if (!lacksContent) holders.push(peer);
       if (isConfirmed && voters?.includes(peer)) votes.push(peer);
@@ -342,7 +345,7 @@ export class VersionWriter {
       // The sync that followed the switch to the network may have missed this version.
       void exchange.pusher.push(version, content, () => {});
     }
-    for (const cancel of timers) cancel();
+    timer.clear();
     const outcome = outcomeOf(need, signer.peerId, [...holders]);
     const refusals = refused.length === 0 ? [] : ((await peerSpace?.explain(refused, needs)) ?? []);
     peerSpace?.requireReplicable('records', refusals, required, {

@@ -76,6 +76,46 @@ it('with 16 writes in flight, each host makes at most 0.25 fsyncs per write', as
   expect(sizes.length / 160).toBeLessThanOrEqual(0.25);
 });
 
+it('a small write takes one message and one commit of 11 rows per host, and no later scan', async () => {
+  const lan = new TestLan();
+  const logs = { a: [] as string[], b: [] as string[] };
+  const tableOf = (key: string): string => key.replace(/\/.*/, '');
+  for (const [name, log] of Object.entries(logs)) {
+    const disk = memoryKeyValue();
+    const get: KeyValue['get'] = (key) => {
+      log.push(`read ${tableOf(key)}`);
+      return disk.get(key);
+    };
+    const batch: KeyValue['batch'] = (ops, options) => {
+      const tables = ops.map(({ key }) => tableOf(key));
+      log.push(`commit ${tables.sort().join(' ')}`);
+      return disk.batch(ops, options);
+    };
+    await lan.add(name, { kv: { ...disk, get, batch } });
+    log.length = 0;
+  }
+  const sizes = pushSizes(lan, lan.hosts[1]!);
+  await putText(lan.hosts[0]!, 'text');
+  for (const { wantList } of lan.hosts) await wantList.scan();
+  const stored = ['read i', 'read a', 'read k', 'commit a b c f h i k o s total u'];
+  expect(logs).toEqual({ a: ['read a', ...stored], b: stored });
+  expect(sizes).toEqual([1]);
+});
+
+it.each(['the same run', 'a later run'])(
+  'a content that is stored again in %s loses its tombstone',
+  async (run) => {
+    const lan = new TestLan();
+    const first = await lan.add('a');
+    await putText(first, 'text');
+    await first.contents.drop([pinOf('text')], new Map([[pinOf('text'), 0]]));
+    const host = run === 'the same run' ? first : await new TestLan().add('a', { kv: first.kv });
+    expect(await host.contents.tombstone(pinOf('text'))).toBe(0);
+    await putText(host, 'text');
+    expect(await host.contents.tombstone(pinOf('text'))).toBeUndefined();
+  },
+);
+
 describe('a push', () => {
   it('is limited in versions and in bytes', async () => {
     const lan = new TestLan();
