@@ -28,6 +28,7 @@ import type { KeyScope } from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { SET_TOKEN } from '../base/hints.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { type Address, series } from '../ucxl/address.ts';
 import { parse, parseSeries } from '../ucxl/parse.ts';
@@ -246,6 +247,7 @@ export function checkOwner(grant: Grant, what: string, why: string): void {
 const noToken = (what: string): BzzzError =>
   new BzzzError('NO_TOKEN', `${what} requires an API token`, {
     why: 'the request has no `Authorization: Bearer ...` header',
+    hint: SET_TOKEN,
   });
 
 function onlyOwner(grant: Grant, what: string, why: string): BzzzError {

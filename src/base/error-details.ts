@@ -20,6 +20,8 @@ type ClientDetails = {
   readonly starting?: boolean;
   /** The client package found no login, token or daemon. */
   readonly loginMissing?: boolean;
+  /** The HTTP status of an error response that was not in the daemon's format. */
+  readonly httpStatus?: number;
   /** The route as the message quotes it. The command line replaces it with the command. */
   readonly route?: string;
   /** The path of a request for which the daemon has no route. */

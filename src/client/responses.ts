@@ -4,13 +4,18 @@
  * @module
  */
 
-import { BzzzError } from '../base/errors.ts';
+import { BzzzError, type ErrorCode } from '../base/errors.ts';
+import { HTTPS_REQUIRED, SET_TOKEN } from '../base/hints.ts';
 import { readProgressLines } from '../base/progress-lines.ts';
 import { limitText } from '../base/size-text.ts';
+import { sanitizeText } from '../formats/display-text.ts';
 import type { HostResponse } from './host.ts';
 
 /** Maximum size of a response body. */
 export const MAX_BYTES = 256 * 1_048_576;
+
+/** How much of an error page is searched for its text. */
+const MAX_PAGE_LENGTH = 4_096;
 
 /** Query parameters. Undefined values are omitted. */
 export type QueryValues = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -50,32 +55,65 @@ export function parseBody(text: string): unknown {
   return isRecord(inner) && String(inner.code).startsWith('UCXL-') ? inner.data : value;
 }
 
+/** The daemon never redirects, so a redirect is a proxy's error. */
+export const isErrorStatus = (status: number): boolean => status >= 300;
+
+/** Returns undefined unless the body is an error in the daemon's format. */
+function daemonError(text: string): Record<string, unknown> | undefined {
+  try {
+    const { error } = JSON.parse(text);
+    return isRecord(error) && typeof error.code === 'string' ? error : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The error for a page of a proxy or another web server, or for the daemon's plain text. */
+function foreignError(status: number, body: string): BzzzError {
+  const start = body.slice(0, MAX_PAGE_LENGTH);
+  const isHtml = /^\s*</.test(start);
+  const text = sanitizeText(
+    isHtml ? (/<title>([^<]+)/i.exec(start)?.[1] ?? start.replaceAll(/<[^<>]*>/g, ' ')) : start,
+  );
+  const summary = `HTTP status ${status}${text && `: ${text}`}`;
+  const error = (code: ErrorCode, message: string, hint: string, details = {}) =>
+    new BzzzError(code, message, {
+      why: summary,
+      hint,
+      details: { httpStatus: status, ...details },
+    });
+  // The Node client uses TLS if it has a token, which contains the pin of the host's key.
+  if (text === HTTPS_REQUIRED) return error('NO_TOKEN', 'a remote daemon needs a token', SET_TOKEN);
+  if (status === 408)
+    return error('TIMEOUT', 'the server timed out reading the request', 'try again');
+  if (status === 413) {
+    const hint = 'increase client_max_body_size in nginx';
+    return error('TOO_LARGE', 'a proxy rejected the request as too large', hint);
+  }
+  if (status >= 502 && status <= 504) {
+    const hint = 'check the daemon and the proxy_read_timeout setting in nginx';
+    return error('DAEMON_UNREACHABLE', `a proxy returned HTTP status ${status}`, hint, {
+      sent: true,
+    });
+  }
+  // A 404 must not become NOT_FOUND, which would mean that the key or record does not exist.
+  const message = `unexpected response with ${summary}`;
+  const options = {
+    why: 'the response is not from a bzzz daemon',
+    hint: 'check the endpoint, and any proxy in front of the daemon',
+  };
+  return status >= 500
+    ? new BzzzError('DAEMON_UNREACHABLE', message, {
+        ...options,
+        details: { httpStatus: status, sent: true },
+      })
+    : new BzzzError('BAD_REQUEST', message, { ...options, details: { httpStatus: status } });
+}
+
 /** Converts an error response from the daemon, or from a proxy, to a `BzzzError`. */
 export function decodeError(status: number, text: string): BzzzError {
-  const isFromProxy = !text.startsWith('{');
-  if (isFromProxy && status === 413) {
-    return new BzzzError('TOO_LARGE', 'a proxy rejected the request as too large', {
-      hint: 'increase client_max_body_size in nginx',
-    });
-  }
-  if (isFromProxy && status >= 502 && status <= 504) {
-    return new BzzzError('DAEMON_UNREACHABLE', `a proxy returned HTTP status ${status}`, {
-      why: 'the daemon did not respond to the proxy',
-      hint: 'check the daemon and the proxy_read_timeout setting in nginx',
-      details: { sent: true },
-    });
-  }
-  const value = text === '' ? undefined : parse(text);
-  const error = isRecord(value) && isRecord(value.error) ? value.error : undefined;
-  if (error === undefined && status === 408) {
-    return new BzzzError('TIMEOUT', 'the daemon timed out waiting for the complete request');
-  }
-  if (error === undefined) {
-    return new BzzzError(
-      'INTERNAL',
-      `the daemon returned HTTP status ${status} without an error message`,
-    );
-  }
+  const error = daemonError(text);
+  if (error === undefined) return foreignError(status, text);
   // Daemons before 0.5 report an unknown route only in the message.
   const [, unknownRoute] = /^unknown route \w+ (\/v1\/\S*)$/.exec(String(error.message)) ?? [];
   const details = error.details ?? (unknownRoute && { unknownRoute });
@@ -128,7 +166,7 @@ export async function readBytes(
  */
 export async function readJson(response: HostResponse): Promise<unknown> {
   const text = new TextDecoder().decode(await readBytes(response));
-  if (response.status >= 400) throw decodeError(response.status, text);
+  if (isErrorStatus(response.status)) throw decodeError(response.status, text);
   return parseBody(text);
 }
 
@@ -149,5 +187,5 @@ export async function readAfterProgress(
 
 /** Throws the daemon's error if the response has an error status. */
 export async function checkStatus(response: HostResponse): Promise<void> {
-  if (response.status >= 400) await readJson(response);
+  if (isErrorStatus(response.status)) await readJson(response);
 }

@@ -26,7 +26,13 @@ import type { Connection } from '../../client/node/dial.ts';
 import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
 import { sendBody } from '../../client/node/send-body.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
-import { decodeError, parseBody, queryText, readAfterProgress } from '../../client/responses.ts';
+import {
+  decodeError,
+  isErrorStatus,
+  parseBody,
+  queryText,
+  readAfterProgress,
+} from '../../client/responses.ts';
 import { checkRecipient, checkRemoteBody } from '../../client/secrets.ts';
 import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
@@ -273,7 +279,8 @@ export class ControlClient implements HostClient {
         if (response.headers['content-type'] === PROGRESS_TYPE)
           return await readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
         const text = await readText(response);
-        if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
+        const status = response.statusCode ?? 0;
+        if (isErrorStatus(status)) throw decodeError(status, text);
         return text;
       } catch (thrown) {
         throw this.login && !signal.aborted ? withoutInterruption(thrown) : thrown;
@@ -329,7 +336,7 @@ export class ControlClient implements HostClient {
         const signal = AbortSignal.any([late.signal, ...client.#signals()]);
         const response = await client.#open(method, path, one, headers, signal);
         const status = response.statusCode ?? 0;
-        if (status >= 400) throw decodeError(status, await readText(response));
+        if (isErrorStatus(status)) throw decodeError(status, await readText(response));
         return response;
       } catch (thrown) {
         throw client.#explain(thrown, late.signal, `${method} ${path}`, this.#limitMs(one));
@@ -365,7 +372,7 @@ export class ControlClient implements HostClient {
     try {
       const response = await this.#open(method, path, call, { accept: OCTETS }, signal);
       const status = response.statusCode ?? 0;
-      if (status >= 400) throw decodeError(status, await readText(response));
+      if (isErrorStatus(status)) throw decodeError(status, await readText(response));
       if (response.headers['content-type'] !== OCTETS) {
         response.destroy();
         throw new BzzzError(

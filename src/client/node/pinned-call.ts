@@ -7,7 +7,7 @@ import { type IncomingMessage, request } from 'node:http';
 import type { HostAddress } from '../../access/types.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { decodeError, parseBody, readBytes } from '../responses.ts';
+import { decodeError, isErrorStatus, parseBody, readBytes } from '../responses.ts';
 import { interrupted, onAbort } from '../signals.ts';
 import { dial } from './dial.ts';
 import { type Endpoint, endpointOfHost } from './endpoints.ts';
@@ -51,7 +51,7 @@ export async function callHost(
     });
     const text = new TextDecoder().decode(await readBytes({ chunks: response }, RESPONSE_BYTES));
     const { statusCode = 0 } = response;
-    if (statusCode >= 400) throw decodeError(statusCode, text);
+    if (isErrorStatus(statusCode)) throw decodeError(statusCode, text);
     return parseBody(text);
   } catch (cause) {
     abort.signal.throwIfAborted();

@@ -4,6 +4,7 @@
  * covers the connection level: limits, timeouts and malformed HTTP.
  * @module
  */
+
 import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createEntry, type Server as Entry, type Socket } from 'node:net';
@@ -20,6 +21,7 @@ import {
 import { type HttpListener, SETUP_MS } from '../../auth/listener/listener.ts';
 import { UnauthenticatedRequestLimit } from '../../auth/listener/request-limit.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { HTTPS_REQUIRED } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
 import { listenAt, type SocketAddress } from '../../node/control-socket/socket.ts';
@@ -114,7 +116,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
     const isInsecure = callers.isFromNetwork(socket) && !network?.listener.isSecure(socket);
     if (isInsecure && !PLAIN_REQUEST.test(`${incoming.method} ${incoming.url}`)) {
       outgoing.writeHead(400, { connection: 'close', 'content-type': 'text/plain' });
-      outgoing.end('remote clients must use HTTPS on this port\n');
+      outgoing.end(`${HTTPS_REQUIRED}\n`);
       return;
     }
     const watch = (): void =>
