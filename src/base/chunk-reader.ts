@@ -4,25 +4,33 @@
  * @module
  */
 
-/** Consumes the stream lazily. Errors from the stream propagate to the caller of each method. */
+const EMPTY = new Uint8Array();
+
+/**
+ * Consumes the stream lazily. Errors from the stream propagate to the caller of each method. The
+ * stream may overwrite a part as soon as it is asked for the next one.
+ */
 export class ChunkReader {
   readonly #parts: AsyncIterator<Uint8Array>;
-  /** Bytes that were read from the stream but not consumed yet. */
+  /** Unconsumed bytes that were copied from the stream, and their total length. */
   #buffered: Uint8Array[] = [];
   #length = 0;
+  /** The unconsumed bytes after `#buffered`. They are still in the stream's own buffer. */
+  #borrowed: Uint8Array = EMPTY;
 
   constructor(parts: AsyncIterable<Uint8Array>) {
     this.#parts = parts[Symbol.asyncIterator]();
   }
 
-  /** Returns the next `size` bytes without consuming them, or fewer at the end of the stream. */
+  /**
+   * Returns the next `size` bytes without consuming them, or fewer at the end of the stream. The
+   * caller may keep the result.
+   */
   async peek(size: number): Promise<Uint8Array> {
-    while (this.#length < size) {
-      const { value, done } = await this.#parts.next();
-      if (done === true) break;
-      // Copy the bytes, because a stream may reuse its buffer for the next part.
-      this.#buffered.push(new Uint8Array(value));
-      this.#length += value.length;
+    while (this.#length < size && (await this.#borrow())) {
+      this.#buffered.push(new Uint8Array(this.#borrowed));
+      this.#length += this.#borrowed.length;
+      this.#borrowed = EMPTY;
     }
     const [first] = this.#buffered;
     if (first === undefined) return new Uint8Array();
@@ -30,7 +38,7 @@ export class ChunkReader {
     return (this.#buffered[0] ?? first).subarray(0, size);
   }
 
-  /** Consumes and returns the next `size` bytes, or fewer at the end of the stream. */
+  /** Like `peek`, but consumes the bytes. */
   async take(size: number): Promise<Uint8Array> {
     const taken = await this.peek(size);
     this.#length -= taken.length;
@@ -39,25 +47,54 @@ export class ChunkReader {
     return taken;
   }
 
-  async isAtEnd(): Promise<boolean> {
-    return (await this.peek(1)).length === 0;
+  /**
+   * Like `take`, but fills the caller's buffer, so that a long stream needs no allocations.
+   * @returns the filled part of `target`.
+   */
+  async takeInto(target: Uint8Array): Promise<Uint8Array> {
+    let filled = Math.min(this.#length, target.length);
+    if (filled > 0) target.set(await this.take(filled));
+    while (filled < target.length && (await this.#borrow())) {
+      const piece = this.#borrowed.subarray(0, target.length - filled);
+      target.set(piece, filled);
+      filled += piece.length;
+      this.#borrowed = this.#borrowed.subarray(piece.length);
+    }
+    return target.subarray(0, filled);
   }
 
-  /** Yields all remaining bytes as they arrive, and then closes the stream. */
+  async isAtEnd(): Promise<boolean> {
+    return this.#length === 0 && !(await this.#borrow());
+  }
+
+  /**
+   * Yields all remaining bytes as they arrive, and then closes the stream. The parts are the
+   * stream's own, so they last only as long as the stream promises.
+   */
   async *rest(): AsyncGenerator<Uint8Array> {
     try {
       for (let part = this.#buffered.shift(); part !== undefined; part = this.#buffered.shift()) {
         this.#length -= part.length;
         yield part;
       }
-      for (;;) {
-        const { value, done } = await this.#parts.next();
-        if (done === true) return;
-        yield value;
+      while (await this.#borrow()) {
+        const part = this.#borrowed;
+        this.#borrowed = EMPTY;
+        yield part;
       }
     } finally {
       await this.close();
     }
+  }
+
+  /** Reads the next part if `#borrowed` is empty. @returns false at the end of the stream. */
+  async #borrow(): Promise<boolean> {
+    while (this.#borrowed.length === 0) {
+      const { value, done } = await this.#parts.next();
+      if (done === true) return false;
+      this.#borrowed = value;
+    }
+    return true;
   }
 
   /** Closes the stream. Call it if you stop reading before the end. */

@@ -1,28 +1,20 @@
 /**
  * Reads and writes age v1 files (https://c2sp.org/age) as a stream, in binary or ASCII armor. The
- * header lists the file key, encrypted to each recipient. The payload uses the STREAM construction,
- * and no chunk is released before it has been authenticated.
+ * header lists the file key, encrypted to each recipient. age-payload.ts encrypts the content.
  *
  * The library `age-encryption` cannot stream armor, and its cipher is JavaScript, which is several
  * times slower than OpenSSL's. The tests use it as an independent implementation.
  * @module
  */
-import {
-  createCipheriv,
-  createDecipheriv,
-  createHmac,
-  hkdfSync,
-  randomBytes,
-  timingSafeEqual,
-} from 'node:crypto';
+import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText, utf16Of } from '../../base/file-text.ts';
 import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
 import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
-import { TAG_BYTES } from '../../mpc/protocols/decrypt/aead.ts';
 import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
 import { MAGIC, parseAgeHeader } from './age-header.ts';
+import { decryptPayload, encryptPayload } from './age-payload.ts';
 
 const BEGIN = '-----BEGIN AGE ENCRYPTED FILE-----';
 const END = '-----END AGE ENCRYPTED FILE-----';
@@ -32,7 +24,7 @@ const MARGIN_BYTES = 4_096;
 const MAX_HEADER_BYTES = 1_048_576;
 const FILE_KEY_BYTES = 16;
 const NONCE_BYTES = 16;
-const CHUNK_BYTES = 65_536;
+const ARMOR_READ_BYTES = 65_536;
 const ARMOR_COLUMNS = 64;
 const LINE_BYTES = (ARMOR_COLUMNS / 4) * 3;
 
@@ -42,7 +34,8 @@ export interface AgeFile {
   /** The distinct types of the other stanzas, such as `ssh-ed25519`. */
   readonly otherTypes: readonly string[];
   /**
-   * Authenticates the header, and reads the rest of the input. Call it only once.
+   * Authenticates the header, and reads the rest of the input. Call it only once. The parts
+   * share one buffer, which is wiped at the end, so a consumer must copy any part that it keeps.
    * @throws NOT_DECRYPTABLE during iteration.
    */
   decrypt(fileKey: Uint8Array): AsyncGenerator<Uint8Array>;
@@ -98,7 +91,10 @@ export async function readAgeFile(input: ChunkReader, name: string): Promise<Age
       }
       const key = derive(fileKey, await reader.take(NONCE_BYTES), 'payload');
       try {
-        yield* decryptPayload(reader, key, name);
+        yield* decryptPayload(reader, key, (offset) => {
+          const where = offset === 0 ? '' : ` after ${offset} bytes of plaintext`;
+          return damaged(name, `it is truncated or was modified${where}`);
+        });
       } finally {
         key.fill(0);
       }
@@ -114,16 +110,9 @@ const headerMac = (fileKey: Uint8Array, header: Uint8Array | string): Buffer =>
     .update(header)
     .digest();
 
-/** An 11-byte big-endian counter, and a flag that marks the last chunk. */
-function chunkNonce(index: number, isLast: boolean): Uint8Array {
-  const nonce = Buffer.alloc(12);
-  nonce.writeBigUInt64BE(BigInt(index), 3);
-  nonce[11] = isLast ? 1 : 0;
-  return nonce;
-}
-
 /**
- * Encrypts the input under a new file key, and yields the binary age file.
+ * Encrypts the input under a new file key, and yields the binary age file. The parts share one
+ * buffer, so a consumer must copy any part that it keeps.
  * @param recipients X25519 public keys.
  */
 export async function* encryptAgeFile(
@@ -143,52 +132,9 @@ export async function* encryptAgeFile(
   fileKey.fill(0);
   try {
     yield Buffer.concat([Buffer.from(`${header} ${mac}\n`), nonce]);
-    for (let index = 0, isLast = false; !isLast; index++) {
-      const chunk = await input.take(CHUNK_BYTES);
-      isLast = await input.isAtEnd();
-      const cipher = createCipheriv('chacha20-poly1305', key, chunkNonce(index, isLast));
-      yield Buffer.concat([cipher.update(chunk), cipher.final(), cipher.getAuthTag()]);
-    }
+    yield* encryptPayload(input, key);
   } finally {
     key.fill(0);
-  }
-}
-
-async function* decryptPayload(
-  reader: ChunkReader,
-  key: Uint8Array,
-  name: string,
-): AsyncGenerator<Uint8Array> {
-  for (let index = 0, isLast = false; !isLast; index++) {
-    const chunk = await reader.take(CHUNK_BYTES + TAG_BYTES);
-    isLast = await reader.isAtEnd();
-    const plain = decryptChunk(key, chunk, index, isLast);
-    if (plain === undefined) {
-      const where = index === 0 ? '' : ` after ${index * CHUNK_BYTES} bytes of plaintext`;
-      throw damaged(name, `it is truncated or was modified${where}`);
-    }
-    yield plain;
-  }
-}
-
-function decryptChunk(
-  key: Uint8Array,
-  chunk: Uint8Array,
-  index: number,
-  isLast: boolean,
-): Uint8Array | undefined {
-  // Only an empty file has an empty chunk.
-  if (chunk.length < TAG_BYTES + (index === 0 ? 0 : 1)) return undefined;
-  const cipher = createDecipheriv('chacha20-poly1305', key, chunkNonce(index, isLast));
-  cipher.setAuthTag(chunk.subarray(-TAG_BYTES));
-  const plain = cipher.update(chunk.subarray(0, -TAG_BYTES));
-  try {
-    cipher.final();
-    return plain;
-  } catch {
-    // `final` throws only if the tag is wrong.
-    plain.fill(0);
-    return undefined;
   }
 }
 
@@ -229,7 +175,7 @@ function armorLines({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
 async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8Array> {
   const decoder = new TextDecoder(utf16Of(await input.peek(2)) ?? 'utf-8');
   const read = async (): Promise<string> =>
-    decoder.decode(await input.take(CHUNK_BYTES), { stream: true });
+    decoder.decode(await input.take(ARMOR_READ_BYTES), { stream: true });
   let text = await read();
   text = text.slice(text.indexOf(BEGIN) + BEGIN.length);
   for (;;) {

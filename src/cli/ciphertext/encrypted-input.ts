@@ -163,7 +163,8 @@ export class EncryptedInput implements AsyncDisposable {
     const reader = new ChunkReader(readParts(this.#context, path));
     try {
       const age = await readAgeFile(reader, path);
-      for await (const plain of age?.decrypt(fileKey) ?? []) plain.fill(0);
+      // `decrypt` wipes its buffer.
+      for await (const _plain of age?.decrypt(fileKey) ?? []);
     } finally {
       await reader.close();
     }
@@ -217,9 +218,10 @@ async function* release(
         hint: 'specify --out FILE, or pipe the output to another command',
       });
     }
-    held.push(part);
     bytes += part.length;
-    if (isAtomic || bytes > HELD_BYTES) yield* held.splice(0);
+    if (isAtomic || bytes > HELD_BYTES) yield* [...held.splice(0), part];
+    // The next part overwrites this one.
+    else held.push(Buffer.from(part));
   }
   yield* held;
 }

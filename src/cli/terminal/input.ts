@@ -85,7 +85,7 @@ export async function readMessage(
 }
 
 /**
- * Streams a message of any size to `onChunk`.
+ * Streams a message of any size to `onChunk`, which may keep the chunks.
  * @throws BAD_USAGE unless exactly one source is given, NOT_FOUND or DISK_FAILED.
  */
 export async function forEachChunk(
@@ -96,7 +96,7 @@ export async function forEachChunk(
 ): Promise<void> {
   const source = await sourceOf(options, dash, stdin);
   const read = async (stream: AsyncIterable<Uint8Array>): Promise<void> => {
-    for await (const chunk of stream) onChunk(chunk);
+    for await (const chunk of stream) onChunk(Buffer.from(chunk));
   };
   if (source === undefined) return read(stableStdin(stdin));
   if (typeof source !== 'string') return onChunk(source);
@@ -196,7 +196,7 @@ async function collect(
   tooLarge: () => BzzzError,
 ): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of limited(stream, max, tooLarge)) chunks.push(chunk);
+  for await (const chunk of limited(stream, max, tooLarge)) chunks.push(Buffer.from(chunk));
   const { buffer, byteOffset, length } = Buffer.concat(chunks);
   return new Uint8Array(buffer, byteOffset, length);
 }

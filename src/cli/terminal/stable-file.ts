@@ -36,6 +36,8 @@ const changed = (name: string, how: string): BzzzError =>
 /**
  * Yields the content of a file, pipe or device. Each part is checked before it is yielded, so a
  * consumer that knows the size never receives all the bytes of a file that has changed.
+ *
+ * All parts share one buffer. A consumer must copy any part that it keeps.
  * @param range makes the read repeatable. Without it, the read goes from the file's offset to its end.
  * @throws DISK_FAILED.
  */
@@ -58,9 +60,7 @@ export async function* stableParts(
     if (bytesRead === 0 && range !== undefined) throw changed(name, 'was truncated');
     if (bytesRead === 0) return;
     at += bytesRead;
-    const part = buffer.subarray(0, bytesRead);
-    // A repeatable read is sent part by part, and can reuse its buffer. Others may be collected.
-    yield range === undefined ? Buffer.from(part) : part;
+    yield buffer.subarray(0, bytesRead);
   }
 }
 

@@ -32,7 +32,8 @@ export async function writeStdout({ io: { out }, signal }: Context, parts: Parts
   for await (const part of parts) {
     if (signal.aborted) throw interrupted();
     if (fd !== undefined) writeAll(fd, part);
-    else if (out.write(part) === false && out instanceof Writable) {
+    // The stream may queue the part, and the producer may reuse its buffer.
+    else if (out.write(Buffer.from(part)) === false && out instanceof Writable) {
       await once(out, 'drain', { signal }).catch((thrown: unknown) => {
         throw signal.aborted ? interrupted() : thrown;
       });

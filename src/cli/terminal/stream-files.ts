@@ -25,6 +25,7 @@ export interface Output {
   readonly isAtomic: boolean;
   readonly isTerminal: boolean;
   /**
+   * Keeps no part, so the producer may reuse its buffer.
    * @returns the number of bytes.
    * @throws DISK_FAILED, or any error of `parts`.
    */
@@ -41,7 +42,7 @@ export const tryStat = (path: string): Promise<Stats | undefined> =>
 export const inputName = (path: string): string => (isStdin(path) ? 'stdin' : path);
 
 /**
- * Reads a file, or stdin if `path` is `-`.
+ * Reads a file, or stdin if `path` is `-`. A part is valid only until the next one is requested.
  * @throws NOT_FOUND; DISK_FAILED, also if the file changes; BAD_USAGE if stdin has already
  * supplied a secret.
  */

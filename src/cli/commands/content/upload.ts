@@ -94,7 +94,7 @@ interface BufferOptions {
 
 /**
  * Reads a stream to its end, and calls `use` with its content.
- * @param parts must not reuse their buffers.
+ * @param parts may reuse their buffer.
  * @throws DISK_FAILED; any error of `parts`.
  */
 export async function withBuffered<T>(
@@ -118,7 +118,7 @@ export async function withBuffered<T>(
       size += part.length;
       onRead?.(size);
       if (size <= memoryBytes) {
-        head.push(part);
+        head.push(Buffer.from(part));
         continue;
       }
       file ??= await spoolFiles(join(tmpdir(), `bzzz-put-${randomUUID()}`))().catch(cannotBuffer);
