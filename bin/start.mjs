@@ -9,7 +9,7 @@
 
 // An `import` would evaluate every export of the module, and some of them load a lot of code.
 const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
-const { constants, enableCompileCache } = process.getBuiltinModule('node:module');
+const { constants, enableCompileCache, registerHooks } = process.getBuiltinModule('node:module');
 const { fileURLToPath } = process.getBuiltinModule('node:url');
 
 const root = new URL('..', import.meta.url);
@@ -39,6 +39,16 @@ for (const place of places) {
   const { status } = enableCompileCache(place);
   if (status !== constants.compileCacheStatus.FAILED) break;
 }
+
+// Node searches the file system for the real path and the package.json of every import. The daemon's
+// chunks have over 1,000 imports, and all are ES modules in the importer's own folder.
+const dist = new URL('dist/', root).href;
+registerHooks({
+  resolve: (specifier, context, next) =>
+    specifier.startsWith('./') && context.parentURL?.startsWith(dist)
+      ? { url: new URL(specifier, context.parentURL).href, format: 'module', shortCircuit: true }
+      : next(specifier, context),
+});
 
 // bin/bzzz passes the entry point: the bundle or the sources.
 const [entry] = process.argv.splice(2, 1);

@@ -14,6 +14,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -191,6 +192,15 @@ describe('the bundle', () => {
     expect(files.filter((name) => ['sessions', 'counted'].includes(name))).toEqual([]);
     expect(builtIn.filter((name) => ['crypto', 'zlib', 'tls'].includes(name))).toEqual([]);
     expect(files.length, files.join(' ')).toBeLessThanOrEqual(10);
+  });
+
+  it('loads at most 340 KiB for `sign`, and neither node:crypto nor child processes', async () => {
+    const args = ['sign', 'key', '--message', 'x', '--data-dir', join(home, 'none')];
+    const { urls, files, builtIn } = await loadedBy(bzzz, args);
+    expect(files).toContain('sessions');
+    const bytes = urls.reduce((sum, url) => sum + statSync(new URL(url)).size, 0);
+    expect(bytes, files.join(' ')).toBeLessThanOrEqual(340 * 1_024);
+    expect(builtIn.filter((name) => ['crypto', 'child_process'].includes(name))).toEqual([]);
   });
 
   it("does not load libsecp256k1 with the daemon's code", async () => {

@@ -14,8 +14,9 @@ import { readLine } from '../terminal/input.ts';
 import { writeOutput } from '../terminal/output-file.ts';
 import { visible } from '../terminal/text.ts';
 import { approvePrompt } from './prompts.ts';
+import { shortId } from './texts/approval-text.ts';
 import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts';
-import { changeText, shortId } from './texts/key-changes.ts';
+import { changeText } from './texts/key-changes.ts';
 import { signingText } from './texts/sessions-text.ts';
 
 export interface ApproveOptions {

@@ -12,7 +12,7 @@ import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import type { SessionResponse, SignResponse } from '../../mpc/api/responses.ts';
-import { isWaiting } from '../commands/texts/sessions-text.ts';
+import { isWaiting } from '../commands/texts/approval-text.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** The default wait of one call. With LOOKUP_MS, it stays below the official SDK's 60 s timeout. */

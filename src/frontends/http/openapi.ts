@@ -153,7 +153,7 @@ function operationOf(route: Route): object {
   };
 }
 
-const stream = {
+const stream = () => ({
   operationId: 'getEvents',
   summary: "Stream this host's events as server-sent events (resume with Last-Event-ID)",
   ...declarationsOf(followEvents),
@@ -172,9 +172,9 @@ const stream = {
     },
     default: refused,
   },
-};
+});
 
-const watch = {
+const watch = () => ({
   operationId: 'getRecordsWatch',
   summary:
     'Stream new versions of matching addresses as server-sent events (resume with Last-Event-ID)',
@@ -184,18 +184,18 @@ const watch = {
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
     { name: 'from', in: 'query', required: false, schema: { type: 'string' } },
   ],
-  responses: stream.responses,
-};
+  responses: stream().responses,
+});
 
-const subscription = {
+const subscription = () => ({
   operationId: 'getChannelsSubscribe',
   summary: 'Stream the messages of a channel as server-sent events',
   ...declarationsOf(subscribeToChannel),
   parameters: [{ name: 'channel', in: 'query', required: true, schema: { type: 'string' } }],
-  responses: stream.responses,
-};
+  responses: stream().responses,
+});
 
-const contentOctets = {
+const contentOctets = () => ({
   operationId: 'getRecordsContent',
   summary: 'Download the content at an address, regardless of its size',
   ...declarationsOf(readContent),
@@ -214,22 +214,22 @@ const contentOctets = {
     },
     default: refused,
   },
-};
+});
 
-const snapshotOctets = {
+const snapshotOctets = () => ({
   operationId: 'getSnapshot',
   summary: 'Download a snapshot of the cluster',
   ...declarationsOf(downloadSnapshot),
   responses: {
     200: {
       description: 'A tar archive, whose manifest states whether it is complete',
-      content: contentOctets.responses[200].content,
+      content: contentOctets().responses[200].content,
     },
     default: refused,
   },
-};
+});
 
-const readinessProbe = {
+const readinessProbe = () => ({
   operationId: 'getReadyz',
   summary: 'Check that this host is ready to participate in sessions (readiness probe)',
   ...declarationsOf(getReadiness),
@@ -245,7 +245,7 @@ const readinessProbe = {
     },
     default: refused,
   },
-};
+});
 
 const prometheus = {
   operationId: 'getPrometheusMetrics',
@@ -274,12 +274,12 @@ const caFile = (file: (typeof CA_FILES)[number]): object => ({
 
 export function openApiDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {
-    '/v1/events': { get: stream },
-    '/v1/records/watch': { get: watch },
-    '/v1/channels/subscribe': { get: subscription },
-    '/v1/records/content': { get: contentOctets },
-    '/v1/snapshot': { get: snapshotOctets },
-    '/readyz': { get: readinessProbe },
+    '/v1/events': { get: stream() },
+    '/v1/records/watch': { get: watch() },
+    '/v1/channels/subscribe': { get: subscription() },
+    '/v1/records/content': { get: contentOctets() },
+    '/v1/snapshot': { get: snapshotOctets() },
+    '/readyz': { get: readinessProbe() },
     '/metrics': { get: prometheus },
   };
   for (const file of CA_FILES) paths[templateOf(file.path)] = { get: caFile(file) };

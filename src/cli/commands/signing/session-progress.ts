@@ -5,7 +5,6 @@
  * @module
  */
 
-import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Subject } from '../../../access/statements.ts';
 import { durationText } from '../../../base/duration-text.ts';
@@ -17,8 +16,13 @@ import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
-import { approversText, shortId } from '../texts/key-changes.ts';
-import { decisionText, isWaiting, refusalTexts } from '../texts/sessions-text.ts';
+import {
+  approversText,
+  decisionText,
+  isWaiting,
+  refusalTexts,
+  shortId,
+} from '../texts/approval-text.ts';
 
 const isOpen = ({ endedAt, state }: SessionResponse): boolean =>
   endedAt === undefined && state !== 'completed';
@@ -162,11 +166,15 @@ export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
   { key, message }: { readonly key: string; readonly message: Uint8Array },
   request: Promise<T>,
 ): Promise<T> {
-  const messageHash = createHash('sha256').update(message).digest('hex');
-  const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash;
+  // Most requests end before the first poll, and then the command never loads node:crypto.
+  let hash: string | undefined;
+  const messageHash = (): string =>
+    (hash ??= process.getBuiltinModule('node:crypto').hash('sha256', message));
+  const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash();
   const printer = new ApprovalPrinter(context);
   const running = whileRunning(context, client, 'the signature', request, isOwn, printer);
-  return whileDeciding(context, client, running, isSigning(key, messageHash), printer);
+  const isOwnSubject = (subject: Subject): boolean => isSigning(key, messageHash())(subject);
+  return whileDeciding(context, client, running, isOwnSubject, printer);
 }
 
 /**

@@ -27,7 +27,7 @@ import {
   readMessage,
   tooLargeToSign,
 } from '../../terminal/input.ts';
-import { confirmOverwrite, type ExistingFile, writeOutput } from '../../terminal/output-file.ts';
+import type { ExistingFile } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { warnOfNearMiss } from './near-miss-warning.ts';
@@ -40,6 +40,9 @@ import {
   VERIFY_FILE_BYTES,
 } from './sign-options.ts';
 import type { CheckOptions } from './verify-file.ts';
+
+/** Loaded on demand, because most signatures are printed. */
+const loadOutputFile = () => import('../../terminal/output-file.ts');
 
 const isRawSize = (size: number): boolean => Object.values(SIGNATURE_BYTES).includes(size);
 /** A DER signature is a sequence of at most 72 bytes that starts with an integer. */
@@ -75,7 +78,10 @@ async function sign(
     return signFile(context, signer, dash, { ...options, format });
   }
   checkOptions(format, options);
-  if (options.out !== undefined) await confirmOverwrite(context, options.out, isSignature);
+  if (options.out !== undefined) {
+    const { confirmOverwrite } = await loadOutputFile();
+    await confirmOverwrite(context, options.out, isSignature);
+  }
   // A request with a share or attached content is sent as JSON, which has a lower size limit.
   const isJson = options.share !== undefined || options.shown !== undefined;
   const maxBytes = isJson ? LIMITS.signMessageBytes : LIMITS.largeMessageBytes;
@@ -94,6 +100,7 @@ async function sign(
     return context.data(hexBytes('signature', done.signature));
   }
   if (options.out !== undefined && options.out !== '-') {
+    const { writeOutput } = await loadOutputFile();
     await writeOutput(context, options.out, hexBytes('signature', done.signature), {
       mode: 0o666,
       umask: true,

@@ -13,17 +13,8 @@ import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { whileWaiting } from '../../terminal/while-waiting.ts';
+import { approversText, shortId } from './approval-text.ts';
 import { detailsText } from './details-text.ts';
-
-/** Abbreviates a session id to a prefix that commands accept. */
-export const shortId = (context: Context, id: string): string =>
-  // A request that users approve has a shorter ID, of which every digit is needed.
-  context.full || id.length < 64 ? id : id.slice(0, 16);
-
-const list = (names: readonly string[], conjunction: string): string =>
-  names.length < 2
-    ? names.join('')
-    : `${names.slice(0, -1).join(', ')} ${conjunction} ${names.at(-1)}`;
 
 /** Shows who requested a key change, and every difference that it makes. */
 export function changeText(
@@ -40,19 +31,6 @@ export function changeText(
 }
 
 type Open = NonNullable<KeyView['changes']>[number];
-
-/**
- * Lists the pending approvers so that it is clear how many are needed: `cellar or shed`, `cellar
- * and shed`, or `any 2 of attic, cellar and shed`.
- */
-export const approversText = (
-  { waitingFor = [], needs }: Pick<SessionResponse, 'waitingFor' | 'needs'>,
-  nameOf: NameLookup,
-): string => {
-  const names = waitingFor.map(nameOf).sort();
-  if (needs === undefined || needs >= names.length) return list(names, 'and');
-  return needs === 1 ? list(names, 'or') : `any ${needs} of ${list(names, 'and')}`;
-};
 
 /** Names the hosts whose operators have yet to decide, and the command that they should run. */
 export function waitingText(

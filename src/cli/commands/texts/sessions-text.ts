@@ -3,19 +3,20 @@
  * pending approvals. A session is one run of a threshold protocol, or a proposed change to a key.
  * @module
  */
-import { callerText, deciderText, requesterText } from '../../../base/caller-text.ts';
+import { callerText, requesterText } from '../../../base/caller-text.ts';
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
 import { unidentifiedWarning } from '../../../base/named-token.ts';
-import type { ApprovalView, DecisionView, SessionResponse } from '../../../mpc/api/responses.ts';
+import type { ApprovalView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, replaceIds } from '../../terminal/host-names.ts';
 import { fields, table, visible } from '../../terminal/text.ts';
+import { approversText, approverText, isWaiting, refusalTexts, shortId } from './approval-text.ts';
 import { detailsText, listedDetailsText } from './details-text.ts';
-import { approversText, changeText, shortId } from './key-changes.ts';
+import { changeText } from './key-changes.ts';
 
 type Row = readonly [string, string];
 
@@ -29,31 +30,6 @@ function kindText({ kind, refresh, change, messageHash }: SessionResponse): stri
   const label = KINDS[kind] ?? kind;
   return messageHash === undefined ? label : `${label} ${messageHash.slice(0, 8)}`;
 }
-
-/** Whether the session still needs an operator's approval, on this host or another. */
-export const isWaiting = ({ waitingFor = [], needs }: SessionResponse): boolean =>
-  waitingFor.length > 0 && needs !== 0;
-
-/** Such as `token alice on cellar: checked the build log`. */
-const approverText = ({ by, peerId, reason }: DecisionView, nameOf: NameLookup): string =>
-  `${deciderText(visible(by), nameOf(peerId))}${reason === undefined ? '' : `: ${escapeText(reason)}`}`;
-
-export const decisionText = (decision: DecisionView, nameOf: NameLookup): string =>
-  `${visible(decision.state)} by ${approverText(decision, nameOf)}`;
-
-/**
- * Describes each refusal of a signature, such as `cellar denied the request: not on a Friday`.
- * Denials that are among the session's decisions are left out.
- */
-export const refusalTexts = (
-  { refusals = [], decisions = [] }: SessionResponse,
-  nameOf: NameLookup,
-): string[] =>
-  refusals.flatMap(({ peerId, rule, reason }) => {
-    if (decisions.some((one) => one.peerId === peerId && one.state === 'denied')) return [];
-    const what = rule === 'approval' ? 'denied the request' : 'refused';
-    return `${nameOf(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
-  });
 
 /**
  * Describes a change that enough operators have approved. Retiring a key takes effect at once, but

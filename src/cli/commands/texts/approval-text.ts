@@ -1,0 +1,59 @@
+/**
+ * Texts about who has decided on a request and who still has to. Every signing command loads them,
+ * so they must not import the parsers for signing rules.
+ * @module
+ */
+import { deciderText } from '../../../base/caller-text.ts';
+import { escapeText } from '../../../base/escape.ts';
+import type { DecisionView, SessionResponse } from '../../../mpc/api/responses.ts';
+import type { Context } from '../../terminal/context.ts';
+import type { NameLookup } from '../../terminal/host-names.ts';
+import { visible } from '../../terminal/text.ts';
+
+/** Abbreviates a session id to a prefix that commands accept. */
+export const shortId = (context: Context, id: string): string =>
+  // A request that users approve has a shorter ID, of which every digit is needed.
+  context.full || id.length < 64 ? id : id.slice(0, 16);
+
+const list = (names: readonly string[], conjunction: string): string =>
+  names.length < 2
+    ? names.join('')
+    : `${names.slice(0, -1).join(', ')} ${conjunction} ${names.at(-1)}`;
+
+/**
+ * Lists the pending approvers so that it is clear how many are needed: `cellar or shed`, `cellar
+ * and shed`, or `any 2 of attic, cellar and shed`.
+ */
+export const approversText = (
+  { waitingFor = [], needs }: Pick<SessionResponse, 'waitingFor' | 'needs'>,
+  nameOf: NameLookup,
+): string => {
+  const names = waitingFor.map(nameOf).sort();
+  if (needs === undefined || needs >= names.length) return list(names, 'and');
+  return needs === 1 ? list(names, 'or') : `any ${needs} of ${list(names, 'and')}`;
+};
+
+/** Whether the session still needs an operator's approval, on this host or another. */
+export const isWaiting = ({ waitingFor = [], needs }: SessionResponse): boolean =>
+  waitingFor.length > 0 && needs !== 0;
+
+/** Such as `token alice on cellar: checked the build log`. */
+export const approverText = ({ by, peerId, reason }: DecisionView, nameOf: NameLookup): string =>
+  `${deciderText(visible(by), nameOf(peerId))}${reason === undefined ? '' : `: ${escapeText(reason)}`}`;
+
+export const decisionText = (decision: DecisionView, nameOf: NameLookup): string =>
+  `${visible(decision.state)} by ${approverText(decision, nameOf)}`;
+
+/**
+ * Describes each refusal of a signature, such as `cellar denied the request: not on a Friday`.
+ * Denials that are among the session's decisions are left out.
+ */
+export const refusalTexts = (
+  { refusals = [], decisions = [] }: SessionResponse,
+  nameOf: NameLookup,
+): string[] =>
+  refusals.flatMap(({ peerId, rule, reason }) => {
+    if (decisions.some((one) => one.peerId === peerId && one.state === 'denied')) return [];
+    const what = rule === 'approval' ? 'denied the request' : 'refused';
+    return `${nameOf(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
+  });
