@@ -64,7 +64,7 @@ it.each([301, 404])('every kind of request reports a page with status %i', async
     () => library.get('ucxl://shared:notes@lab:page/a.md'),
     () => library.sign('release', 'message'),
     () => cli.call('GET', '/v1/status'),
-    () => Array.fromAsync(cli.octets('GET', '/v1/records/content', {})),
+    () => cli.octets('GET', '/v1/records/content', {}).next(),
   ];
   for (const request of requests) {
     await expect(request()).rejects.toThrow(`HTTP status ${status}: elsewhere`);
