@@ -24,6 +24,8 @@ export interface ActiveSession {
   readonly body: ProposeBody | undefined;
   /** The parsed message, if this is a signing session. */
   readonly what?: ParsedMessage;
+  /** The hosts whose shares made the signature, once a signing session has completed. */
+  readonly signers?: readonly PeerId[] | undefined;
   /** When the machine last emitted an event. */
   readonly lastProgress: Millis;
   /** An ended session stays in memory for a while, to respond to peers that missed its end. */

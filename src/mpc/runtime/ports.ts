@@ -34,6 +34,8 @@ export interface RecordsPort {
   publish(address: string, bytes: Uint8Array, role: 'author' | 'witness'): Promise<void>;
   /** Like `publish` with the role `author`, for a record that most replicas already store. */
   complete(address: string, bytes: Uint8Array): Promise<void>;
+  /** Whether every member gets a replica of each record that this host publishes. */
+  reachesAllMembers(): boolean;
   /**
    * Stores a local replica of a signing result, unless this host already has a record at that address.
    * @returns the records that were already there.

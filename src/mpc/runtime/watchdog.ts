@@ -14,12 +14,15 @@ import { isTerminal } from '../sessions/fold.ts';
 import type { SignedProposal } from '../types.ts';
 import type { ActiveSession } from './active-session.ts';
 import type { PartyDeps } from './ports.ts';
+import type { SessionReports } from './reports.ts';
 
 const TICK_MS = 1_000;
 /** Extra time before an observed session expires, because observers learn the outcome by gossip. */
 const OBSERVER_GRACE_MS = 2_000;
 
-type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'log' | 'emit'>;
+interface WatchdogDeps extends Pick<PartyDeps, 'clock' | 'sessions' | 'log'> {
+  readonly reports: Pick<SessionReports, 'emit'>;
+}
 
 export class SessionWatchdog {
   readonly #deps: WatchdogDeps;
@@ -87,7 +90,7 @@ export class SessionWatchdog {
       this.#stalled.delete(session);
     } else if (!this.#stalled.has(session)) {
       this.#stalled.add(session);
-      const { emit, log } = this.#deps;
+      const { reports, log } = this.#deps;
       log.warn(
         {
           sessionId: session.sid,
@@ -96,12 +99,12 @@ export class SessionWatchdog {
         },
         'session is not making progress',
       );
-      emit('session.stalled', { sessionId: session.sid, idleMs: Math.round(idleMs) });
+      reports.emit(session.sid, 'stalled', { idleMs: Math.round(idleMs) });
     }
   }
 
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
-    const { sessions, log, emit } = this.#deps;
+    const { sessions, log, reports } = this.#deps;
     const known = sessions.get(sid);
     // Only a running state machine prevents expiry, because an ended machine may have been unable
     // to record its outcome. That happens if this host refused the session and later resumed it for
@@ -117,7 +120,7 @@ export class SessionWatchdog {
       };
       sessions.append(sid, 'expired', event).then(
         (opened) => {
-          if (opened !== undefined) emit('session.expired', { sessionId: sid, ...event });
+          if (opened !== undefined) reports.emit(sid, 'expired', event);
         },
         (thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);

@@ -41,6 +41,7 @@ const dataSchema = wireObject({
   keyId: field.hash<KeyId>().optional(),
   culprits: z.array(field.peerId).max(LIMITS.parties).readonly().optional(),
   silent: z.array(field.peerId).max(LIMITS.parties).readonly().optional(),
+  signers: z.array(field.peerId).max(LIMITS.parties).readonly().optional(),
 });
 /** Event details. They hold only names and numbers, never a message, share or nonce. */
 export type EventData = Readonly<z.infer<typeof dataSchema>>;

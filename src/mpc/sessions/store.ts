@@ -133,6 +133,7 @@ export class SessionStore {
   readonly #deps: SessionStoreDeps;
   readonly #entries = new Map<SessionId, Entry>();
   readonly #listeners = new Listeners<OpenedEvent>();
+  readonly #added = new Listeners<SignedProposal>();
 
   private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
     this.#deps = deps;
@@ -242,6 +243,7 @@ export class SessionStore {
           }
         : { ...before.record, taking: true };
     this.#set({ signed, record, meta, client, chains: before?.chains ?? new Map() });
+    if (before === undefined) this.#added.emit(signed);
     try {
       // A signing session computes its first messages during this write. If a `meta` row must be
       // written too, it is faster to wait and commit both rows together.
@@ -297,6 +299,11 @@ export class SessionStore {
     return opened;
   }
 
+  /** Calls `listener` when {@link register} adds a session, before its record is on disk. */
+  onAdded(listener: (signed: SignedProposal) => void): Cancel {
+    return this.#added.add(listener);
+  }
+
   /** Calls `listener` after each of this node's own events has been written to disk. */
   onOwnEvent(listener: (opened: OpenedEvent) => void): Cancel {
     return this.#listeners.add(listener);
@@ -329,13 +336,15 @@ export class SessionStore {
   /**
    * Marks a session completed, whatever its state, because this node has verified the resulting key
    * or signature (invariant S1).
+   * @param appendsEvent whether the caller appends this node's `completed` event next. That event
+   * restores the mark after a restart, so the session's record need not be written again.
    */
-  async markCompleted(sid: SessionId): Promise<void> {
+  async markCompleted(sid: SessionId, { appendsEvent = false } = {}): Promise<void> {
     const entry = this.#entries.get(sid);
     if (entry === undefined || entry.record.evidence) return;
     const record: SessionRecord = { ...entry.record, evidence: true };
     this.#set({ ...entry, record });
-    await this.#deps.kv.put(recordKey(entry.signed), encode(record));
+    if (!appendsEvent) await this.#deps.kv.put(recordKey(entry.signed), encode(record));
   }
 
   /** Durably stores this node's attestation for a session that leaves it no share on disk. */

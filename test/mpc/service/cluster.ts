@@ -85,6 +85,8 @@ export class SharedRecords {
   readonly byAddress = new Map<string, Map<string, Uint8Array>>();
   readonly published: { readonly by: string; readonly address: string; readonly role: string }[] =
     [];
+  /** False for a cluster that has more members than replicas. */
+  reachesAllMembers = true;
   /** The addresses that nodes looked up on the network. */
   readonly lookups: string[] = [];
   /** Awaited before a node reads its local store. Simulates a slow disk. */
@@ -107,6 +109,7 @@ export class SharedRecords {
     return {
       publish,
       complete: (address, bytes) => publish(address, bytes, 'author'),
+      reachesAllMembers: () => this.reachesAllMembers,
       keep: async (address, bytes) => {
         const shareStatus = local.get(address) ?? [];
         if (shareStatus.length === 0) await publish(address, bytes, 'witness');

@@ -246,6 +246,20 @@ describe('a malicious member', () => {
     expect(authors().sort()).toEqual([evil.peerId, relayed.peerId].sort());
   });
 
+  it("cannot gossip a signing proposal in another host's name", async () => {
+    const { signer, peerId: proposer } = cluster.node(0);
+    const [forged, relayed] = [0, 1].map(() => signProposal(signing({ proposer }), signer));
+    const envelope = new Uint8Array(forged!.envelope);
+    envelope[envelope.length - 1]! ^= 1;
+    const endpoint = cluster.net.join(evil.peerId);
+    direct = endpoint.direct;
+    const proposals = [envelope, relayed!.envelope];
+    await endpoint.gossip.publish(TOPICS.session, wire.gossip({ proposals, events: [] }));
+    const { sessions } = cluster.node(1).deps;
+    await until('the genuine one is stored', () => sessions.get(relayed!.sid) !== undefined);
+    expect(sessions.get(forged!.sid)).toBeUndefined();
+  });
+
   it("cannot cancel, fetch or read another host's session", async () => {
     const node = cluster.node(0);
     cluster.net.tamper = ({ topic }) => (topic === TOPICS.message ? 'drop' : 'pass');

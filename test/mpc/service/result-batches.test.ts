@@ -1,9 +1,12 @@
-/** Tests the results that go to holders which took no part in their sessions. */
+/** Tests how a signature reaches each holder, and counts the messages and rows that this takes. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
 import { RESULT_BATCH_MS, ResultBatches } from '../../../src/mpc/protocols/sign/result-batches.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { testClock } from '../../support/world.ts';
-import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+import { makeQuick } from './quick-sessions.ts';
 
 describe('ResultBatches', () => {
   function setUp() {
@@ -33,43 +36,135 @@ describe('ResultBatches', () => {
   });
 });
 
-describe('a holder whose result is waiting for a batch', () => {
-  /** Signs on the first host, which keeps the result for the third holder until it is flushed. */
-  async function signAndHold() {
-    const cluster = await TestCluster.start(3);
-    onTestFinished(() => cluster.stop());
-    const { party } = cluster.node(0);
-    await party.createKey({ name: 'k', suite: 'ed25519', threshold: 2, parties: 3 }, forever());
-    await keyEverywhere(cluster);
-    const { context } = party.kinds.sign;
-    const key = context.deps.keyring.get('k').key;
-    // With commitments at hand, only the signers hear of the session.
-    context.nonces.fill(key);
-    await until('the pool is filled', () => context.nonces.ready(key) > 0);
-    const held: (() => void)[] = [];
-    vi.spyOn(context.resultBatches, 'add').mockImplementation((send) => void held.push(send));
-    const request = { key: 'k', message: utf8Bytes('text'), fresh: false };
-    let signed = await party.sign(request, forever());
-    // On a slow machine, the coordinator may time out and invite the third holder too.
-    for (let i = 0; held.length === 0 && i < 10; i++) {
-      request.message = utf8Bytes(`text ${i}`);
-      signed = await party.sign(request, forever());
-    }
-    const third = cluster.nodes.find(({ peerId }) => !signed.signers.includes(peerId))!;
-    const hasResult = () =>
-      third.party.kinds.sign.context.results.ofRequest(signed.requestId as never) !== undefined;
-    expect([held.length, hasResult()]).toEqual([1, false]);
-    return { request, signed, third, held, hasResult };
-  }
+/** Calls `written` with the table of each row that is stored or deleted. */
+function watchWrites(kv: KeyValue, written: (table: string) => void, table = ''): KeyValue {
+  const note = (key: string) => written(table === 'sessions' ? `sessions/${key[0]}` : table);
+  return {
+    ...kv,
+    put(key, value, options) {
+      note(key);
+      return kv.put(key, value, options);
+    },
+    del(key, options) {
+      note(key);
+      return kv.del(key, options);
+    },
+    batch(ops, options) {
+      for (const { key } of ops) note(key);
+      return kv.batch(ops, options);
+    },
+    sub: (name) => watchWrites(kv.sub(name), written, table || name),
+  };
+}
 
-  it('S6: gets the same signature for an equal request', async () => {
-    const { request, signed, third } = await signAndHold();
-    const again = await third.party.sign(request, forever());
+describe('a quick signature', () => {
+  /** Starts three holders. `sign` signs on the first, and returns the hosts in their roles. */
+  async function start() {
+    const rows = new Map<string, string[]>();
+    const cluster = await TestCluster.start(3, {
+      kv: (name, kv) => watchWrites(kv, (table) => rows.get(name)?.push(table)),
+    });
+    onTestFinished(() => cluster.stop());
+    const first = cluster.node(0);
+    await first.party.createKey(
+      { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 },
+      forever(),
+    );
+    await until('all hosts have reported the key', () =>
+      cluster.nodes.every(({ events }) => events.filter(isCompletion).length === 3),
+    );
+    await makeQuick(cluster, 'k');
+    cluster.net.frames.length = 0;
+    for (const { name } of cluster.nodes) rows.set(name, []);
+    const sign = async (request: typeof REQUEST) => {
+      const signed = await first.party.sign(request, forever());
+      const isSigner = ({ peerId }: TestNode) => signed.signers.includes(peerId);
+      const others = cluster.nodes.slice(1);
+      return {
+        signed,
+        signer: others.find(isSigner)!,
+        third: others.find((one) => !isSigner(one))!,
+      };
+    };
+    return { cluster, rows, first, sign };
+  }
+  const REQUEST = { key: 'k', message: utf8Bytes('text'), fresh: false };
+  const isCompletion = ({ kind }: { readonly kind: string }) => kind === 'session.completed';
+
+  it('takes three messages and one announcement, and stores each fact once', async () => {
+    const { cluster, rows, first, sign } = await start();
+    const { signed, signer, third } = await sign(REQUEST);
+    await until('the signer has stored its replica', () =>
+      cluster.records.published.some(
+        ({ by, address }) => by === signer.name && address === signed.address,
+      ),
+    );
+    const count = ({ name }: TestNode, table: string) =>
+      rows.get(name)!.filter((one) => one === table).length;
+    await until(
+      'all rows are written',
+      () =>
+        cluster.nodes.every((node) => count(node, 'sessions/e') > 0) &&
+        count(signer, 'answers') > 0,
+    );
+    const tables = ['sessions/s', 'sessions/e', 'results', 'answers'];
+    expect([first, signer, third].map((node) => tables.map((one) => count(node, one)))).toEqual([
+      [1, 1, 2, 3],
+      [2, 1, 2, 3],
+      [1, 1, 0, 0],
+    ]);
+    const ofSession: readonly string[] = [TOPICS.propose, TOPICS.message, TOPICS.session];
+    const frames = cluster.net.frames.filter(({ topic }) => ofSession.includes(topic));
+    expect(frames.map(({ from, to, topic }) => [from, to, topic])).toEqual([
+      [first.peerId, signer.peerId, TOPICS.propose],
+      [signer.peerId, first.peerId, TOPICS.message],
+      [first.peerId, signer.peerId, TOPICS.message],
+      [first.peerId, undefined, TOPICS.session],
+    ]);
+  });
+
+  it('is listed with its signers on every holder, also after a restart', async () => {
+    const { cluster, sign } = await start();
+    const { signed } = await sign(REQUEST);
+    await until('every host has the event', () =>
+      cluster.nodes.every(({ events }) =>
+        events.some(
+          (one) =>
+            isCompletion(one) &&
+            one.data.sessionId === signed.sessionId &&
+            one.data.host === cluster.node(0).peerId,
+        ),
+      ),
+    );
+    for (const node of cluster.nodes) {
+      await cluster.kill(node);
+      await cluster.boot(node);
+      const { state, endedAt, parties } = node.party.sessions.get(signed.sessionId);
+      const completed = parties.filter((party) => party.state === 'completed');
+      expect([state, typeof endedAt]).toEqual(['completed', 'string']);
+      expect(completed.map(({ peerId }) => peerId)).toEqual(signed.signers);
+    }
+  });
+
+  it('S6: is returned for an equal request on the holder that did not sign', async () => {
+    const { signed, third } = await (await start()).sign(REQUEST);
+    const again = await third.party.sign(REQUEST, forever());
     expect(again).toMatchObject({ signature: signed.signature, cached: true });
   });
 
-  it('stores the result when the batch is sent', async () => {
-    const { held, hasResult } = await signAndHold();
+  it.each([
+    ['it is fresh', true, true],
+    ['the holder may get no replica', false, false],
+  ])('is sent to that holder in a batch if %s', async (_, fresh, reachesAllMembers) => {
+    const { cluster, first, sign } = await start();
+    cluster.records.reachesAllMembers = reachesAllMembers;
+    const held: (() => void)[] = [];
+    const { resultBatches } = first.party.kinds.sign.context;
+    vi.spyOn(resultBatches, 'add').mockImplementation((send) => void held.push(send));
+    const { signed, third } = await sign({ ...REQUEST, fresh });
+    const hasResult = () =>
+      third.party.kinds.sign.context.results.ofRequest(signed.requestId as never) !== undefined;
+    expect([held.length, hasResult()]).toEqual([1, false]);
     for (const send of held) send();
     await until('it has the result', hasResult);
   });

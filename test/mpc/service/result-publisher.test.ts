@@ -21,8 +21,9 @@ function setup(takesMs: number, busy: () => boolean) {
     clock,
     log: quietLogger,
     busy,
-    done: () => {},
+    done: async () => {},
     records: {
+      reachesAllMembers: () => true,
       complete: () =>
         new Promise((done) => {
           published.push(clock.now());

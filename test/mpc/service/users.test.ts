@@ -27,6 +27,7 @@ import {
   whileOpeningShare,
 } from './decryption-fixture.ts';
 import { entryAt, key } from './key-fixture.ts';
+import { makeQuick } from './quick-sessions.ts';
 import {
   call,
   listsOf,
@@ -75,6 +76,15 @@ describe("a user's request", () => {
       });
     for (const { body } of framesOf(cluster, TOPICS.propose))
       expect(wire.readPropose(body).evidence).toBeUndefined();
+  });
+
+  it('is audited by the holder that did not sign, even if it is quick', async () => {
+    const { a, b, c, cluster } = await start();
+    await makeQuick(cluster, key);
+    const { signers, sessionId } = await sign(a, 'one');
+    const third = [b, c].find(({ peerId }) => !signers.includes(peerId))!;
+    await until('it has the result', () => eventsOf(third, 'audit.result').length > 0, 10_000);
+    expect(eventsOf(third, 'audit.result')).toMatchObject([{ sessionId }]);
   });
 
   it('counts as named', async () => {
@@ -188,7 +198,7 @@ describe('G1: a guarded signing key', () => {
     expect(await propose(c, b, body)).toBe('accepted');
     await until(
       'it is signed',
-      () => c.party.kinds.sign.context.results.signersOf(signed.sid).length > 0,
+      () => c.party.kinds.sign.context.results.signersOf(signed.sid) !== undefined,
     );
   });
 

@@ -15,7 +15,7 @@ const clusterId = 'ab'.repeat(32) as ClusterId;
 async function watched(live: readonly ActiveSession[]) {
   const clock = testClock();
   const [proposer, signer] = [await testSigner('a'), await testSigner('b')];
-  const deps = { clock, log: quietLogger, emit: () => {} };
+  const deps = { clock, log: quietLogger, reports: { emit: () => {} } };
   const kv = memoryKeyValue();
   const sessions = await SessionStore.open({ ...deps, kv, clusterId, signer });
   const keyId = '01'.repeat(32) as KeyId;

@@ -30,6 +30,7 @@ export class Records {
     return {
       publish,
       complete: publish,
+      reachesAllMembers: () => true,
       keep: async (address, bytes) => {
         await process.passes('write');
         const stored = [...this.#at(host, address)];

@@ -43,9 +43,17 @@ export function describeSigning(
     ...(approval && { approval }),
     ...(origin && { requestedBy: origin.by, deadline: session?.deadline }),
     // If a session ends quickly, only its proposer sends events. The result still names all
-    // signers.
-    completedBy: results.signersOf(sid),
+    // signers, and so does the proposer's event.
+    completedBy: results.signersOf(sid) ?? reportedSigners(proposal, view),
   };
+}
+
+function reportedSigners({ proposer }: SignProposal, view: SessionView): readonly PeerId[] {
+  if (view.state !== 'completed') return [];
+  const report = view.events.find(
+    ({ event }) => event.author === proposer && event.kind === 'completed',
+  );
+  return report?.event.data.signers ?? [];
 }
 
 /** The states in which a holder of a key share may still sign. */

@@ -58,7 +58,7 @@ export interface PublisherDeps {
    * Called when a record needs no further attempt: the store has accepted it or has no capacity for
    * it.
    */
-  readonly done: (address: string) => void;
+  readonly done: (address: string) => Promise<void>;
 }
 
 /** Failures are only logged, because the DHT store retries by itself. */
@@ -154,12 +154,12 @@ export class ResultPublisher {
       if (how === 'publish') await records.publish(address, record, 'witness');
       else if (how === 'complete') await records.complete(address, record);
       else await this.#keep({ address, record });
-      done(address);
+      await done(address);
     } catch (error) {
       this.#deps.log.warn({ error: errorText(error) }, 'failed to publish signature; retrying');
       // A full store keeps only newer results. Give up on this result, or it would be retried and
       // rejected after every restart.
-      if (refusalOf(error) === 'quota') done(address);
+      if (refusalOf(error) === 'quota') await done(address);
     }
   }
 

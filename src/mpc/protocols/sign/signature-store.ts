@@ -1,5 +1,5 @@
 /**
- * A compact, bounded store of recent signatures, kept on each host that has a share of the key.
+ * A compact, bounded store of recent signatures, kept on the holders that received the result.
  * Signatures are published in the DHT as result records, but the DHT evicts its oldest results when
  * it is full. From an entry here, the host can recreate the result record, so an equal request
  * keeps getting the same signature for longer.
