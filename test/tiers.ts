@@ -96,6 +96,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/session-reports',
   'cluster/single-sign-on',
   'cluster/snapshot-rehearse',
+  'cluster/standard-protocols',
   'cluster/stolen-disks',
   'cluster/tpm',
   'cluster/transit-agent',

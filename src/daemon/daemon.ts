@@ -25,7 +25,6 @@ import type { Cancel, Logger } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
-import { isLateWrite } from '../net/host.ts';
 import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
 import type { SocketAddress } from '../node/control-socket/socket.ts';
@@ -335,10 +334,6 @@ function dieOnUnhandled(log: Logger): void {
   const die = (thrown: unknown): void => {
     const stack = thrown instanceof Error ? thrown.stack : undefined;
     const { code, message } = toBzzzError(thrown);
-    if (isLateWrite(thrown)) {
-      log.warn({ stack }, `connection closed during a write: ${message}`);
-      return;
-    }
     log.error(
       {
         code,

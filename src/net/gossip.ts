@@ -16,19 +16,21 @@ import type { PeerId as LibPeerId } from '@libp2p/interface';
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
-import { BzzzError, errorText, isBadMessage } from '../base/errors.ts';
+import { assert, BzzzError, errorText, isBadMessage } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Gossip } from '../base/ports.ts';
+import type { Clock, Gossip } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { runAs } from '../system/limits/sender.ts';
 import type { NetEnv } from './common/env.ts';
 import { GossipHeartbeat } from './wire/gossip-heartbeat.ts';
+import { type GossipInternals, internalsOf, type Rpc } from './wire/gossip-internals.ts';
 import { shedLowPriority } from './wire/low-priority-gossip.ts';
-import type { ProtocolNames } from './wire/protocols.ts';
+import { GOSSIP_TOPICS, type ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 
 export interface GossipDeps extends NetEnv {
+  readonly self: LibPeerId;
   readonly pubsub: GossipSub;
   readonly names: ProtocolNames;
   readonly dispatcher: PeerDispatcher;
@@ -59,21 +61,7 @@ export interface GossipCounters {
 const RPC_BUDGET = 1_000;
 /** A peer is disconnected after this many consecutive seconds over budget. */
 const MAX_STRIKES = 3;
-
-/**
- * Private members of gossipsub, which we need in order to allow topics after construction and to
- * count messages before signature verification. The library's version is pinned.
- */
-interface GossipInternals {
-  readonly streamsOutbound: Map<string, { readonly rawStream: { readonly status: string } }>;
-  readonly allowedTopics: Set<string> | null;
-  readonly score: {
-    addPenalty(peer: string, penalty: number, label: string): void;
-    /** Gossipsub calls this for a message without a valid signature. */
-    rejectInvalidMessage(from: string, topic: string): void;
-  };
-  handleReceivedRpc(from: LibPeerId, rpc: Rpc): Promise<void>;
-}
+const PENALTY = { weight: -10, decayPerSecond: 0.2, zeroBelow: 0.1 };
 
 /** A peer's use of its budget in one second. */
 interface RateWindow {
@@ -82,15 +70,11 @@ interface RateWindow {
   readonly strikes: number;
 }
 
-interface Rpc {
-  readonly messages: readonly { readonly topic: string }[];
-  readonly subscriptions: readonly unknown[];
-  readonly control?: Readonly<Record<string, readonly unknown[]>>;
-}
-
 /** Implements the {@link Gossip} port. */
 export class GossipService implements Gossip {
   readonly #deps: GossipDeps;
+  readonly #internals: GossipInternals;
+  readonly #penalties: FloodPenalties;
   readonly #handlers = new Map<string, (from: PeerId, body: Uint8Array) => void>();
   /** The low-priority topics, by their name in gossipsub. */
   readonly #lowPriority = new Map<string, LowPriority>();
@@ -105,16 +89,18 @@ export class GossipService implements Gossip {
 
   constructor(deps: GossipDeps) {
     this.#deps = deps;
-    this.#heartbeat = new GossipHeartbeat(deps.pubsub, deps);
+    this.#internals = internalsOf(deps.pubsub);
+    this.#penalties = new FloodPenalties(deps.clock);
+    this.#heartbeat = new GossipHeartbeat(this.#internals, deps);
     const isLowPriority = ({ topic }: { readonly topic: string }) => this.#lowPriority.has(topic);
-    shedLowPriority(deps.pubsub, deps.clock, isLowPriority);
-    installRateLimit(deps, this.counters, isLowPriority, (peer, rpc) => {
+    shedLowPriority(this.#internals, deps, isLowPriority);
+    installRateLimit(deps, this.counters, this.#penalties, isLowPriority, (peer, rpc) => {
       this.framesReceived++;
       this.#heartbeat.wake();
       this.#frames.set(peer, deps.clock.now());
       this.#checkTopics(peer as PeerId, rpc);
     });
-    const { score } = internalsOf(deps.pubsub);
+    const { score } = this.#internals;
     const reject = score.rejectInvalidMessage.bind(score);
     score.rejectInvalidMessage = (from, topic) => {
       // The forwarder is at fault, because an honest peer verifies before it forwards.
@@ -160,13 +146,13 @@ export class GossipService implements Gossip {
     lowPriority?: LowPriority,
   ): void {
     checkTopic(topic);
+    assert(GOSSIP_TOPICS.includes(topic), `${topic} must be listed in GOSSIP_TOPICS`);
     const { pubsub, names } = this.#deps;
     const name = names.topic(topic);
     if (this.#handlers.has(name))
       throw new BzzzError('INTERNAL', `${topic} already has a subscriber`);
     this.#handlers.set(name, handler);
     if (lowPriority !== undefined) this.#lowPriority.set(name, lowPriority);
-    internalsOf(pubsub).allowedTopics?.add(name);
     pubsub.topicValidators.set(name, (_source, message) => this.#validate(topic, message, accept));
     if (this.#started) pubsub.subscribe(name);
   }
@@ -177,6 +163,11 @@ export class GossipService implements Gossip {
    */
   lastFrame(peer: string): number | undefined {
     return this.#frames.get(peer);
+  }
+
+  /** The penalty for a peer's recent flooding, which gossipsub adds to the peer's score. */
+  score(peer: PeerId): number {
+    return this.#penalties.score(peer);
   }
 
   /** Drops peers that are no longer members. */
@@ -192,7 +183,7 @@ export class GossipService implements Gossip {
    * next sweep reports the member again.
    */
   dropDeadStreams(): void {
-    const { streamsOutbound } = internalsOf(this.#deps.pubsub);
+    const { streamsOutbound } = this.#internals;
     for (const [peer, { rawStream }] of streamsOutbound) {
       if (rawStream.status !== 'open') streamsOutbound.delete(peer);
     }
@@ -200,13 +191,12 @@ export class GossipService implements Gossip {
 
   /** Whether gossipsub has a stream on which it can send to the peer. */
   hasStream(peer: PeerId): boolean {
-    return internalsOf(this.#deps.pubsub).streamsOutbound.has(peer);
+    return this.#internals.streamsOutbound.has(peer);
   }
 
   /** Counts a message on an unsubscribed topic as a violation. Gossipsub only ignores it. */
   #checkTopics(peer: PeerId, { messages }: Rpc): void {
-    const { allowedTopics } = internalsOf(this.#deps.pubsub);
-    const foreign = messages.find(({ topic }) => allowedTopics?.has(topic) === false);
+    const foreign = messages.find(({ topic }) => !this.#handlers.has(topic));
     if (foreign !== undefined) this.#reject(peer, `unknown gossip topic ${foreign.topic}`);
   }
 
@@ -264,9 +254,38 @@ export class GossipService implements Gossip {
 
 const authorOf = (message: SignedMessage): PeerId => message.from.toString() as PeerId;
 
-function internalsOf(pubsub: GossipSub): GossipInternals {
-  return pubsub as unknown as GossipInternals;
+/**
+ * Counts each peer's frames that were dropped for flooding, with the weight and decay of gossipsub's
+ * own behavior penalty (P7 in the 1.1 specification). Gossipsub ignores a peer while the count is 3
+ * or more.
+ */
+class FloodPenalties {
+  readonly #clock: Clock;
+  readonly #counts = new BoundedMap<string, { count: number; second: number }>(
+    LIMITS.rosterMembers,
+  );
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(peer: string): void {
+    this.#counts.set(peer, { count: this.#countOf(peer) + 1, second: secondOf(this.#clock) });
+  }
+
+  score(peer: string): number {
+    return PENALTY.weight * this.#countOf(peer) ** 2;
+  }
+
+  #countOf(peer: string): number {
+    const last = this.#counts.get(peer);
+    if (last === undefined) return 0;
+    const count = last.count * PENALTY.decayPerSecond ** (secondOf(this.#clock) - last.second);
+    return count < PENALTY.zeroBelow ? 0 : count;
+  }
 }
+
+const secondOf = (clock: Clock): number => Math.floor(clock.now() / 1_000);
 
 /**
  * Wraps gossipsub's RPC handler with a per-peer rate limit that applies before verification.
@@ -275,6 +294,7 @@ function internalsOf(pubsub: GossipSub): GossipInternals {
 function installRateLimit(
   deps: GossipDeps,
   counters: GossipCounters,
+  penalties: FloodPenalties,
   isLowPriority: (message: { readonly topic: string }) => boolean,
   arrived: (peer: string, rpc: Rpc) => void,
 ): void {
@@ -289,7 +309,7 @@ function installRateLimit(
     const normal = { ...rpc, messages: rpc.messages.filter((one) => !isLowPriority(one)) };
     if (low.messages.length === 0 || weight(normal) > 1) {
       if (admitNormal(peer, normal)) await process(from, normal);
-      else internals.score.addPenalty(peer, 1, 'flood');
+      else penalties.add(peer);
     }
     // No penalty: after a pause of this host, an honest relay's backlog arrives all at once.
     if (low.messages.length > 0 && admitLow(peer, low)) await process(from, low);
@@ -303,7 +323,7 @@ function rateLimit(
 ): (peer: string, rpc: Rpc) => boolean {
   const windows = new BoundedMap<string, RateWindow>(LIMITS.rosterMembers);
   return (peer, rpc) => {
-    const second = Math.floor(deps.clock.now() / 1_000);
+    const second = secondOf(deps.clock);
     const old = windows.get(peer);
     const window =
       old?.second === second ? old : { second, spent: 0, strikes: nextStrikes(old, second) };

@@ -10,7 +10,7 @@
  */
 
 import { noise } from '@chainsafe/libp2p-noise';
-import { type GossipSub, gossipsub, StrictSign } from '@libp2p/gossipsub';
+import { type GossipSub, type GossipsubOpts, gossipsub, StrictSign } from '@libp2p/gossipsub';
 import { type Identify, identify } from '@libp2p/identify';
 import type {
   Connection,
@@ -25,7 +25,6 @@ import type {
 } from '@libp2p/interface';
 import { type KadDHT, type KadDHTInit, kadDHT } from '@libp2p/kad-dht';
 import { tcp } from '@libp2p/tcp';
-import { yamux } from '@libp2p/yamux';
 import { CODE_P2P, type Multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import type { PeerId } from '../base/brands.ts';
@@ -46,10 +45,11 @@ import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
 import { type HttpHandler, sharedPort } from './shared-port.ts';
+import { NEVER_MS } from './wire/gossip-heartbeat.ts';
+import { muxer } from './wire/muxer.ts';
 import { noiseCrypto } from './wire/noise-crypto.ts';
-import type { ProtocolNames } from './wire/protocols.ts';
+import { GOSSIP_TOPICS, type ProtocolNames } from './wire/protocols.ts';
 import { StreamPool } from './wire/stream-pool.ts';
-import { sendFewerWindowUpdates } from './wire/window-updates.ts';
 import { withWriteCoalescing } from './wire/write-coalescing.ts';
 
 export interface HostOptions {
@@ -74,6 +74,8 @@ export interface HostDeps extends NetEnv {
   readonly connectivity: () => MemberConnectivity;
   /** Whether peering is dialling this peer. The connection gater denies all other dials. */
   readonly mayDial: (peer: PeerId) => boolean;
+  /** The part of a peer's gossipsub score that the application contributes. */
+  readonly gossipScore: (peer: PeerId) => number;
   /** Returns the receiver of HTTP and TLS connections while the control API shares the libp2p port. */
   readonly onHttp?: (() => HttpHandler | undefined) | undefined;
   /** Replaces TCP and mDNS, so that the node opens no socket. */
@@ -116,7 +118,6 @@ function limitHandshakes(): ConnectionGater {
 
 /** Creates the node without starting it, so that handlers can be registered first. */
 export async function createHost(options: HostOptions, deps: HostDeps): Promise<Host> {
-  sendFewerWindowUpdates();
   const { listen, announceAddrs, maxConnections } = deps.settings.current;
   const announce = announceAddrs.flatMap((addr) => normalise(addr) ?? []);
   const listeners = new Set<Listener>();
@@ -137,8 +138,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       relayTransport(options.names.relay, deps),
     ],
     connectionEncrypters: [sandbox ? encrypter : withWriteCoalescing(encrypter)],
-    // The connection monitor already keeps the connections to members alive.
-    streamMuxers: [yamux({ enableKeepAlive: false })],
+    streamMuxers: [muxer],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },
     // By default an address expires an hour after it was first seen, even for a connected peer, and
     // the DHT then omits it from responses.
@@ -148,6 +148,9 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       maxConnections: maxConnections + CONNECTION_HEADROOM,
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: CONNECTION_HEADROOM,
+      // Only peering decides when to redial. libp2p would try at once whenever a DHT neighbor
+      // disconnects. The gater denies that dial, but the attempt delays a failover.
+      maxParallelReconnects: 0,
       // These are upper bounds. Peering sets a shorter timeout on each dial.
       dialTimeout: 2 * DIAL_TIMEOUT_MS.longest,
       addressDialTimeout: 2 * DIAL_TIMEOUT_MS.longest,
@@ -178,24 +181,6 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
       cause,
     });
   }
-  // Only peering decides when to redial. libp2p would try at once whenever a DHT neighbor
-  // disconnects. The gater denies that dial, but the attempt delays a failover.
-  (host as unknown as HostInternals).components.connectionManager.reconnectQueue.stop();
-}
-
-/**
- * yamux throws from an event listener when it tries to reply to a frame on a connection that this
- * side has just closed. The error is harmless, and a peer must not be able to crash the process
- * with it.
- */
-export const isLateWrite = (thrown: unknown): boolean =>
-  thrown instanceof Error && thrown.name === 'StreamStateError';
-
-/** Private fields of js-libp2p, whose exact version package.json fixes. */
-interface HostInternals {
-  readonly components: {
-    readonly connectionManager: { readonly reconnectQueue: { stop(): void } };
-  };
 }
 
 /**
@@ -225,7 +210,7 @@ function services(options: HostOptions, deps: HostDeps): Factories {
       timeout: 3_000,
       maxMessageSize: 8_192,
     }),
-    ping: (components) => new PingService(names.prefix, components),
+    ping: (components) => new PingService(names.ping, components),
     dht: (components) => {
       const connections = membersOnly(components.connectionManager, gate);
       const extra = { datastore: deps.datastore, connectionManager: connections };
@@ -237,7 +222,12 @@ function services(options: HostOptions, deps: HostDeps): Factories {
       });
       return dht;
     },
-    pubsub: (components) => withProtocolId(pubsub(gate.components(components)), names.gossip),
+    pubsub: (components) => {
+      const pubsub = gossipsub(gossipOptions(names, deps))(gate.components(components));
+      // In order of preference. The library declares an option `protocols`, but ignores it.
+      pubsub.protocols = [...names.gossip];
+      return pubsub;
+    },
   };
   if (deps.settings.current.mdnsEnabled && deps.sandbox === undefined)
     factories.mdns = (components) => mdns(names.mdns, components, deps);
@@ -263,21 +253,35 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
   return found;
 }
 
-const pubsub = gossipsub({
+const gossipOptions = (names: ProtocolNames, deps: HostDeps): Partial<GossipsubOpts> => ({
   globalSignaturePolicy: StrictSign,
   fallbackToFloodsub: false,
   allowPublishToZeroTopicPeers: true,
   emitSelf: false,
+  // No peer exchange in either direction (see also `maxPeerInfos`): the roster lists the members.
   doPX: false,
+  // Never send IDONTWANT. Gossipsub would send one to every mesh peer for each large message, before
+  // our validator sees it, so a flooding member could push honest hosts over each other's rate limit.
+  idontwantMinDataSize: Number.POSITIVE_INFINITY,
+  // Ignore IDONTWANT too. Gossipsub would store its message IDs, whose length it does not limit.
+  idontwantMaxMessages: 0,
   // Drop a duplicate before its signature is verified. Gossipsub remembers an ID only once a message
   // with it has passed verification, so a forgery cannot suppress the real message. `from` is
   // truncated, because a padded peer ID also passes verification. A multihash starts with its
   // length, so a longer ID never matches a member's after truncation.
   fastMsgIdFn: ({ from, seqno }) =>
     from && seqno ? `${toHex(from.subarray(0, PEER_ID_BYTES))}/${toHex(seqno)}` : '',
-  // More than ten members on one IP address is normal on a container host, so do not penalize it.
-  scoreParams: { IPColocationFactorWeight: 0 },
-  allowedTopics: [],
+  scoreParams: {
+    // More than ten members on one IP address is normal on a container host, so do not penalize it.
+    IPColocationFactorWeight: 0,
+    appSpecificScore: (peer) => deps.gossipScore(peer as PeerId),
+    appSpecificWeight: 1,
+    // `GossipHeartbeat` decays the scores instead.
+    decayInterval: NEVER_MS,
+  },
+  allowedTopics: GOSSIP_TOPICS.map(names.topic),
+  // The limit applies to each of the two protocol IDs.
+  maxInboundStreams: 16,
   maxInboundDataLength: GOSSIP_RPC_BYTES,
   maxOutboundBufferSize: 4 * 1_048_576,
   decodeRpcLimits: {
@@ -290,14 +294,6 @@ const pubsub = gossipsub({
     maxPeerInfos: 0,
   },
 });
-
-/**
- * Replaces gossipsub's protocol ids with a cluster-specific id. Gossipsub has no option for this.
- */
-function withProtocolId(service: GossipSub, protocol: string): GossipSub {
-  Reflect.set(service, 'protocols', [protocol]);
-  return service;
-}
 
 /**
  * Restricts kad-dht to streams over existing connections to members. Otherwise it would dial every

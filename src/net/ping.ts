@@ -2,7 +2,7 @@
  * A minimal ping service that kad-dht uses to maintain its routing table. Unlike `@libp2p/ping`,
  * which it replaces, it never dials.
  *
- * The wire format is that of `/ipfs/ping/1.0.0`, under the cluster's own protocol prefix:
+ * It serves the standard protocol, under both its standard id and the cluster's own:
  * https://github.com/libp2p/specs/blob/master/ping/ping.md
  * @module
  */
@@ -16,6 +16,7 @@ import type {
 } from '@libp2p/interface';
 import { equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { ProtocolNames } from './wire/protocols.ts';
 
 const closedEarly = (): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', 'the other host closed the ping stream without responding', {
@@ -24,6 +25,8 @@ const closedEarly = (): BzzzError =>
 
 const PING_BYTES = 32;
 const PING_MS = 5_000;
+/** The most ping streams per connection and direction, under both protocol ids together. */
+const STREAMS = 4;
 /** An inbound ping stream is closed after this time without a ping. */
 const IDLE_MS = 30_000;
 /** The `serviceCapabilities` symbol of `@libp2p/interface`. */
@@ -45,23 +48,34 @@ export interface PingComponents {
 /** A libp2p service that satisfies kad-dht's dependency on ping. */
 export class PingService {
   readonly [CAPABILITIES]: readonly string[] = ['@libp2p/ping'];
-  readonly #protocol: string;
+  readonly #protocols: ProtocolNames['ping'];
   readonly #components: PingComponents;
 
-  constructor(prefix: string, components: PingComponents) {
-    this.#protocol = `/${prefix}/ping/1.0.0`;
+  constructor(protocols: ProtocolNames['ping'], components: PingComponents) {
+    this.#protocols = protocols;
     this.#components = components;
   }
 
   async start(): Promise<void> {
-    await this.#components.registrar.handle(this.#protocol, echoPings, {
-      maxInboundStreams: 4,
-      maxOutboundStreams: 4,
-    });
+    for (const protocol of this.#protocols) {
+      await this.#components.registrar.handle(protocol, (...args) => this.#serve(...args), {
+        maxInboundStreams: STREAMS,
+        maxOutboundStreams: STREAMS,
+      });
+    }
   }
 
   async stop(): Promise<void> {
-    await this.#components.registrar.unhandle(this.#protocol);
+    for (const protocol of this.#protocols) await this.#components.registrar.unhandle(protocol);
+  }
+
+  /** libp2p counts streams per protocol id, so it alone would allow twice the limit. */
+  #serve(stream: Stream, { streams }: Connection): void {
+    const pings = streams.filter(
+      ({ direction, protocol }) => direction === 'inbound' && this.#protocols.includes(protocol),
+    );
+    if (pings.length <= STREAMS) echoPings(stream);
+    else stream.abort(new BzzzError('BUSY', `more than ${STREAMS} ping streams are open`));
   }
 
   /**
@@ -75,7 +89,8 @@ export class PingService {
       throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
     }
     const signal = options.signal ?? AbortSignal.timeout(PING_MS);
-    const stream = await connection.newStream(this.#protocol, { signal });
+    const [, own] = this.#protocols;
+    const stream = await connection.newStream(own, { signal });
     const started = performance.now();
     try {
       const sent = new Uint8Array(randomBytes(PING_BYTES));

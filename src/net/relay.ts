@@ -61,11 +61,6 @@ const STREAMS = 64;
  * its replacement arrives.
  */
 const STREAMS_PER_PAIR = 2;
-/**
- * Flow-control window of a circuit. yamux would let the window grow to 16 MiB, which exceeds the 4
- * MiB that libp2p buffers for a stream.
- */
-const WINDOW_BYTES = 1_048_576;
 
 /** The multiaddr of `target` through `relay`. */
 const relayAddress = (relay: PeerId, target: PeerId): string =>
@@ -260,10 +255,8 @@ function pipe(one: Stream, other: Stream): void {
     [one, other],
     [other, one],
   ] as const) {
-    Reflect.set(from, 'maxStreamWindowSize', WINDOW_BYTES);
-    // Pauses or resumes `from` to match the space in `to`. `resume` first delivers buffered data,
-    // which can call this function, and then requests more, which would undo a pause. The microtask
-    // delays the pause until `resume` has returned.
+    // Pauses or resumes `from` to match the space in `to`. After `drain`, `to` flushes its buffer in
+    // a microtask, so the check must wait for that.
     const adjust = (): void =>
       queueMicrotask(() => {
         const isFull = to.writableNeedsDrain || to.writeBufferLength > 0;

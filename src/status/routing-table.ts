@@ -5,7 +5,7 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { PeerId } from '../base/brands.ts';
 import { compareText, sha256 } from '../base/bytes.ts';
-import { routingTableOf } from '../net/peering/finder.ts';
+import { contactsIn, internalsOf } from '../dht/kad/kad-internals.ts';
 import type { Node } from '../node/node.ts';
 import type { ContactResponse } from '../schemas/dht-schemas.ts';
 
@@ -22,9 +22,9 @@ function bucketOf(self: PeerId, peer: PeerId): number {
 /** Lists the contacts, nearest bucket first. */
 export function contactsOf({ network, roster }: Node): readonly ContactResponse[] {
   const known = new Map(network.peers().map((peer) => [peer.peerId, peer]));
-  return [...routingTableOf(network.host.services.dht).kb.toIterable()]
+  return contactsIn(internalsOf(network.host.services.dht).routingTable)
     .map((contact) => {
-      const peerId = contact.peerId.toString() as PeerId;
+      const peerId = contact.toString() as PeerId;
       const { name, addrs = [], connected = false } = known.get(peerId) ?? {};
       const bucket = bucketOf(roster.self, peerId);
       return { peerId, ...(name === undefined ? {} : { name }), bucket, addrs, connected };

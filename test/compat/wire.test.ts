@@ -13,7 +13,7 @@ import { PROTOCOLS, RECORDED, SAMPLES, TOPICS, unrecorded } from './wire/samples
 expect.addEqualityTesters([equalSecrets]);
 
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */
-const LIBP2P_PROTOCOLS = ['gossip'];
+const LIBP2P_PROTOCOLS = ['gossip', 'ping'];
 
 describe('the wire samples', () => {
   it('cover every topic; add a sample of a new one in test/compat/wire', () => {
@@ -22,7 +22,7 @@ describe('the wire samples', () => {
 
   it('cover every stream protocol', () => {
     const streams = Object.entries(protocolNames('tag'))
-      .filter(([, id]) => typeof id === 'string' && id.startsWith('/'))
+      .filter(([, id]) => Array.isArray(id) || (typeof id === 'string' && id.startsWith('/')))
       .map(([name]) => name);
     expect([...Object.keys(PROTOCOLS), ...LIBP2P_PROTOCOLS].sort()).toEqual(
       [...streams, 'kad'].sort(),

@@ -78,7 +78,10 @@ export async function blockCluster(
     const { id: self, dht: kad, counters, level } = node;
     const roster = (): PeerId[] => members.filter((peer) => !removed.has(peer));
     const basis = { self, members: roster, clock: steadyClock };
-    const providers = new Providers({ ...basis, kad, counters }, { timeoutMs: 60_000 });
+    const providers = new Providers(
+      { ...basis, kad, host: node.libp2p, counters },
+      { timeoutMs: 60_000 },
+    );
     const disk = level.root.sub('blocks');
     const open = async (): Promise<Blocks> => {
       const blocks = new Blocks(

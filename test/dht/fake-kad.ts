@@ -66,6 +66,12 @@ export class FakeNetwork {
     return [...this.held.values()].flatMap((values) => values.get(name) ?? []);
   }
 
+  readonly host: DhtDeps['host'] = {
+    peerId: peerIdFromString(SELF),
+    getMultiaddrs: () => [],
+    peerStore: { has: async () => true },
+  };
+
   /** The subset of kad-dht that the store uses. */
   get kad(): KadDHT {
     const network = this;
@@ -74,19 +80,19 @@ export class FakeNetwork {
         return network.mode === 'gone' ? 0 : OTHERS.length;
       },
       closestPeers: () => (network.mode === 'gone' ? [] : OTHERS_OF_LIBP2P),
+      queueRoutingTableUpdate() {},
+      remove: async () => {},
     };
-    const providers = { addProvider: async () => {}, loadProviders: async () => [] };
-    const components = {
-      peerId: peerIdFromString(SELF),
-      addressManager: { getAddresses: () => [] },
-      peerStore: { has: async () => true },
+    const none = async () => [];
+    const providers = { addProvider: async () => {}, getProviders: none, loadProviders: none };
+    const handler = {
+      handle: async () => undefined,
+      peerRouting: { getClosestPeersOffline: none },
     };
-    const handler = { handle: async () => undefined, peerRouting: {} };
     const sendRequest = this.#request.bind(this);
     return {
       routingTable,
       providers,
-      components,
       get: async function* () {},
       network: { sendRequest, sendMessage: sendRequest },
       rpc: { handlers: { [MessageType.PUT_VALUE]: handler, [MessageType.GET_VALUE]: handler } },

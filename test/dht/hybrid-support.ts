@@ -63,7 +63,7 @@ export async function hybridFixture(
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
   const dht = new DhtStore(
     { repairAfterMs: 1e9 },
-    { ...shared, journal, kad: network.kad, direct: network.direct },
+    { ...shared, journal, kad: network.kad, host: network.host, direct: network.direct },
   );
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });

@@ -38,7 +38,10 @@ const local = new LocalRecords({ ...shared, journal });
 async function hybrid(): Promise<RecordStore> {
   const network = new FakeNetwork(systemClock, KILL_RULES);
   network.mode = 'gone';
-  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, direct: network.direct });
+  const dht = new DhtStore(
+    {},
+    { ...shared, journal, kad: network.kad, host: network.host, direct: network.direct },
+  );
   const store = new HybridStore({ fallbackThresholdErrors: 1 }, { ...base, dht, local });
   await dht.start();
   await store.start();

@@ -43,8 +43,8 @@ function providersOf(
   members: () => readonly PeerId[],
   options: ProvidersOptions = LONG_TIMEOUTS,
 ): Providers {
-  const { id: self, dht: kad, counters } = node;
-  return new Providers({ self, members, kad, clock: steadyClock, counters }, options);
+  const { id: self, dht: kad, libp2p: host, counters } = node;
+  return new Providers({ self, members, kad, host, clock: steadyClock, counters }, options);
 }
 
 async function collect(found: AsyncIterable<PeerId>): Promise<readonly PeerId[]> {
@@ -167,9 +167,9 @@ describe('a record older than 48 h', () => {
     await two[0]!.stop();
     const options = { requestMs: 500, timeoutMs: 1_000 };
     expect(await collect(providersOf(two[1]!, () => ids, options).find(cid))).toEqual([ids[0]]);
-    const { id: self, dht: kad, counters } = two[1]!;
+    const { id: self, dht: kad, libp2p: host, counters } = two[1]!;
     const clock = { ...steadyClock, wallMs: () => Date.now() + 49 * 3_600_000 };
-    const later = new Providers({ self, members: () => ids, kad, clock, counters }, options);
+    const later = new Providers({ self, members: () => ids, kad, host, clock, counters }, options);
     expect(await collect(later.find(cid))).toEqual([]);
   });
 });

@@ -299,6 +299,7 @@ export async function storeNode(
       datastore,
       journal,
       kad: bare.dht,
+      host: bare.libp2p,
       random: systemRandom,
     },
   );

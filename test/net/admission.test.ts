@@ -6,7 +6,7 @@
 import type { PeerId } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
-import { routingTableOf } from '../../src/net/peering/finder.ts';
+import { finderOf } from '../../src/net/peering/finder.ts';
 import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
@@ -49,11 +49,11 @@ describe('a non-member', () => {
     const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
     const kad = `/${names.prefix}/kad/1.0.0`;
-    for (const protocol of [names.direct, names.gossip, kad]) {
+    for (const protocol of [names.direct, ...names.gossip, kad]) {
       const stream = await rawStream(host, ada, protocol);
       expect(await ended(stream), protocol).toBe('reset');
     }
-    expect(ada.network.gate.refused).toBe(3);
+    expect(ada.network.gate.refused).toBe(4);
     await until('members talk', () => meshed([ada, ben]));
     const { pubsub, dht } = ada.network.host.services;
     expect(pubsub.getPeers().map(String)).not.toContain(host.peerId.toString());
@@ -70,7 +70,7 @@ describe('a non-member', () => {
       stream.abort(new Error('counted'));
     });
     await rawStream(host, ada, names.roster);
-    expect(routingTableOf(ada.network.host.services.dht).size).toBe(0);
+    expect(finderOf(ada.network.host.services.dht).size()).toBe(0);
     const network = Reflect.get(ada.network.host.services.dht, 'network') as {
       sendRequest(to: PeerId, message: object, options: object): AsyncIterable<{ name: string }>;
     };

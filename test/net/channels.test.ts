@@ -170,8 +170,9 @@ describe('a channel between nodes', () => {
     let forwarded = 0;
     const { sendRpc } = inside(ada);
     inside(ada).sendRpc = (peer, rpc) => {
-      if (peer === cyd.peerId && rpc.messages[0]?.topic === topicOf(ada)) forwarded++;
-      return sendRpc(peer, rpc);
+      const isSent = sendRpc(peer, rpc);
+      if (isSent && peer === cyd.peerId && rpc.messages[0]?.topic === topicOf(ada)) forwarded++;
+      return isSent;
     };
 
     const since = performance.now();
@@ -187,7 +188,9 @@ describe('a channel between nodes', () => {
     expect(ada.network.gossip.counters.rejected).toBe(0);
 
     await until("the relay's own message", async () => {
-      await ben.network.gossip.publish('channel', wire('still here', Date.now()));
+      // The test's monotonic clock skips stalls, which looks like clock skew to ada.
+      const nowMs = Date.now() + Math.round(ada.network.clockSkew.offsetsMs().get(ben.peerId) ?? 0);
+      await ben.network.gossip.publish('channel', wire('still here', nowMs));
       return drain(queue).some((one) => typeof one === 'object' && one.sender === 'ben');
     });
   });

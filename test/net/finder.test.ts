@@ -2,6 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { internalsOf } from '../../src/dht/kad/kad-internals.ts';
 import { addMissingContacts, finderOf } from '../../src/net/peering/finder.ts';
 import { bootstrapPeerOf, genesisOf, meshed, peerIdOf, TestNetwork, until } from './support.ts';
 
@@ -70,9 +71,17 @@ it('a removed member leaves the routing table', async () => {
 
 it('adds a member that is missing from a table of more than 20 contacts', async () => {
   const [known, missing] = await Promise.all([peerIdOf('ben'), peerIdOf('cyd')]);
-  const contacts = Array.from({ length: 40 }, () => ({ peerId: peerIdFromString(known) }));
-  const queueRoutingTableUpdate = vi.fn();
-  const routingTable = { size: 40, kb: { toIterable: () => contacts }, queueRoutingTableUpdate };
-  addMissingContacts({ routingTable } as never, [known, missing]);
-  expect(queueRoutingTableUpdate.mock.calls.map(([peer]) => String(peer))).toEqual([missing]);
+  const { dht } = (await lab.start('ada', chain)).network.host.services;
+  const { routingTable } = internalsOf(dht);
+  // Like the library, it lists only `count` contacts. `known` is the last of 40.
+  const contacts = [...Array(39).fill(await peerIdOf('dee')), known].map((id) =>
+    peerIdFromString(id),
+  );
+  vi.spyOn(routingTable, 'size', 'get').mockReturnValue(contacts.length);
+  Object.assign(routingTable, {
+    closestPeers: (_: Uint8Array, { count = 20 }) => contacts.slice(0, count),
+  });
+  const queued = vi.spyOn(routingTable, 'queueRoutingTableUpdate');
+  addMissingContacts(dht, [known, missing]);
+  expect(queued.mock.calls.map(([peer]) => String(peer))).toEqual([missing]);
 });

@@ -3,11 +3,13 @@
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { GossipSub } from '@libp2p/gossipsub';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { LIMITS } from '../../src/base/limits.ts';
+import { internalsOf as kadInternalsOf } from '../../src/dht/kad/kad-internals.ts';
 import { signAnnouncement } from '../../src/net/announcement.ts';
+import { internalsOf } from '../../src/net/wire/gossip-internals.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { testKey } from '../support/world.ts';
 import {
@@ -37,12 +39,17 @@ interface Rpc {
 }
 
 /** Starts a node that subscribes to the test topic and rejects messages that start with `bad`. */
-async function listener(name: string, to: Node | undefined): Promise<[Node, Received[]]> {
+async function listener(
+  name: string,
+  to: Node | undefined,
+  protocols?: string[],
+): Promise<[Node, Received[]]> {
   const node = await lab.make(
     name,
     chain,
     to === undefined ? {} : { bootstrapPeers: [bootstrapPeerOf(to)] },
   );
+  if (protocols !== undefined) node.network.host.services.pubsub.protocols = protocols;
   const received: Received[] = [];
   node.network.gossip.subscribe(
     GOSSIP,
@@ -56,6 +63,15 @@ async function listener(name: string, to: Node | undefined): Promise<[Node, Rece
 const subscribersOf = (node: Node, topic: string): number =>
   node.network.host.services.pubsub.getSubscribers(protocolNames(node.roster.view.tag).topic(topic))
     .length;
+
+const insideOf = (node: Node) => internalsOf(node.network.host.services.pubsub);
+
+/** The gossip streams that `node` has with `peer`. */
+const streamsOf = (node: Node, peer: Node) =>
+  node.network.host
+    .getConnections(peer.network.host.peerId)
+    .flatMap(({ streams }) => streams)
+    .filter(({ protocol }) => protocol.includes('/meshsub/'));
 
 describe('gossip', () => {
   it('reaches every member with its author, and is not forwarded if a validator rejects it', async () => {
@@ -136,6 +152,9 @@ describe('gossip', () => {
       if (peer === ben.peerId && !live) cuts++;
     });
     await until('flooded', () => ada.network.gossip.counters.flooded > 100);
+    const scores = ada.network.host.services.pubsub as unknown as { getScore(id: string): number };
+    await until('graylisted', () => scores.getScore(ben.peerId) < -80);
+    expect(scores.getScore(cyd.peerId)).toBe(0);
     await cyd.network.gossip.publish(GOSSIP, text('still here'));
     await until('heard', () => received.some((h) => h.body === 'still here'));
     await until('disconnected', () => cuts > 0).finally(() => clearInterval(flood));
@@ -191,12 +210,103 @@ describe('gossip', () => {
     expect(Math.max(...lengths)).toBeLessThan(100);
   });
 
-  it("uses only the cluster's own protocol id, and never floodsub", async () => {
+  it('is one of only two protocols that are offered under a standard id', async () => {
     const [ada] = await listener('ada', undefined);
     const protocols = ada.network.host.getProtocols();
-    expect(protocols.filter((p) => /floodsub|\/meshsub\/1\.[01]/.test(p))).toEqual([]);
     const { tag } = ada.roster.view;
-    expect(protocols.filter((p) => !p.includes(tag))).toEqual([]);
+    expect(protocols.filter((p) => !p.includes(tag))).toEqual([
+      '/ipfs/ping/1.0.0',
+      '/meshsub/1.2.0',
+    ]);
+  });
+
+  it("uses the standard id between members, and the cluster's id if a member lacks it", async () => {
+    const [ada, heardByAda] = await listener('ada', undefined);
+    const [standard, own] = protocolNames(ada.roster.view.tag).gossip;
+    const [ben] = await listener('ben', ada);
+    const [cyd, heardByCyd] = await listener('cyd', ada, [own]);
+    const nodes = [ada, ben, cyd];
+    await until('mesh', () => meshed(nodes) && nodes.every((n) => subscribersOf(n, GOSSIP) === 2));
+    const protocolsTo = (peer: Node) => new Set(streamsOf(ada, peer).map((s) => s.protocol));
+    expect([protocolsTo(ben), protocolsTo(cyd)]).toEqual([new Set([standard]), new Set([own])]);
+    await ada.network.gossip.publish(GOSSIP, text('from ada'));
+    await cyd.network.gossip.publish(GOSSIP, text('from cyd'));
+    await until('heard', () => heardByAda.length > 0 && heardByCyd.length > 0);
+  });
+
+  it('neither sends nor stores IDONTWANT, with which a member could amplify a flood', async () => {
+    const [ada, received] = await listener('ada', undefined);
+    const [ben] = await listener('ben', ada);
+    const [cyd] = await listener('cyd', ada);
+    const name = protocolNames(ada.roster.view.tag).topic(GOSSIP);
+    const inside = ada.network.host.services.pubsub as unknown as {
+      getMeshPeers(topic: string): string[];
+      sendIDontWants(): void;
+      idontwants: Map<string, unknown>;
+    };
+    await until('mesh', () => meshed([ada, ben, cyd]) && inside.getMeshPeers(name).length === 2);
+    await until('subscribed', () => subscribersOf(ben, GOSSIP) === 2);
+    const sent = vi.spyOn(inside, 'sendIDontWants');
+    const idontwant = [{ messageIDs: [new Uint8Array(100_000)] }];
+    const control = { ihave: [], iwant: [], graft: [], prune: [], idontwant };
+    insideOf(ben).sendRpc(ada.peerId, { subscriptions: [], messages: [], control });
+    await ben.network.gossip.publish(GOSSIP, new Uint8Array(10_000));
+    await until('heard', () => received.length > 0);
+    expect([sent.mock.calls, inside.idontwants.size]).toEqual([[], 0]);
+  });
+
+  it('with an invalid signature or an unknown topic counts against the peer that sent it', async () => {
+    const [ada] = await listener('ada', undefined);
+    const [ben] = await listener('ben', ada);
+    await until('mesh', () => meshed([ada, ben]) && ben.network.gossip.hasStream(ada.peerId));
+    const invalid = vi.spyOn(ada.network.violations, 'recordInvalid');
+    const name = protocolNames(ada.roster.view.tag).topic(GOSSIP);
+    const messages = [{ topic: name }, { topic: 'other' }];
+    insideOf(ben).sendRpc(ada.peerId, { subscriptions: [], messages });
+    await until('both are counted', () => invalid.mock.calls.length === 2);
+    expect(invalid.mock.calls.map(([peer, { message }]) => [peer, message])).toEqual([
+      [ben.peerId, 'unknown gossip topic other'],
+      [ben.peerId, `invalid signature on gossip topic ${name}`],
+    ]);
+  });
+
+  it('resets an inbound stream that its peer has replaced, and keeps the new one', async () => {
+    const [ada, received] = await listener('ada', undefined);
+    const [ben] = await listener('ben', ada);
+    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ada, GOSSIP) === 1);
+    const inbound = () => streamsOf(ada, ben).filter(({ direction }) => direction === 'inbound');
+    const [old] = inbound();
+    insideOf(ben).streamsOutbound.delete(ada.peerId);
+    await until('the old stream is reset', () => old?.status === 'aborted', 30_000);
+    expect(inbound()).toHaveLength(1);
+    await ben.network.gossip.publish(GOSSIP, text('hello'));
+    await until('heard', () => received.length > 0);
+  });
+
+  it("runs heartbeats only on its own timer, not on gossipsub's", async () => {
+    const { network } = await lab.make('ada', chain);
+    let beats = 0;
+    network.host.services.pubsub.addEventListener('gossipsub:heartbeat', () => void beats++);
+    const start = vi.spyOn(network.gossip, 'start').mockReturnValueOnce();
+    await network.start();
+    // The library's first heartbeat is due 100 ms after its start.
+    await sleep(300);
+    expect(beats).toBe(0);
+    start.mockRestore();
+    network.gossip.start();
+    await until('a heartbeat', () => beats > 0);
+  });
+});
+
+describe('a private member of a library', () => {
+  it.each([
+    ['pubsub', internalsOf, 'score', 'score.background'],
+    ['pubsub', internalsOf, 'sendRpc', 'sendRpc'],
+    ['dht', kadInternalsOf, 'routingTable', 'routingTable.closestPeers'],
+  ] as const)('is checked before use (%#)', async (service, check, member, name) => {
+    const { services } = (await lab.start('ada', chain)).network.host;
+    const changed = Object.create(services[service], { [member]: { value: undefined } });
+    expect(() => check(changed)).toThrow(`must have the method ${name}`);
   });
 });
 

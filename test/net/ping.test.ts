@@ -1,8 +1,24 @@
 /** Tests the ping service over real streams, including with misbehaving peers. */
+import { noise } from '@libp2p/noise';
 import { peerIdFromString } from '@libp2p/peer-id';
-import { afterEach, describe, expect, it } from 'vitest';
+import { ping } from '@libp2p/ping';
+import { tcp } from '@libp2p/tcp';
+import { yamux } from '@libp2p/yamux';
+import { multiaddr } from '@multiformats/multiaddr';
+import { createLibp2p } from 'libp2p';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
-import { bootstrapPeerOf, genesisOf, meshed, peerIdOf, TestNetwork, until } from './support.ts';
+import {
+  bareHost,
+  bootstrapPeerOf,
+  ended,
+  genesisOf,
+  meshed,
+  peerIdOf,
+  rawStream,
+  TestNetwork,
+  until,
+} from './support.ts';
 
 const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
@@ -29,6 +45,32 @@ describe('ping', () => {
         .getConnections(adaId)
         .every(({ streams }) => streams.every(({ protocol }) => !protocol.includes('/ping/'))),
     );
+  });
+
+  it('answers a stock js-libp2p node that is not a member', async () => {
+    const ada = await lab.start('ada', chain);
+    const stock = await createLibp2p({
+      transports: [tcp()],
+      connectionEncrypters: [noise()],
+      streamMuxers: [yamux()],
+      services: { ping: ping() },
+    });
+    onTestFinished(() => stock.stop());
+    const address = multiaddr(ada.network.addresses()[0]);
+    await expect(stock.services.ping.ping(address)).resolves.toBeGreaterThanOrEqual(0);
+  });
+
+  it('allows a connection four streams under both protocol ids together', async () => {
+    const ada = await lab.start('ada', chain);
+    const stranger = await bareHost('mallory');
+    onTestFinished(() => stranger.stop());
+    const [standard, own] = protocolNames(ada.roster.view.tag).ping;
+    for (const protocol of [standard, own, standard, own]) {
+      const stream = await rawStream(stranger, ada, protocol);
+      stream.send(new Uint8Array(32));
+      await until('the echo', () => stream.readBufferLength === 32);
+    }
+    expect(await ended(await rawStream(stranger, ada, standard))).toBe('reset');
   });
 
   it('echoes chunks of any size, and closes when the peer does', async () => {

@@ -19,7 +19,6 @@ import { watchOverload } from '../../base/overload.ts';
 import type { EffectiveConfig } from '../../config/config.ts';
 import { resolveConfig } from '../../config/resolve.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
-import { isLateWrite } from '../../net/host.ts';
 import { MemoryNetwork } from '../../net/memory-network.ts';
 import { ownAddresses } from '../../net/own-host.ts';
 import { Node } from '../../node/node.ts';
@@ -80,7 +79,6 @@ export class Sandbox implements AsyncDisposable {
     };
     const erase = (): void => eraseFolder(folder);
     const rethrow = (thrown: unknown): void => {
-      if (isLateWrite(thrown)) return;
       erase();
       throw thrown;
     };

@@ -1,7 +1,8 @@
 /**
- * Typed access to the private members of kad-dht, which the record store needs in order to send
- * requests to individual peers. The library's version is pinned, and tests check that these members
- * exist.
+ * Typed access to the private members of kad-dht, which are needed to send requests to individual
+ * peers and to keep the routing table in line with the roster. No other module may name one without
+ * declaring it here. The library's version is pinned, and a node does not start if a member is
+ * missing.
  * @module
  */
 import type { PeerId } from '@libp2p/interface';
@@ -20,44 +21,69 @@ type Send = (
   options: { signal: AbortSignal; path: typeof NO_PATH },
 ) => AsyncIterable<QueryEvent>;
 
+interface Handler {
+  handle(peer: PeerId, message: unknown): Promise<unknown>;
+}
+
+/** The members that are not `readonly` are replaced at run time. */
 export interface KadInternals {
+  /** Only `size` is public. */
   readonly routingTable: {
     readonly size: number;
-    closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<PeerId>;
+    readonly closestPeers: (kadId: Uint8Array, options: { count: number }) => Iterable<PeerId>;
+    /** Pings a peer, and adds it if it responds. */
+    readonly queueRoutingTableUpdate: (peer: PeerId, options: { activeTimeout: number }) => void;
+    readonly remove: (peer: PeerId) => Promise<void>;
   };
   readonly rpc: {
-    readonly handlers: Record<string, { handle(peer: PeerId, message: unknown): Promise<unknown> }>;
+    readonly handlers: {
+      PUT_VALUE: Handler;
+      /** The handler gets the peers that it lists in its response from `peerRouting`. */
+      GET_VALUE: Handler & { readonly peerRouting?: { readonly getClosestPeersOffline: unknown } };
+    };
   };
-  readonly network: { sendRequest: Send; sendMessage: Send };
+  readonly network: { readonly sendRequest: Send; readonly sendMessage: Send };
   readonly providers: {
-    addProvider(cid: CID, provider: PeerId): Promise<void>;
-    removeProvider(cid: CID, provider: PeerId): Promise<void>;
-    getProviders(cid: CID): Promise<PeerId[]>;
+    readonly addProvider: (cid: CID, provider: PeerId) => Promise<void>;
+    getProviders: (cid: CID) => Promise<PeerId[]>;
     /** Returns each provider with the time at which its record was written. */
-    loadProviders(cid: CID): Promise<Iterable<[PeerId, Date]>>;
-  };
-  readonly components: {
-    readonly peerId: PeerId;
-    readonly peerStore: { has(peer: PeerId): Promise<boolean> };
-    readonly addressManager: { getAddresses(): readonly { readonly bytes: Uint8Array }[] };
+    readonly loadProviders: (cid: CID) => Promise<Iterable<[PeerId, Date]>>;
   };
 }
+
+/** An instance is checked once, before any of its members is replaced. */
+const checked = new WeakSet<KadDHT>();
 
 /** @throws INTERNAL if `dht` is an unsupported version of kad-dht. */
 export function internalsOf(dht: KadDHT): KadInternals {
   const internals = dht as unknown as KadInternals;
-  const { routingTable, rpc, network, providers, components } = internals;
-  assert(
-    typeof routingTable?.closestPeers === 'function' &&
-      typeof network?.sendRequest === 'function' &&
-      typeof rpc?.handlers === 'object',
-    'kad-dht must expose its routing table, network and handlers',
-  );
-  assert(
-    typeof network.sendMessage === 'function' &&
-      typeof providers?.loadProviders === 'function' &&
-      typeof components?.addressManager?.getAddresses === 'function',
-    'kad-dht must expose its network, providers and address manager',
-  );
+  if (checked.has(dht)) return internals;
+  const { routingTable, rpc, network, providers } = internals;
+  const methods = {
+    'routingTable.closestPeers': routingTable?.closestPeers,
+    'routingTable.queueRoutingTableUpdate': routingTable?.queueRoutingTableUpdate,
+    'routingTable.remove': routingTable?.remove,
+    'rpc.handlers.PUT_VALUE.handle': rpc?.handlers?.PUT_VALUE?.handle,
+    'rpc.handlers.GET_VALUE.handle': rpc?.handlers?.GET_VALUE?.handle,
+    'rpc.handlers.GET_VALUE.peerRouting.getClosestPeersOffline':
+      rpc?.handlers?.GET_VALUE?.peerRouting?.getClosestPeersOffline,
+    'network.sendRequest': network?.sendRequest,
+    'network.sendMessage': network?.sendMessage,
+    'providers.addProvider': providers?.addProvider,
+    'providers.getProviders': providers?.getProviders,
+    'providers.loadProviders': providers?.loadProviders,
+  };
+  for (const [name, method] of Object.entries(methods)) {
+    assert(typeof method === 'function', `kad-dht must have the method ${name}`);
+  }
+  checked.add(dht);
   return internals;
 }
+
+/** An arbitrary ID. The library lists peers by their distance from some ID. */
+const ANY_ID = new Uint8Array(32);
+
+/** All peers in the routing table. */
+export const contactsIn = (table: KadInternals['routingTable']): readonly PeerId[] => [
+  ...table.closestPeers(ANY_ID, { count: table.size }),
+];

@@ -14,10 +14,10 @@ import { Libp2pRecord } from '@libp2p/record';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { deadline } from '../../base/deadline.ts';
-import { assert, BzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { viewStored } from '../storage/stored-record.ts';
-import { internalsOf, NO_PATH } from './kad-internals.ts';
+import { contactsIn, internalsOf, NO_PATH } from './kad-internals.ts';
 import { RequestLimiter } from './request-limiter.ts';
 
 /**
@@ -86,9 +86,8 @@ interface WriteHooks {
  */
 export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): void {
   const { handlers } = internalsOf(dht).rpc;
-  const stored = handlers[MessageType.PUT_VALUE];
-  assert(stored !== undefined, 'kad-dht must have a PUT_VALUE handler');
-  handlers[MessageType.PUT_VALUE] = {
+  const stored = handlers.PUT_VALUE;
+  handlers.PUT_VALUE = {
     async handle(peer, message) {
       const from = peer.toString() as PeerId;
       try {
@@ -115,11 +114,10 @@ const RECORD_ONLY = 1;
  */
 export function omitPeersFromReads(dht: KadDHT): void {
   const { handlers } = internalsOf(dht).rpc;
-  const full = handlers[MessageType.GET_VALUE];
-  assert(full !== undefined && 'peerRouting' in full, 'kad-dht must have a GET_VALUE handler');
+  const full = handlers.GET_VALUE;
   const peerRouting = { getClosestPeersOffline: async () => [] };
   const recordOnly: typeof full = Object.create(full, { peerRouting: { value: peerRouting } });
-  handlers[MessageType.GET_VALUE] = {
+  handlers.GET_VALUE = {
     handle(peer, message) {
       const { clusterLevel } = message as { readonly clusterLevel?: number };
       return (clusterLevel === RECORD_ONLY ? recordOnly : full).handle(peer, message);
@@ -141,8 +139,6 @@ function ageIn(message: unknown): number {
 
 /** Ten years. A larger value in the time field is a Unix timestamp, not an age. */
 export const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
-/** An arbitrary ID. The library can only list peers by their distance from some ID. */
-const ANY_ID = new Uint8Array(32);
 
 /** @throws INTERNAL if `dht` is an unsupported version of kad-dht. */
 export function createPeerRequests(
@@ -185,11 +181,7 @@ export function createPeerRequests(
 
   return {
     size: () => internals.routingTable.size,
-    peers() {
-      const count = internals.routingTable.size;
-      const all = internals.routingTable.closestPeers(ANY_ID, { count });
-      return [...all].map((peer) => peer.toString() as PeerId);
-    },
+    peers: () => contactsIn(internals.routingTable).map((peer) => peer.toString() as PeerId),
     closest(key, count) {
       const peers = internals.routingTable.closestPeers(sha256(key), { count });
       return [...peers].map((peer) => peer.toString() as PeerId);

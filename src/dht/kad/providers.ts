@@ -16,7 +16,7 @@
  * @module
  */
 
-import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
+import type { Libp2p, PeerId as Libp2pPeerId } from '@libp2p/interface';
 import { type KadDHT, MessageType } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { CID } from 'multiformats/cid';
@@ -33,12 +33,18 @@ import { providableCid } from '../storage/provider-records.ts';
 import { fanOut } from './fan-out.ts';
 import { BUCKET_SIZE, internalsOf, type KadInternals, NO_PATH } from './kad-internals.ts';
 
+/** The parts of the libp2p node that provider records need. */
+export interface ProviderHost extends Pick<Libp2p, 'peerId' | 'getMultiaddrs'> {
+  readonly peerStore: Pick<Libp2p['peerStore'], 'has'>;
+}
+
 export interface ProvidersDeps {
   readonly self: PeerId;
   /** The cluster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
   /** Created from `kadInit`. */
   readonly kad: KadDHT;
+  readonly host: ProviderHost;
   readonly clock: Clock;
   readonly counters: Counters;
 }
@@ -84,7 +90,7 @@ export class Providers {
   async provide(cid: string, signal?: AbortSignal): Promise<readonly PeerId[]> {
     const target = providableCid(cid);
     const { self, members, clock, counters } = this.#deps;
-    await this.#kad.providers.addProvider(target, this.#kad.components.peerId);
+    await this.#kad.providers.addProvider(target, this.#deps.host.peerId);
     const others = quorumSizes(this.#options.replication, members().length).replicas - 1;
     if (others === 0) return [self];
     const limit = deadline(clock, this.#options.timeoutMs, signal);
@@ -111,7 +117,7 @@ export class Providers {
 
   /** Stops announcing content. The records on other members are left to expire. */
   async withdraw(cid: string): Promise<void> {
-    await this.#kad.providers.removeProvider(providableCid(cid), this.#kad.components.peerId);
+    await this.#deps.kad.cancelReprovide(providableCid(cid));
   }
 
   /**
@@ -178,15 +184,15 @@ export class Providers {
       const id = peer.toString();
       if (clock.wallMs() - written.getTime() >= TTL_MS && id !== self) continue;
       const known = memberSet.has(id) || id === self;
-      if (known && (await this.#kad.components.peerStore.has(peer))) named.push(peer);
+      if (known && (await this.#deps.host.peerStore.has(peer))) named.push(peer);
     }
     return named;
   }
 
   /** Sends the record to a peer. @returns whether the peer has it afterwards. */
   async #announceTo(peer: PeerId, cid: CID, signal: AbortSignal): Promise<boolean> {
-    const { peerId, addressManager } = this.#kad.components;
-    const multiaddrs = addressManager.getAddresses().map(({ bytes }) => bytes);
+    const { peerId } = this.#deps.host;
+    const multiaddrs = this.#deps.host.getMultiaddrs().map(({ bytes }) => bytes);
     const provider = { id: peerId.toMultihash().bytes, multiaddrs };
     const message = { type: MessageType.ADD_PROVIDER, key: cid.multihash.bytes };
     await this.#run(signal, async (until) => {

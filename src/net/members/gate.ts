@@ -9,8 +9,7 @@
  * Each restricted service gets a proxy of libp2p's registrar that wraps its stream handlers and
  * topologies. Identify, ping, the roster exchange and the join protocol are open to any peer and
  * use the real registrar. libp2p's own hooks do not fit: a connection gater must decide before the
- * rosters are exchanged, and stream middleware (`use`) re-adds its handler for every inbound stream
- * (see libp2p's connection.js).
+ * rosters are exchanged, and stream middleware (`use`) does not cover topologies.
  * @module
  */
 
@@ -262,8 +261,8 @@ export class MemberGate {
       guarded.candidates.set(peer, next);
       if (this.isMember(peer)) this.#reportConnect(guarded, peer);
     }
-    // When gossipsub sees a peer's old stream end, it drops the peer's new stream too. Sweep again
-    // shortly, so that it opens another.
+    // If the peer's inbound stream fails before the peer has replaced it, gossipsub drops the peer
+    // and closes the new outbound stream too. Sweep again shortly, so that it opens another.
     if (next === undefined) return;
     for (const ms of EXTRA_SWEEP_MS) this.#sweepAfter(ms);
   }

@@ -3,27 +3,16 @@
  * providers. Every query needs an abort signal, because kad-dht may otherwise hang.
  * @module
  */
-import type { PeerId as LibPeerId } from '@libp2p/interface';
 import type { KadDHT } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { contactsIn, internalsOf } from '../../dht/kad/kad-internals.ts';
 import { idOf } from '../common/connections.ts';
 import type { Finder } from './discovery.ts';
 
 /** Timeout for pinging a member and adding it to the routing table. */
 const ADD_TIMEOUT_MS = 2_000;
-
-/** kad-dht's routing table, which its public type does not expose. */
-export interface RoutingTable {
-  readonly size: number;
-  readonly kb: { toIterable(): Iterable<{ readonly peerId: LibPeerId }> };
-  queueRoutingTableUpdate(peer: LibPeerId, options: { activeTimeout: number }): void;
-  remove(peer: LibPeerId): Promise<void>;
-}
-
-export const routingTableOf = (dht: KadDHT): RoutingTable =>
-  (dht as unknown as { readonly routingTable: RoutingTable }).routingTable;
 
 /**
  * Adds the connected members that the routing table lacks. kad-dht pings each one first, so call
@@ -34,8 +23,8 @@ export const routingTableOf = (dht: KadDHT): RoutingTable =>
  * inbound connection leaves none there until identify has reported one.
  */
 export function addMissingContacts(dht: KadDHT, members: readonly PeerId[]): void {
-  const table = routingTableOf(dht);
-  const known = new Set([...table.kb.toIterable()].map(({ peerId }) => idOf(peerId)));
+  const table = internalsOf(dht).routingTable;
+  const known = new Set(contactsIn(table).map(idOf));
   for (const peer of members) {
     if (known.has(peer)) continue;
     table.queueRoutingTableUpdate(peerIdFromString(peer), { activeTimeout: ADD_TIMEOUT_MS });
@@ -50,15 +39,15 @@ export async function retainContacts(
   dht: KadDHT,
   isMember: (peer: PeerId) => boolean,
 ): Promise<void> {
-  const table = routingTableOf(dht);
-  for (const { peerId } of [...table.kb.toIterable()]) {
+  const table = internalsOf(dht).routingTable;
+  for (const peerId of contactsIn(table)) {
     if (!isMember(idOf(peerId))) await table.remove(peerId);
   }
 }
 
 export function finderOf(dht: KadDHT): Finder {
   return {
-    size: () => routingTableOf(dht).size,
+    size: () => internalsOf(dht).routingTable.size,
     async findPeer(peer, options) {
       // Bypass kad-dht's cache, which would return the old address of a member that has moved.
       for await (const event of dht.findPeer(peer, { ...options, useCache: false })) {

@@ -5,25 +5,20 @@
  * messages and penalties for longer, and delay the recovery of lost messages.
  * @module
  */
-import type { GossipSub } from '@libp2p/gossipsub';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import type { Env } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
+import type { GossipInternals } from './gossip-internals.ts';
 
 /** Gossipsub's default, on which its other intervals are based. */
 const INTERVAL_MS = 1_000;
 /** Heartbeats after the last frame. A message leaves gossipsub's cache after five. */
 const TRAILING_BEATS = 6;
 
-/** Private members of gossipsub. The library's version is pinned. */
-interface GossipInternals {
-  /** The callback of the library's timer, which also sets the timer again. */
-  runHeartbeat: () => void;
-  heartbeat(): Promise<void>;
-  readonly score: { readonly _backgroundInterval?: NodeJS.Timeout; background(): void };
-}
+/** The longest delay of a Node.js timer, 25 days. As `decayInterval`, it disables the score timer. */
+export const NEVER_MS = 2 ** 31 - 1;
 
 /** Construct it before gossipsub starts, and call `start` afterwards. */
 export class GossipHeartbeat {
@@ -33,15 +28,14 @@ export class GossipHeartbeat {
   #beatsLeft = 0;
   #isRunning = false;
 
-  constructor(pubsub: GossipSub, { clock, log }: Pick<Env, 'clock' | 'log'>) {
-    this.#pubsub = pubsub as unknown as GossipInternals;
+  constructor(pubsub: GossipInternals, { clock, log }: Pick<Env, 'clock' | 'log'>) {
+    this.#pubsub = pubsub;
     this.#pubsub.runHeartbeat = () => {};
     this.#log = log;
     this.#timer = new Timer(coarseClock(clock));
   }
 
   start(): void {
-    clearInterval(this.#pubsub.score._backgroundInterval);
     this.#isRunning = true;
     this.wake();
   }

@@ -10,47 +10,41 @@
  *   Gossipsub would penalize a relay for a requested message that the receiver then sheds.
  * @module
  */
-import type { GossipSub } from '@libp2p/gossipsub';
+import type { PeerId } from '@libp2p/interface';
+import { equalBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/ports.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
+import type { GossipInternals, RawMessage } from './gossip-internals.ts';
 
 /** Authors send to every connected member themselves, so relaying only covers broken links. */
 const RELAY_RATE: Rate = { burst: 100, everyMs: 20 };
 /** A stream with more unsent bytes than this is congested. It holds one host's largest burst. */
 const BACKLOG_BYTES = 1_048_576;
 
-interface RawMessage {
-  readonly topic: string;
-}
-
-/** Private members of gossipsub. The library's version is pinned. */
-interface GossipInternals {
-  readonly streamsOutbound: Map<string, { readonly rawStream: { writeBufferLength: number } }>;
-  readonly mcache: { put(id: unknown, message: RawMessage, isValidated: boolean): boolean };
-  forwardMessage(id: string, message: RawMessage, ...rest: unknown[]): void;
-  sendRpc(peer: string, rpc: { readonly messages: readonly RawMessage[] }): boolean;
-}
-
 /** @param isLowPriority selects the messages to which the rules apply. */
 export function shedLowPriority(
-  pubsub: GossipSub,
-  clock: Pick<Clock, 'now'>,
+  pubsub: GossipInternals,
+  { self, clock }: { readonly self: PeerId; readonly clock: Pick<Clock, 'now'> },
   isLowPriority: (message: RawMessage) => boolean,
 ): void {
-  const internals = pubsub as unknown as GossipInternals;
-  const { mcache, streamsOutbound } = internals;
-
-  const send = internals.sendRpc.bind(pubsub);
-  internals.sendRpc = (peer, rpc) => {
-    const backlog = streamsOutbound.get(peer)?.rawStream.writeBufferLength ?? 0;
-    return backlog > BACKLOG_BYTES && rpc.messages.some(isLowPriority) ? false : send(peer, rpc);
+  const { mcache, streamsOutbound } = pubsub;
+  const selfBytes = self.toMultihash().bytes;
+  const bucket = new TokenBuckets(1);
+  /** A relayed message takes one token, however many peers it is sent to. */
+  const verdicts = new WeakMap<RawMessage, boolean>();
+  const isWithinRate = (message: RawMessage): boolean => {
+    if (message.from !== undefined && equalBytes(message.from, selfBytes)) return true;
+    const verdict = verdicts.get(message) ?? bucket.take('relay', RELAY_RATE, clock.now()) === 0;
+    verdicts.set(message, verdict);
+    return verdict;
   };
 
-  const forward = internals.forwardMessage.bind(pubsub);
-  const bucket = new TokenBuckets(1);
-  internals.forwardMessage = (id, message, ...rest) => {
-    if (isLowPriority(message) && bucket.take('relay', RELAY_RATE, clock.now()) > 0) return;
-    forward(id, message, ...rest);
+  const send = pubsub.sendRpc.bind(pubsub);
+  pubsub.sendRpc = (peer, rpc) => {
+    const low = rpc.messages.filter(isLowPriority);
+    if (low.length === 0) return send(peer, rpc);
+    const backlog = streamsOutbound.get(peer)?.rawStream.writeBufferLength ?? 0;
+    return backlog <= BACKLOG_BYTES && low.every(isWithinRate) && send(peer, rpc);
   };
 
   const put = mcache.put.bind(mcache);

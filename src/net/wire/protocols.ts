@@ -1,12 +1,17 @@
 /**
- * The libp2p protocol ids and gossip topic names. Each contains the cluster's tag (a short form of
- * its id), so that two clusters on one LAN never talk to each other.
+ * The libp2p protocol ids and gossip topic names. Except for the standard ids of ping and gossipsub,
+ * each contains the cluster's tag (a short form of its id), so that two clusters on one LAN never
+ * talk to each other.
  * @module
  */
 import type { CID } from 'multiformats/cid';
 import type { ClusterId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { contentCid } from '../../base/codec.ts';
+
+/** Gossipsub ignores messages and subscriptions on any other topic. */
+export const GOSSIP_TOPICS: readonly Topic[] = ['announce', 'channel', 'mpc/session'];
 
 export interface ProtocolNames {
   /** Open to any peer: the exchange of rosters (signed member lists). */
@@ -20,12 +25,19 @@ export interface ProtocolNames {
   /** Members only: circuit relay. */
   readonly relay: string;
   /**
-   * Members only: gossipsub. The library enables its 1.1 and 1.2 features only for its standard
-   * protocol ids, so they are off under this id. The id cannot change, because release 0.4 knows
-   * no other.
+   * Members only: gossipsub, in order of preference. The library enables its 1.1 and 1.2 features
+   * only for the standard id. Release 0.4 knows only the cluster's id.
    */
-  readonly gossip: string;
-  /** The prefix of identify and ping, which are open to any peer. */
+  readonly gossip: readonly [standard: string, own: string];
+  /**
+   * Open to any peer: ping. Standard tools use the standard id. Members send with the cluster's id,
+   * which every release serves.
+   */
+  readonly ping: readonly [standard: string, own: string];
+  /**
+   * The prefix of identify, which is open to any peer that knows the tag. The standard id is not
+   * served, because the response would tell every scanner the tag, the release and the addresses.
+   */
   readonly prefix: string;
   /**
    * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. The name
@@ -45,7 +57,8 @@ export function protocolNames(tag: string): ProtocolNames {
     direct: `/${prefix}/direct/1.0.0`,
     blocks: `/${prefix}/blocks/1`,
     relay: `/${prefix}/relay/1`,
-    gossip: `/${prefix}/meshsub/1.2.0`,
+    gossip: ['/meshsub/1.2.0', `/${prefix}/meshsub/1.2.0`],
+    ping: ['/ipfs/ping/1.0.0', `/${prefix}/ping/1.0.0`],
     mdns: `_bzzz-${tag}._udp.local`,
     topic: (name) => `/${prefix}/${name}/1`,
   };

@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { GossipSub } from '@libp2p/gossipsub';
 import type { Connection, Stream } from '@libp2p/interface';
 import { BzzzError } from '../../base/errors.ts';
 import type { NetEnv } from '../common/env.ts';
@@ -13,7 +12,6 @@ import type { ProtocolNames } from './protocols.ts';
 
 export interface UnreadDeps extends NetEnv {
   readonly host: { getConnections(): Connection[] };
-  readonly pubsub: GossipSub;
   readonly names: ProtocolNames;
   /** When a peer's last complete gossip frame arrived, on the monotonic clock. */
   readonly lastFrame: (peer: string) => number | undefined;
@@ -23,11 +21,6 @@ export interface UnreadDeps extends NetEnv {
 const TIMEOUT_MS = 10_000;
 /** The longest delay between a stream's first frame and the first sweep that sees the stream. */
 const SWEEP_MARGIN_MS = 4_000;
-
-/** A private field of gossipsub. */
-interface GossipInternals {
-  readonly streamsInbound: Map<string, { readonly rawStream: Stream }>;
-}
 
 /** A stream's timeout runs from the first sweep that sees it. */
 export class UnreadStreams {
@@ -56,16 +49,16 @@ export class UnreadStreams {
   }
 
   #reason(stream: Stream, peer: string): string | undefined {
-    const { names, clock, pubsub } = this.#deps;
+    const { names, clock } = this.#deps;
     const now = clock.now();
     const since = this.#seen.get(stream) ?? now;
     this.#seen.set(stream, since);
     if (stream.protocol === `/${names.prefix}/id/1.0.0`) {
       return now - since > TIMEOUT_MS ? 'identify stream was not closed' : undefined;
     }
-    if (stream.protocol !== names.gossip) return undefined;
-    const { streamsInbound } = pubsub as unknown as GossipInternals;
-    if (streamsInbound.get(peer)?.rawStream !== stream) {
+    if (!names.gossip.includes(stream.protocol)) return undefined;
+    // Gossipsub closes its side of a stream that it has replaced, or whose peer it has dropped.
+    if (stream.writeStatus !== 'writable') {
       return now > since ? 'stream is no longer in use' : undefined;
     }
     const last = this.#deps.lastFrame(peer);

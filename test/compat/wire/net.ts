@@ -318,11 +318,13 @@ export const protocols: Record<string, Samples> = {
   },
 };
 
-const { topic: gossipTopic, ...names } = protocolNames(chain.view.tag);
+const { topic: gossipTopic, gossip, ping: _ping, ...names } = protocolNames(chain.view.tag);
 
 /** Two hosts must agree on these before they can exchange any message. */
 const identifiers = {
   ...names,
+  // The previous release knows only the cluster's own id. That of ping follows from `prefix`.
+  gossip: gossip[1],
   topic: gossipTopic('announce'),
   kad: kadInit(chain.view.tag, []).protocol!,
 };

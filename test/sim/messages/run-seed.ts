@@ -482,8 +482,7 @@ export async function runSeed(
   const { formats, cluster, faults } = run;
   const uncaught = (thrown: unknown): void => {
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
-    // The daemon survives this error of yamux too.
-    if (error.name !== 'StreamStateError') run.fault(`uncaught ${error} at ${originOf(error)}`);
+    run.fault(`uncaught ${error} at ${originOf(error)}`);
   };
   process.on('uncaughtException', uncaught).on('unhandledRejection', uncaught);
   instrumented.probes = {

@@ -1,0 +1,138 @@
+/**
+ * Tests the workarounds for yamux and for separate socket writes, between two bare libp2p hosts. If a
+ * test of a stock package fails after an update, its workaround is obsolete.
+ */
+import { Socket } from 'node:net';
+import { noise } from '@chainsafe/libp2p-noise';
+import type { MessageStream, Stream } from '@libp2p/interface';
+import { tcp } from '@libp2p/tcp';
+import { yamux } from '@libp2p/yamux';
+import { createLibp2p } from 'libp2p';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { muxer } from '../../src/net/wire/muxer.ts';
+import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
+import { until } from './support.ts';
+
+const PROTOCOL = '/test/sink/1';
+const WINDOW_BYTES = 262_144;
+
+type Variant = 'stock' | 'ours';
+
+async function host(variant: Variant) {
+  const isStock = variant === 'stock';
+  const factory = (isStock ? yamux({ enableKeepAlive: false }) : muxer)();
+  const create = factory.createStreamMuxer.bind(factory);
+  const seen: { frames: number; connection?: MessageStream } = { frames: 0 };
+  factory.createStreamMuxer = (connection) => {
+    const send = connection.send.bind(connection);
+    connection.send = (frame) => {
+      seen.frames++;
+      return send(frame);
+    };
+    seen.connection = connection;
+    return create(connection);
+  };
+  const node = await createLibp2p({
+    addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
+    transports: [tcp()],
+    streamMuxers: [() => factory],
+    connectionEncrypters: [isStock ? noise() : withWriteCoalescing(noise())],
+    connectionMonitor: { enabled: false },
+  });
+  onTestFinished(() => node.stop());
+  return { node, seen };
+}
+
+/** Opens a stream to a host that only counts the bytes. */
+async function pair(variant: Variant) {
+  const [sender, receiver] = await Promise.all([host(variant), host(variant)]);
+  const accepted = Promise.withResolvers<Stream>();
+  await receiver.node.handle(PROTOCOL, accepted.resolve);
+  const outbound = await sender.node.dialProtocol(receiver.node.getMultiaddrs(), PROTOCOL);
+  const inbound = await accepted.promise;
+  let [sent, received] = [0, 0];
+  let wake = (): void => {};
+  inbound.addEventListener('message', ({ data }) => {
+    received += data.byteLength;
+    wake();
+  });
+  const transfer = async (bytes: number): Promise<void> => {
+    sent += bytes;
+    outbound.send(new Uint8Array(bytes));
+    while (received < sent) await new Promise<void>((resolve) => (wake = resolve));
+  };
+  receiver.seen.frames = 0;
+  return { receiver, inbound, transfer };
+}
+
+describe('window updates', () => {
+  it.each([
+    ['stock', 50],
+    ['ours', 0],
+  ] as const)('%s: 50 small messages cause %i', async (variant, updates) => {
+    const { receiver, transfer } = await pair(variant);
+    for (let n = 0; n < 50; n++) await transfer(100);
+    expect(receiver.seen.frames).toBe(updates);
+  });
+
+  it('ours: a bulk transfer gets one per half window, and loses no credit', async () => {
+    const { receiver, transfer } = await pair('ours');
+    await transfer(32 * WINDOW_BYTES);
+    expect(receiver.seen.frames).toBeLessThanOrEqual(64);
+  });
+
+  it('ours: a paused stream gets none, and continues when it is resumed', async () => {
+    const { receiver, inbound, transfer } = await pair('ours');
+    const withheld = 100_000;
+    await transfer(withheld);
+    inbound.pause();
+    const done = transfer(4 * WINDOW_BYTES);
+    // Less than the window: the negotiation used some of it too.
+    await until(
+      'the window is used',
+      () => inbound.readBufferLength > WINDOW_BYTES - withheld - 99,
+    );
+    expect(receiver.seen.frames).toBe(0);
+    inbound.resume();
+    await done;
+  });
+});
+
+describe.each(['stock', 'ours'] as const)('%s: after the connection began to close', (variant) => {
+  function check(act: () => void): void {
+    if (variant === 'stock') expect(act).toThrow('Cannot write to a stream that is');
+    else expect(act).not.toThrow();
+  }
+
+  it('aborting it throws only with the stock muxer', async () => {
+    const { receiver } = await pair(variant);
+    const [connection] = receiver.node.getConnections();
+    const closed = receiver.seen.connection?.close();
+    check(() => connection?.abort(new Error('no longer needed')));
+    // The abort interrupts the close.
+    await Promise.allSettled([closed]);
+    expect(connection?.status).not.toBe('open');
+  });
+
+  it('resuming one of its streams throws only with the stock muxer', async () => {
+    const { receiver, inbound, transfer } = await pair(variant);
+    inbound.pause();
+    void transfer(200_000);
+    await until('the data is buffered', () => inbound.readBufferLength === 200_000);
+    const closed = receiver.seen.connection?.close();
+    check(() => inbound.resume());
+    await Promise.allSettled([closed]);
+  });
+});
+
+it.each([
+  ['stock', 2],
+  ['ours', 1],
+] as const)('%s: a small message takes %i socket writes', async (variant, count) => {
+  const { transfer } = await pair(variant);
+  const write = vi.spyOn(Socket.prototype, 'write');
+  onTestFinished(() => write.mockRestore());
+  const done = transfer(100);
+  expect(write).toHaveBeenCalledTimes(count);
+  await done;
+});
