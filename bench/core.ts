@@ -204,7 +204,7 @@ async function measureSigning(sides: Sides): Promise<void> {
   using cleanup = new DisposableStack();
   const sign = ({ api }: { readonly api: ServerAddress }) =>
     bodyOf(api, '/v1/transit/sign/ed25519', { input: randomBase64(32) });
-  if (!wants('sign-latency')) return measureRequests('sign', sides, sign, undefined);
+  if (!wants('sign-latency')) return await measureRequests('sign', sides, sign, undefined);
   const vault = await startVault(sides.get('bzzz')!.cluster.home);
   cleanup.defer(vault.stop);
   await bodyOf(vault.api, '/v1/transit/keys/ed25519', { type: 'ed25519' });

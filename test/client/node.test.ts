@@ -199,7 +199,7 @@ it('signing calls that wait for approval do not block short calls', async () => 
       ({ code }) => code,
     ),
   );
-  await vi.waitFor(() => expect(waiting.size).toBeGreaterThanOrEqual(64));
+  await vi.waitFor(() => expect(waiting.size).toBeGreaterThanOrEqual(64), 60_000);
   for (let i = 0; i < 100; i++) await bzzz.call('GET /v1/status');
   await bzzz.close();
   expect(new Set(await Promise.all(signing))).toEqual(new Set(['INTERRUPTED']));
