@@ -8,7 +8,7 @@ import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { signEvent } from '../../../src/mpc/sessions/events.ts';
+import { type EventData, type EventKind, signEvent } from '../../../src/mpc/sessions/events.ts';
 import type {
   KeygenProposal,
   KeyInfo,
@@ -258,6 +258,22 @@ describe('a malicious member', () => {
     const { sessions } = cluster.node(1).deps;
     await until('the genuine one is stored', () => sessions.get(relayed!.sid) !== undefined);
     expect(sessions.get(forged!.sid)).toBeUndefined();
+  });
+
+  it('cannot name this host, or a holder that refused, as a signer', async () => {
+    const { sid, envelope } = signProposal(signing(), evil);
+    const [silent, self, refuser] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    const signers = [silent, self, refuser].map(({ peerId }) => peerId);
+    const event = (signer: Signer, kind: EventKind, data: EventData) =>
+      signEvent(clusterId, signer, sid, undefined, { kind, timeMs: 1, data }).envelope;
+    const events = [event(refuser.signer, 'refused', {}), event(evil, 'completed', { signers })];
+    const endpoint = cluster.net.join(evil.peerId);
+    direct = endpoint.direct;
+    await endpoint.gossip.publish(TOPICS.session, wire.gossip({ proposals: [envelope], events }));
+    await until('both are stored', () => self.deps.sessions.get(sid)?.view.events.length === 2);
+    const { parties, reported } = self.party.sessions.get(sid);
+    const states = signers.map((peer) => parties.find(({ peerId }) => peerId === peer)?.state);
+    expect([reported, states]).toEqual([true, ['completed', 'invited', 'refused']]);
   });
 
   it("cannot cancel, fetch or read another host's session", async () => {

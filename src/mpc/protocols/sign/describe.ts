@@ -21,11 +21,13 @@ import type { SigningSession } from './session.ts';
 
 /** @param session undefined if the session is not active on this host. */
 export function describeSigning(
-  { sid, proposal }: SignedProposal<SignProposal>,
+  signed: SignedProposal<SignProposal>,
   view: SessionView,
   session: SigningSession | undefined,
-  { deps, results }: SignContext,
+  context: SignContext,
 ): SessionDescription {
+  const { sid, proposal } = signed;
+  const { deps, results } = context;
   const key = deps.keyring.byId(proposal.keyId)?.key;
   const refusals = session?.refusals ?? new Map<PeerId, Refusal>();
   const approval = session?.approval;
@@ -44,16 +46,27 @@ export function describeSigning(
     ...(origin && { requestedBy: origin.by, deadline: session?.deadline }),
     // If a session ends quickly, only its proposer sends events. The result still names all
     // signers, and so does the proposer's event.
-    completedBy: results.signersOf(sid) ?? reportedSigners(proposal, view),
+    completedBy: results.signersOf(sid) ?? reportedSigners(signed, view, context),
   };
 }
 
-function reportedSigners({ proposer }: SignProposal, view: SessionView): readonly PeerId[] {
+/**
+ * The signers that the proposer's event names. No signature backs that claim, so it must not overrule
+ * a holder's own report that it refused or failed, or this host's knowledge that it took no part.
+ */
+function reportedSigners(
+  { sid, proposal }: SignedProposal<SignProposal>,
+  view: SessionView,
+  { deps, self }: SignContext,
+): readonly PeerId[] {
   if (view.state !== 'completed') return [];
   const report = view.events.find(
-    ({ event }) => event.author === proposer && event.kind === 'completed',
+    ({ event }) => event.author === proposal.proposer && event.kind === 'completed',
   );
-  return report?.event.data.signers ?? [];
+  const tookPart = deps.sessions.get(sid)?.participating === true;
+  return (report?.event.data.signers ?? []).filter(
+    (peer) => OPEN.has(view.parties.get(peer)) && (peer !== self || tookPart),
+  );
 }
 
 /** The states in which a holder of a key share may still sign. */
