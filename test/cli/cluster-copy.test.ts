@@ -33,7 +33,10 @@ it('an unreadable copy of a revocation list blocks revocations only until it is 
 });
 
 it('tells a user who cannot read the copy to ask for write access', async () => {
-  const refusal = new BzzzError('UNAUTHORISED', 'refused', { details: { scope: 'read' } });
+  const refusal = new BzzzError('UNAUTHORISED', 'refused', {
+    hint: 'ask an administrator to run `bzzz user edit bob --add read:PATH`',
+    details: { scope: 'read' },
+  });
   const client = { login: {}, invoke: () => Promise.reject(refusal) };
   const copy = new ClusterCopy(client as unknown as ControlClient, new Uint8Array(32), EMPTY_NAME);
   await expect(copy.read((bytes) => bytes)).rejects.toMatchObject({

@@ -24,7 +24,7 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
       {
         title: 'Pending approvals',
         kind: 'stat',
-        queries: [[of('sum(bzzz_approvals_waiting$)'), '']],
+        queries: [[of('sum(bzzz_approvals_pending$)'), '']],
       },
       {
         title: 'Component health (1 = healthy, 0.5 = degraded, 0 = failed)',

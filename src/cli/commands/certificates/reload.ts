@@ -84,9 +84,9 @@ export class Reload {
     try {
       await using file = await open(this.#record, constants.O_RDWR | constants.O_NOFOLLOW);
       const info = await file.stat();
-      if (!info.isFile() || info.size > RECORD_BYTES) return false;
-      const content = await file.readFile();
-      return isRecord(content);
+      const isUsable =
+        info.isFile() && info.size <= RECORD_BYTES && isRecord(await file.readFile());
+      return isUsable;
     } catch (thrown) {
       if (UNUSABLE.includes(systemCode(thrown))) return false;
       throw new BzzzError('DISK_FAILED', `cannot read ${this.#record}`, {
