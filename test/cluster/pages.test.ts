@@ -222,7 +222,7 @@ describe('lost hosts', () => {
     expect(await changed).toMatch(/^threshold +2 of 3$/m);
     const replace = steps('recovery:replace');
     await type('attic', `${replace.trim()} --no-wait --yes office`);
-    expect(await type('cellar', replace, `${host('office').name}\n`)).toContain('Back up');
+    expect(await type('cellar', replace, `${host('office').name}\n`)).toContain('snapshot save');
     await signs('shed', 'by the one that came');
     // The removed host rejoins with its old data directory.
     const again = invitationIn(await type('attic', 'bzzz invite'));

@@ -122,7 +122,7 @@ it(
     expect(printed).toMatch(/snapshot save.*`bzzz backup` on n1, n2, n4/);
     expect(printed).toContain('1 key could not be moved');
     // The requester's command waits for its daemon to return.
-    expect(await requested).toMatch(/n3 will be removed from the cluster first[^$]*Back up/);
+    expect(await requested).toMatch(/n3 will be removed from the cluster first[^$]*snapshot save/);
     // Running the command again needs no approval.
     const again = await attic.cli([...REPLACE, '--json']);
     expect(again.code).toBe(8);
