@@ -256,7 +256,7 @@ const authorOf = (message: SignedMessage): PeerId => message.from.toString() as 
 
 /**
  * Counts each peer's frames that were dropped for flooding, with the weight and decay of gossipsub's
- * own behavior penalty (P7 in the 1.1 specification). Gossipsub ignores a peer while the count is 3
+ * own behavior penalty (see the 1.1 specification). Gossipsub ignores a peer while the count is 3
  * or more.
  */
 class FloodPenalties {

@@ -450,8 +450,14 @@ describe('routes', () => {
     const undeclared = ROUTES.filter(
       ({ method, operation }) => (method === 'GET') !== (operation.audit === undefined),
     );
-    // Logins and lists are audited once their signatures are verified. A logout stores nothing.
-    expect(undeclared.map(({ path }) => path)).toEqual(['/v1/login', '/v1/logout', '/v1/access']);
+    // Logins and lists are audited once their signatures are verified. A logout stores nothing,
+    // nor does a lease, whose election is audited.
+    expect(undeclared.map(({ path }) => path)).toEqual([
+      '/v1/leader/lease',
+      '/v1/login',
+      '/v1/logout',
+      '/v1/access',
+    ]);
     const actions = ROUTES.flatMap(({ operation }) => operation.audit?.action ?? []);
     expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
     // Hosts and users decide on requests through different routes. Issuing and renewing sign too.
