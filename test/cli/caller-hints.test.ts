@@ -109,7 +109,8 @@ describe('a temporary cluster', () => {
 
   it('is not advised to run `init` after it was deleted', async () => {
     const { bzzz, home } = await setUp();
-    const env = { TEMPORARY_BZZZ_CLUSTER: join(home, 'gone') };
+    const gone = join(home, 'gone');
+    const env = { TEMPORARY_BZZZ_CLUSTER: gone, BZZZ_DATA_DIR: join(gone, 'node1') };
     expect((await bzzz('status --timeout 200ms', env)).stderr).toContain('has been deleted');
   });
 
