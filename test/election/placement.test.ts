@@ -12,6 +12,7 @@ import {
   ProgramTable,
   programName,
   programWarnings,
+  UNNAMED,
 } from '../../src/election/placement.ts';
 import { ProgramFailover } from '../../src/election/program-failover.ts';
 import { quietLogger, testClock } from '../support/world.ts';
@@ -198,6 +199,19 @@ describe('three voters', () => {
     expect(failovers.get(c)?.warnings().get('worker')).toContain(`the leader ${a.peerId} does not`);
     await until('the command leads', () => b.election.isLeader, 7_000);
     expect(now() - electedAt).toBeGreaterThan(4_900);
+  });
+
+  it('announce a command that only reads the lease, and nothing after stopping', async () => {
+    const { a, failovers } = await start();
+    const failover = failovers.get(a)!;
+    failover.reportUnnamed();
+    const { own } = failover;
+    expect(JSON.stringify(own)).toContain(JSON.stringify(UNNAMED));
+    expect(announced.get(a.peerId)).toEqual(own);
+    failover.stop();
+    failover.report(worker('waiting'));
+    await sleep(10_000);
+    expect(announced.get(a.peerId)).toEqual(own);
   });
 
   it('leave a leader of release 0.4 alone', async () => {
