@@ -47,6 +47,6 @@ export function callerText(label: string, evidence?: Evidence): string {
 export const requesterText = (label: string | undefined, host: string): string =>
   label === undefined ? host : `${callerText(label, 'reported')} on ${host}`;
 
-/** Names whoever approved or denied a request, such as `bob on attic`. */
+/** Names the caller that approved or denied a request, such as `bob on attic`. */
 export const deciderText = (label: string, host: string): string =>
   `${callerText(label)} on ${host}`;

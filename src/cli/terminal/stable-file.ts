@@ -17,6 +17,7 @@ export interface OpenFile {
 }
 
 const PART_BYTES = 262_144;
+const readInto = promisify(read);
 
 /** @throws DISK_FAILED. */
 function checkUnchanged({ name, fd, info }: OpenFile): void {
@@ -53,7 +54,7 @@ export async function* stableParts(
       Math.min(PART_BYTES, size - at),
       start === undefined ? null : start + at,
     ];
-    const { bytesRead } = await promisify(read)(fd, buffer, 0, length, position).catch((cause) => {
+    const { bytesRead } = await readInto(fd, buffer, 0, length, position).catch((cause) => {
       throw new BzzzError('DISK_FAILED', `cannot read ${name}`, { cause });
     });
     checkUnchanged(file);
