@@ -26,7 +26,7 @@ import { freePort } from '../support/free-port.ts';
 import { loseShare } from '../support/lost-share.ts';
 import { steps } from '../support/pages.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
-import { Users } from '../support/users.ts';
+import { type TestUser, Users } from '../support/users.ts';
 
 const RECIPIENT = viem.getAddress(`0x${'ab'.repeat(20)}`);
 const CONTRACT = viem.getAddress(`0x${'ef'.repeat(20)}`);
@@ -45,6 +45,7 @@ let a: TestNode;
 let b: TestNode;
 let c: TestNode;
 let modified: TestNode;
+let users: Users;
 
 const ids = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
 const hasStatus = (nodes: readonly TestNode[], name: string, epoch: number, status = 'active') =>
@@ -76,11 +77,30 @@ const exported = async (key: string, query: string): Promise<string> =>
   (await a.get<{ text: string }>(`/v1/keys/${key}/export?${query}`)).text.trim();
 
 /** Runs a program that imports the client library, viem and the adapter from the guide. */
-async function runProgram(source: string, ...args: string[]): Promise<string> {
+async function runProgram(
+  source: string,
+  env = a.env,
+  args: readonly string[] = [],
+): Promise<string> {
   writeFileSync(join(a.home, 'program.js'), source);
-  const ran = await run(process.execPath, ['program.js', ...args], { env: a.env, cwd: a.home });
+  const ran = await run(process.execPath, ['program.js', ...args], { env, cwd: a.home });
   expect(ran.code, ran.stderr).toBe(0);
   return ran.stdout.trim();
+}
+
+/** Runs the guide's `pay.js` as a user. */
+const pay = (user: TestUser, ...args: string[]): Promise<string> =>
+  runProgram(steps('wallet:pay'), user.env, args);
+
+/** Approves the next payment as the user alice, and returns the review that she saw. */
+async function approvePayment(): Promise<string> {
+  const alice = users.get('alice');
+  const review = await until('the request is listed', async () => {
+    const text = await type(b, alice.shell(steps('wallet:review')));
+    return text.includes('pending approval: ') && text;
+  });
+  await type(b, alice.shell(/^pending approval: (.*)$/m.exec(review)?.[1] ?? 'false'));
+  return review;
 }
 
 beforeAll(async () => {
@@ -136,54 +156,53 @@ it('invalid options are rejected with their cause', async () => {
   expect(der.stderr).toContain('requires an ECDSA key');
 });
 
-it('an EVM executes the approved payment of docs/how-to/ethereum-wallet.md', async () => {
-  const created = await type(a, steps('wallet:create', { RECIPIENT }));
-  const from = createAddressFromString(/^0x\w{40}$/m.exec(created)?.[0] ?? '');
-  await hasStatus([a, b, c], 'treasury', 0);
-  const paying = runProgram(steps('wallet:pay', { RECIPIENT }));
-  const review = await until('the request is listed', async () => {
-    const text = await type(b, steps('wallet:review'));
-    return text.includes('pending approval') && text;
-  });
-  expect(review).toMatch(new RegExp(`to +${RECIPIENT}\\n +value +0.25 ether\\n[^]*path +m/0/7`));
-  await agree(b);
-  const tx = createTxFromRLP(viem.toBytes(await paying));
-  const vm = await createVM();
-  await vm.stateManager.putAccount(from, createAccount({ balance: viem.parseEther('1') }));
-  await runTx(vm, { tx, skipHardForkValidation: true });
-  const paid = await vm.stateManager.getAccount(createAddressFromString(RECIPIENT));
-  expect(paid?.balance).toBe(viem.parseEther('0.25'));
+it('a request that a host approves is audited with its hash and path', async () => {
+  await create('asked', { policy: 'approve' });
+  await Promise.all([sign(a, 'asked', payment(), { hash: 'keccak256', path: 'm/0/7' }), agree(b)]);
   for (const [node, action] of [
     [a, 'key.sign'],
     [b, 'session.approved'],
     [b, 'key.signed'],
   ] as const) {
     await until(`${action} is audited with its hash and path`, async () => {
-      const { stdout } = await node.cli([
-        'audit',
-        '--key',
-        'treasury',
-        '--action',
-        action,
-        '--json',
-      ]);
+      const { stdout } = await node.cli(['audit', '--key', 'asked', '--action', action, '--json']);
       return stdout.includes('"keccak256"') && stdout.includes('"m/0/7"');
     });
   }
 });
 
+it('an EVM executes the approved payment of docs/how-to/ethereum-wallet.md', async () => {
+  users = await Users.init(cluster);
+  const created = await type(a, users.admin.shell(steps('wallet:create', { RECIPIENT })));
+  const from = createAddressFromString(/^0x\w{40}$/m.exec(created)?.[0] ?? '');
+  await hasStatus([a, b, c], 'treasury', 0);
+  await users.add('alice', '--may', 'approve:treasury');
+  const payer = await users.add('payments', '--may', 'sign:treasury');
+  const [raw, review] = await Promise.all([
+    pay(payer, RECIPIENT, '0', '0.25', '30'),
+    approvePayment(),
+  ]);
+  expect(review).toMatch(new RegExp(`to +${RECIPIENT}\\n +value +0.25 ether\\n[^]*path +m/0/7`));
+  const tx = createTxFromRLP(viem.toBytes(raw));
+  const vm = await createVM();
+  await vm.stateManager.putAccount(from, createAccount({ balance: viem.parseEther('1') }));
+  await runTx(vm, { tx, skipHardForkValidation: true });
+  const paid = await vm.stateManager.getAccount(createAddressFromString(RECIPIENT));
+  expect(paid?.balance).toBe(viem.parseEther('0.25'));
+});
+
 it('the guide finds the nonce of a stolen login, cancels it and moves the funds', async () => {
   const from = createAddressFromString(await exported('treasury', 'format=ethereum&path=m/0/7'));
   const unsigned = payment({ nonce: 1 });
-  const users = await Users.init(cluster, { payments: { may: ['sign:treasury'] } });
   const sign = `sign treasury -q --hash keccak256 --path m/0/7 --hex ${unsigned}`;
   const stealing = type(a, users.get('payments').shell(`bzzz --endpoint ${a.name} ${sign}`));
-  await agree(b);
+  await approvePayment();
   const signature = viem.parseSignature(`0x${/^\w{130}$/m.exec(await stealing)?.[0]}`);
   const stolen = viem.serializeTransaction(viem.parseTransaction(unsigned), signature);
 
   await type(a, users.admin.shell(steps('wallet:revoke')));
-  const listed = await type(b, steps('wallet:nonces'));
+  const logs = await Promise.all([a, b, c].map((node) => type(node, steps('wallet:nonces'))));
+  const listed = logs.join('\n');
   const entry = listed.split('\n').find((line) => line.includes('nonce=1'));
   for (const detail of [
     'chain=1',
@@ -193,15 +212,16 @@ it('the guide finds the nonce of a stolen login, cancels it and moves the funds'
   ])
     expect(entry).toContain(detail);
 
-  const created = await type(a, steps('wallet:new-key', { RECIPIENT }));
+  const created = await type(a, users.admin.shell(steps('wallet:new-key', { RECIPIENT })));
   const NEW_ADDRESS = /^0x\w{40}$/m.exec(created)?.[0] ?? '';
   const [changed] = await Promise.all([
     type(a, steps('wallet:redirect', { NEW_ADDRESS, CONTRACT })),
     agree(b),
   ]);
   expect(changed).not.toContain('warning: rule');
-  const moving = runProgram(steps('wallet:move', { NEW_ADDRESS }), '1', '0.9979');
-  await agree(b);
+  const payer = await users.add('ada', '--may', 'sign:treasury');
+  const moving = pay(payer, NEW_ADDRESS, '1', '0.9979', '100');
+  await approvePayment();
 
   const vm = await createVM();
   const balance = viem.parseEther('1');

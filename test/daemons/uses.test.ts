@@ -169,13 +169,14 @@ describe('configuration that hosts watch', () => {
 });
 
 describe('signed releases', () => {
-  it('are installed only if three of five hosts approved them', async () => {
-    await type(
-      n1,
-      `${steps('uses:key', { 'create release': `create ${KEY}`, 'export release': `export ${KEY}` })}mkdir -p tool\necho 1.2 > tool/version`,
-    );
+  it('are installed only if they were approved', async () => {
+    // The guide's key needs approvals by users, which test/cluster/user-approvals.test.ts covers.
+    // The shared cluster must stay without an access list, so hosts approve here.
+    await type(n1, `bzzz key create ${KEY} --threshold 3 --parties 5 --policy approve`);
+    await type(n1, steps('uses:key', { 'export release': `export ${KEY}` }));
+    await type(n1, 'mkdir -p tool; echo 1.2 > tool/version');
     await type(n1, 'tar -czf tool-1.2.tar.gz tool');
-    const signed = type(n1, steps('uses:sign', { release: KEY }));
+    const signed = type(n1, steps('uses:sign', { '--token-file ci.login': '', release: KEY }));
     for (const node of [n2, n3]) {
       const { sessionId } = await until(`${node.name} is asked`, async () => {
         const sessions = await node.get<SessionResponse[]>('/v1/sessions');
