@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ONE_HOST_REASONS } from '../../src/api/core/trust.ts';
+import { ONE_HOST_REASONS, type Trust } from '../../src/api/core/trust.ts';
 import { ROUTES } from '../../src/api/routes.ts';
 import { compareText } from '../../src/base/bytes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
@@ -15,10 +15,7 @@ export const PAGE = 'docs/reference/http-api.md';
 export const TRUST_PAGE = 'docs/reference/client-trust.md';
 
 interface OpenApi {
-  readonly paths: Record<
-    string,
-    Record<string, Record<`x-${'scope' | 'retry' | 'trust'}`, string>>
-  >;
+  readonly paths: Record<string, Record<string, Record<`x-${'scope' | 'retry'}`, string>>>;
 }
 
 /** Uses the OpenAPI document, which adds the streams, downloads and probes to `ROUTES`. */
@@ -30,28 +27,37 @@ function table(): string {
       Object.entries(methods).map(([method, one]) => ({
         name: `\`${method.toUpperCase()} ${path}\``,
         group: `\`${one['x-scope']}\` | \`${one['x-retry']}\``,
-        trust: one['x-trust'],
       })),
     );
   const namesOf = (list: typeof routes): string => list.map(({ name }) => name).join(', ');
   const rows = [...Map.groupBy(routes, ({ group }) => group)]
     .sort(([a], [b]) => compareText(a, b))
     .map(([group, list]) => `| ${group} | ${namesOf(list)} |`);
-  const checked = namesOf(routes.filter(({ trust }) => trust !== 'one-host'));
-  const head = ['| Scope | Retry | Routes |', '| --- | --- | --- |'];
-  return [...head, ...rows, '', `A login verifies or confirms the responses of ${checked}.`].join(
-    '\n',
-  );
+  return ['| Scope | Retry | Routes |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
+const routesWith = (matches: (trust: Trust) => boolean): string =>
+  ALL_ROUTES.filter(({ operation }) => matches(operation.trust))
+    .map(({ name }) => `\`${name.replaceAll(/:(\w+)/g, '{$1}')}\``)
+    .join(', ');
+
+/** The two largest groups are described instead of listed. */
 function oneHostTable(): string {
-  const rows = Object.entries(ONE_HOST_REASONS).map(([id, reason]) => {
-    const routes = ALL_ROUTES.filter(
-      ({ operation: { trust } }) => typeof trust !== 'string' && trust.oneHost === id,
-    ).map(({ name }) => `\`${name.replaceAll(/:(\w+)/g, '{$1}')}\``);
-    return `| ${reason} | ${routes.join(', ')} |`;
+  const { owner, ownState, ...listed } = ONE_HOST_REASONS;
+  const rows = Object.entries(listed).map(([id, reason]) => {
+    const routes = routesWith((trust) => typeof trust !== 'string' && trust.oneHost === id);
+    return `| ${reason} | ${routes} |`;
   });
-  return ['| Reason | Routes |', '| --- | --- |', ...rows].join('\n');
+  const checked = routesWith((trust) => typeof trust === 'string');
+  return [
+    `A login verifies or confirms only ${checked}. It trusts one host for the rest:`,
+    '',
+    '| Reason | Routes |',
+    '| --- | --- |',
+    ...rows,
+    `| ${owner} | Those with the [scope](http-api.md#routes) \`owner\` |`,
+    `| ${ownState} | All others |`,
+  ].join('\n');
 }
 
 export const currentPage = (page = PAGE): string => readFileSync(join(root, page), 'utf8');

@@ -25,6 +25,14 @@ it('the table lists every route with its scope, except the static files', () => 
   expect(missing.map(({ path }) => path).sort()).toEqual([...PAGE_PATHS, '/openapi.json'].sort());
 });
 
+it('exactly the routes with the scope `owner` trust one host for that reason', () => {
+  const wrong = ALL_ROUTES.filter(
+    ({ operation: { scope, trust } }) =>
+      (scope === 'owner') !== (typeof trust !== 'string' && trust.oneHost === 'owner'),
+  );
+  expect(wrong.map(({ name }) => name)).toEqual([]);
+});
+
 it('the list of routes that trust one host is up to date (`npm run generate routes`)', () => {
   expect(currentPage(TRUST_PAGE)).toBe(generatedTrustPage());
 });

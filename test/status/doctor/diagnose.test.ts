@@ -183,14 +183,17 @@ describe('a diagnosis', () => {
 });
 
 describe('docs/reference/doctor-findings.md', () => {
-  it('lists all findings in order, with their levels', () => {
+  it('lists all findings in order, under their levels', () => {
     const page = readFileSync(
       join(resolve(import.meta.dirname, '../../..'), 'docs/reference/doctor-findings.md'),
       'utf8',
     );
-    const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (error|warning) \|/gm)];
-    expect(rows.map(([, id, level]) => [id, level])).toEqual(
-      RULES.map(({ id, level }) => [id, level]),
-    );
+    const idsUnder = (heading: string) => {
+      const section = page.split('\n#').find((one) => one.startsWith(`## ${heading}\n`)) ?? '';
+      return [...section.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, id]) => id);
+    };
+    const idsOf = (level: string) => RULES.filter((one) => one.level === level).map(({ id }) => id);
+    expect(idsUnder('Errors')).toEqual(idsOf('error'));
+    expect(idsUnder('Warnings')).toEqual(idsOf('warning'));
   });
 });
