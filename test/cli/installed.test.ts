@@ -203,11 +203,12 @@ describe('the bundle', () => {
     expect(builtIn.filter((name) => ['crypto', 'child_process'].includes(name))).toEqual([]);
   });
 
-  it("does not load libsecp256k1 with the daemon's code", async () => {
-    const daemon = chunks().find((name) => name.startsWith('daemon-')) ?? '';
-    const { urls } = await loadedBy(process.execPath, [join(tree, 'dist', daemon)]);
+  it("loads the daemon's code from a few files, and without libsecp256k1", async () => {
+    const { urls } = await loadedBy(bzzz, ['daemon', '--data-dir', join(home, 'none')]);
     expect(urls.join()).toContain('libsodium');
     expect(urls.join()).not.toContain('tiny-secp256k1');
+    const bundled = urls.filter((url) => url.includes(`${tree}/dist/`));
+    expect(bundled.length, bundled.join(' ')).toBeLessThanOrEqual(5);
   });
 
   it('is ASCII, which V8 stores with one byte per character', () => {

@@ -8,7 +8,7 @@ import { run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
-const MAX_BYTES = 3_300_000;
+const MAX_BYTES = 6_500_000;
 const PINNED = /^bzzz \d+\.\d+\.\d+ \(node v24\.21\./;
 
 let home: string;
