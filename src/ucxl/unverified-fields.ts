@@ -16,25 +16,25 @@ const MAP = 5;
 
 /** Points at the next CBOR item. Reading past the end throws a RangeError. */
 class Cursor {
-  readonly #view: DataView;
+  readonly #bytes: Buffer;
   #at = 0;
 
   constructor({ buffer, byteOffset, byteLength }: Uint8Array) {
-    this.#view = new DataView(buffer, byteOffset, byteLength);
+    this.#bytes = Buffer.from(buffer, byteOffset, byteLength);
   }
 
   /** Consumes the next item's header, and returns its major type and argument. */
   head(): { readonly type: number; readonly size: number } {
-    const first = this.#view.getUint8(this.#at++);
+    const first = this.#bytes.readUInt8(this.#at++);
     const type = first >> 5;
     const size = first & 31;
     if (size < 24) return { type, size };
     const width = 1 << (size - 24);
     const at = this.#at;
     this.#at += width;
-    if (width === 1) return { type, size: this.#view.getUint8(at) };
-    if (width === 2) return { type, size: this.#view.getUint16(at) };
-    if (width === 4) return { type, size: this.#view.getUint32(at) };
+    if (width === 1) return { type, size: this.#bytes.readUInt8(at) };
+    if (width === 2) return { type, size: this.#bytes.readUInt16BE(at) };
+    if (width === 4) return { type, size: this.#bytes.readUInt32BE(at) };
     throw new RangeError('unsupported CBOR item size');
   }
 
@@ -42,9 +42,10 @@ class Cursor {
   text(): string {
     const { type, size } = this.head();
     if (type !== TEXT) throw new RangeError('expected text');
-    const bytes = new Uint8Array(this.#view.buffer, this.#view.byteOffset + this.#at, size);
+    const start = this.#at;
     this.#at += size;
-    return Buffer.from(bytes.buffer, bytes.byteOffset, size).toString('latin1');
+    if (this.#at > this.#bytes.length) throw new RangeError('text is truncated');
+    return this.#bytes.toString('latin1', start, this.#at);
   }
 
   /** Skips the next item, including nested items. */

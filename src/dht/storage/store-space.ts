@@ -23,7 +23,7 @@ import type { Rule, Rules } from '../rules.ts';
 import type { LedgerEntry } from './charge-ledger.ts';
 import { type EvictableRecord, EvictableTotals, type WriterTotal } from './evictable.ts';
 import { Quota, type QuotaLimits } from './quota.ts';
-import { viewStored } from './stored-record.ts';
+import { type StoredRecord, viewStored } from './stored-record.ts';
 
 /** Above this used fraction, old results are no longer replicated and operators are warned. */
 const NEARLY_FULL = 0.8;
@@ -50,6 +50,13 @@ export interface Write {
   /** The stored record before and after the write. */
   readonly before: Uint8Array | undefined;
   readonly after: Uint8Array;
+}
+
+/** A stored record of a known namespace. */
+interface Parsed {
+  readonly stored: StoredRecord;
+  readonly rule: Rule;
+  readonly bytes: number;
 }
 
 export class StoreSpace {
@@ -115,7 +122,7 @@ export class StoreSpace {
   reserve({ rule, writers, before, after }: Write): () => void {
     const bytes = after.length - (before?.length ?? 0);
     const records = before === undefined ? 1 : 0;
-    if (this.#isReserved(after)) return this.#reserved.reserve({ writers, bytes, records });
+    if (isReserved(this.parse(after))) return this.#reserved.reserve({ writers, bytes, records });
     const { isEvictable, isCharged } = rule.namespace;
     const payers = isEvictable === true && isCharged !== true ? [] : writers;
     // Evictable records normally count as free space. For a charged write, exclude those in the
@@ -141,7 +148,7 @@ export class StoreSpace {
     const bytes = after.length - (before?.length ?? 0);
     if (writer === undefined || bytes === 0 || rule.namespace.isEvictable === true)
       return undefined;
-    const quota = this.#isReserved(after) ? 'reserved' : 'total';
+    const quota = isReserved(this.parse(after)) ? 'reserved' : 'total';
     return { quota, writer, bytes, records: before === undefined ? 1 : 0 };
   }
 
@@ -150,30 +157,32 @@ export class StoreSpace {
     (quota === 'reserved' ? this.#reserved : this.#shared).restore(writer, held);
   }
 
+  /** Returns undefined if the record is malformed or its namespace is unknown. */
+  parse(raw: Uint8Array): Parsed | undefined {
+    const stored = viewStored(raw);
+    const rule = stored && this.#rules.find(stored.key);
+    return stored && rule && { stored, rule, bytes: raw.length };
+  }
+
   /** Counts a record found during the startup scan. */
-  found(raw: Uint8Array): void {
-    this.#quotaOf(raw).adjust(raw.length, 1);
-    this.written({ before: undefined, after: raw });
+  found(raw: Uint8Array, parsed: Parsed | undefined): void {
+    this.#quotaOf(parsed).adjust(raw.length, 1);
+    const record = asEvictable(parsed);
+    if (record !== undefined) this.#evictable.add(record);
   }
 
   /** Call after each deletion. */
   removed(raw: Uint8Array): void {
-    const old = this.evictableOf(raw);
+    const parsed = this.parse(raw);
+    const old = asEvictable(parsed);
     if (old !== undefined) this.#evictable.remove(old);
-    const stored = viewStored(raw);
-    const isCharged = stored && this.#rules.find(stored.key)?.namespace.isCharged === true;
-    const writers = isCharged ? (old?.writers ?? []) : [];
-    this.#quotaOf(raw).release({ writers, bytes: raw.length, records: 1 });
+    const writers = parsed?.rule.namespace.isCharged === true ? (old?.writers ?? []) : [];
+    this.#quotaOf(parsed).release({ writers, bytes: raw.length, records: 1 });
   }
 
   /** Returns undefined if the record is not evictable. */
   evictableOf(raw: Uint8Array): EvictableRecord | undefined {
-    const stored = viewStored(raw);
-    const rule = stored && this.#rules.find(stored.key);
-    if (stored === undefined || rule?.namespace.isEvictable !== true) return undefined;
-    const writers = rule.namespace.writers?.(rule.suffix, stored.value) ?? [];
-    const namespace = rule.namespace.name;
-    return { namespace, writers, bytes: raw.length, arrivedMs: stored.arrivedMs };
+    return asEvictable(this.parse(raw));
   }
 
   /**
@@ -187,15 +196,19 @@ export class StoreSpace {
     return oldest.length > 0 && oldest.every((ms) => Number.isFinite(ms) && arrivedMs < ms);
   }
 
-  #quotaOf(raw: Uint8Array): Quota {
-    return this.#isReserved(raw) ? this.#reserved : this.#shared;
+  #quotaOf(parsed: Parsed | undefined): Quota {
+    return isReserved(parsed) ? this.#reserved : this.#shared;
   }
+}
 
-  #isReserved(raw: Uint8Array): boolean {
-    const stored = viewStored(raw);
-    const rule = stored && this.#rules.find(stored.key);
-    return stored !== undefined && rule?.namespace.isReserved?.(stored.value) === true;
-  }
+const isReserved = (parsed: Parsed | undefined): boolean =>
+  parsed?.rule.namespace.isReserved?.(parsed.stored.value) === true;
+
+function asEvictable(parsed: Parsed | undefined): EvictableRecord | undefined {
+  if (parsed?.rule.namespace.isEvictable !== true) return undefined;
+  const { stored, rule, bytes } = parsed;
+  const writers = rule.namespace.writers?.(rule.suffix, stored.value) ?? [];
+  return { namespace: rule.namespace.name, writers, bytes, arrivedMs: stored.arrivedMs };
 }
 
 /** Whether a write was rejected because its writers are over quota. */

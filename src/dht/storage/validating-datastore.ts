@@ -562,15 +562,14 @@ export class ValidatingDatastore extends LevelDatastore {
     for await (const [path, raw] of this.db.iterator(range)) {
       if (path.startsWith(PROVIDERS)) this.#providers.found(path);
       if (!path.startsWith(RECORDS)) continue;
-      const record = viewStored(raw);
-      const rule = record && this.#deps.rules.find(record.key);
-      if (rule?.ttlMs !== undefined) {
+      const parsed = this.#space.parse(raw);
+      if (parsed?.rule.ttlMs !== undefined) {
         await this.db.del(path);
         continue;
       }
-      this.#space.found(raw);
+      this.#space.found(raw, parsed);
       // Records of unknown namespaces are kept, but not replicated.
-      if (record && rule) this.#index.set(entryOf(record.key, record.value));
+      if (parsed) this.#index.set(entryOf(parsed.stored.key, parsed.stored.value));
     }
   }
 }
