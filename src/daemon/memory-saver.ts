@@ -38,14 +38,17 @@ const PRESSURE_BYTES = 80 * 2 ** 20;
  *
  * - By default V8 discards the bytecode of a function that six full collections have found unused,
  *   such as the election's.
- * - A request calls thousands of functions a few times each. Compiling them all with the top-tier
- *   optimizer, which by default happens after 3,000 calls, costs more CPU time than it saves.
+ * - A request calls thousands of functions a few times each. By default V8 optimizes a function after
+ *   400 calls and again after 3,000, which costs more CPU time than it saves. So does passing the
+ *   cheap baseline compilation to another thread in batches.
  * - The young generation is small, so collecting it on several threads costs more CPU time.
  * - Freeing buffers on another thread contends with the main thread for malloc's single arena.
  */
 const COMMON_FLAGS = [
   '--bytecode-old-age=60000',
+  '--invocation-count-for-maglev=2000',
   '--invocation-count-for-turbofan=20000',
+  '--no-baseline-batch-compilation',
   '--no-parallel-scavenge',
   '--no-concurrent-array-buffer-sweeping',
 ].join(' ');
@@ -105,7 +108,8 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   const { setFlag = setFlagsFromString, collect = startCollection } = deps;
   const sample = () => ({ at: clock.now(), cpuMs: cpuMs(), operations: operations() });
   let last = sample();
-  let isSaving: boolean | undefined;
+  let isSaving = false;
+  setFlag(BUSY_FLAGS);
   let settledAt = last.at + SETTLE_MS;
   let notBefore = 0;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
