@@ -3,6 +3,7 @@
  * with its current list on every use.
  * @module
  */
+import { LOG_IN_AGAIN } from '../base/hints.ts';
 import { BzzzError } from '../base/errors.ts';
 import { quoteIfOdd } from '../base/escape.ts';
 import { isoTime } from '../base/iso-time.ts';
@@ -92,7 +93,7 @@ function bindingProblem(
     ? undefined
     : [
         'lacks the nonce of this login',
-        'run `bzzz login` again; the provider must copy the nonce into the token',
+        `${LOG_IN_AGAIN}; the provider must copy the nonce into the token`,
       ];
 }
 
@@ -223,7 +224,7 @@ export function userOf(list: AccessList, identity: Identity, wallMs: number): Us
   if (wallMs < from || wallMs >= to) {
     const message = `the login of user ${user.name} ${wallMs < from ? 'is dated in the future' : 'has expired'}`;
     const source = identity.type === 'ssh' ? 'this machine' : 'the provider';
-    const hint = `check that the clock of ${source} agrees with the host's (${isoTime(wallMs)}), and run \`bzzz login\` again`;
+    const hint = `check that the clock of ${source} agrees with the host's (${isoTime(wallMs)}), and ${LOG_IN_AGAIN}`;
     throw refuse('stale', message, hint);
   }
   return user;

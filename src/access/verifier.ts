@@ -3,6 +3,7 @@
  * identity to `userOf` with the current list.
  * @module
  */
+import { LOGIN_COMMAND } from '../base/hints.ts';
 import { type KeyObject, verify } from 'node:crypto';
 import { z } from 'zod';
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -135,7 +136,7 @@ interface LoginKeyOwner {
 const badSignature = (what: string): BzzzError =>
   new BzzzError('UNAUTHORISED', `the ${what} has an invalid signature`, {
     why: 'it is damaged, or was signed for another cluster',
-    hint: 'run `bzzz login LINK` again',
+    hint: `run ${LOGIN_COMMAND} again`,
   });
 
 export class StatementVerifier {

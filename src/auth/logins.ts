@@ -8,6 +8,7 @@
  * the identity's proof expires, and when this host stops serving users.
  * @module
  */
+import { LOG_IN_AGAIN } from '../base/hints.ts';
 import { timingSafeEqual } from 'node:crypto';
 import { getEventListeners } from 'node:events';
 import { type Identity, userOf, validityOf } from '../access/identity.ts';
@@ -148,8 +149,7 @@ export class Logins {
     const { name } = grant.login.user;
     for (const entry of this.#byUser.get(name) ?? []) {
       if (entry.end.signal !== grant.ended) continue;
-      const hint = 'run `bzzz login` again';
-      this.#remove(entry, new BzzzError('UNAUTHORISED', `user ${name} logged out`, { hint }));
+      this.#remove(entry, new BzzzError('UNAUTHORISED', `user ${name} logged out`, { hint: LOG_IN_AGAIN }));
     }
     return true;
   }

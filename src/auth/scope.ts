@@ -23,6 +23,7 @@
  * @module
  */
 
+import { grantCommand, SOME_KEY, SOME_PATH } from '../access/advice.ts';
 import { maySignLists } from '../access/list-rules.ts';
 import type { KeyScope } from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
@@ -160,9 +161,9 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
   }
   if (grant === 'group' || allows(grant, needed)) return;
   if (grant.login === undefined && needed === 'revoke')
-    throw missingPermission(grant, what, 'sign', 'KEY');
+    throw missingPermission(grant, what, 'sign', SOME_KEY);
   if (grant.login === undefined)
-    throw missingPermission(grant, what, needed, needed === 'decrypt' ? 'KEY' : undefined);
+    throw missingPermission(grant, what, needed, needed === 'decrypt' ? SOME_KEY : undefined);
   if (needed === 'approve' || needed === 'replace') {
     throw new BzzzError('UNAUTHORISED', `${what} is not available to users`, {
       why: 'it acts for one host, and a user could otherwise consent for all of them',
@@ -174,12 +175,12 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
 }
 
 const SUGGESTIONS: Partial<Record<Scope | UserScope, string>> = {
-  sign: 'sign:KEY',
-  revoke: 'revoke:KEY',
-  decrypt: 'decrypt:KEY',
-  write: 'write:PATH',
-  path: 'read:PATH',
-  unseal: 'unseal:PATH',
+  sign: `sign:${SOME_KEY}`,
+  revoke: `revoke:${SOME_KEY}`,
+  decrypt: `decrypt:${SOME_KEY}`,
+  write: `write:${SOME_PATH}`,
+  path: `read:${SOME_PATH}`,
+  unseal: `unseal:${SOME_PATH}`,
   audit: 'audit',
 };
 
@@ -188,7 +189,7 @@ export function userLacks({ user }: LoggedInUser, what: string, permission: stri
   const missing = scopeLabel(permission);
   return new BzzzError('UNAUTHORISED', `user ${user.name} has no permission for ${what}`, {
     why: `the request needs the permission ${missing}`,
-    hint: `${maySignLists(user) ? 'run' : `ask ${user.admin ? 'another' : 'an'} administrator to run`} \`bzzz user edit ${user.name} --add ${shellQuote(missing)}\``,
+    hint: `${maySignLists(user) ? 'run' : `ask ${user.admin ? 'another' : 'an'} administrator to run`} ${grantCommand(user.name, missing)}`,
     details: { scope: permission.replace(/:.*/s, '') },
   });
 }

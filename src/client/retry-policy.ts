@@ -21,6 +21,7 @@
  * may be particular to one host.
  * @module
  */
+import { LOGIN_COMMAND } from '../base/hints.ts';
 import { BzzzError, type ErrorCode } from '../base/errors.ts';
 import { usesSelf } from './addresses.ts';
 import { retryOf, routeOf } from './declarations.ts';
@@ -172,7 +173,7 @@ export function mostTelling(errors: readonly BzzzError[]): BzzzError {
   if (best !== undefined && (errors.length === 1 || rank(best) < 3)) return best;
   return new BzzzError('DAEMON_UNREACHABLE', 'cannot reach any host of the cluster', {
     why: errors.map(({ message, why }) => (why ? `${message}: ${why}` : message)).join('; '),
-    hint: 'check the network; if the hosts were replaced, run `bzzz login LINK` with a new link, or get new tokens',
+    hint: `check the network; if the hosts were replaced, run ${LOGIN_COMMAND} with a new link, or get new tokens`,
     details: {
       sent: errors.some(({ details }) => details.sent !== false),
       ...(errors.some(({ details }) => details.connectionRefused) && { connectionRefused: true }),

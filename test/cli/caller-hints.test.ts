@@ -1,4 +1,5 @@
 /** How a command chooses between the saved login and a daemon, and the hints for each kind of caller. */
+import { LOG_IN_AGAIN, LOGIN_COMMAND } from '../../src/base/hints.ts';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -153,16 +154,17 @@ it('a command for the owner is advised according to its connection', async () =>
   expect(await socket('/srv/group.sock')).toBe('as the user that runs the daemon, run: bzzz leave');
 });
 
-it('a login file is advised to update itself, instead of saving a login', async () => {
+it.each([
+  [`run ${LOGIN_COMMAND} again`, 'run `bzzz login LINK --token-file FILE --out FILE` again'],
+  [LOG_IN_AGAIN, 'repeat the command'],
+])('a login file is not advised to %s, which would save a login', async (hint, adapted) => {
   const { bzzz, hosts, link } = await setUp();
   for (const host of hosts) {
     host.serve = () => {
-      throw new BzzzError('UNAUTHORISED', 'refused', { hint: 'run `bzzz login LINK` again' });
+      throw new BzzzError('UNAUTHORISED', 'refused', { hint });
     };
   }
-  expect((await bzzz('key ls', { BZZZ_TOKEN: loginText(link) })).stderr).toContain(
-    '`bzzz login LINK --token-file FILE --out FILE`',
-  );
+  expect((await bzzz('key ls', { BZZZ_TOKEN: loginText(link) })).stderr).toContain(adapted);
 });
 
 it.each([

@@ -1,3 +1,5 @@
+import { user } from '../access/support.ts';
+import { userLacks } from '../../src/auth/scope.ts';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { ClusterCopy } from '../../src/cli/commands/certificates/cluster-copy.ts';
@@ -33,10 +35,7 @@ it('an unreadable copy of a revocation list blocks revocations only until it is 
 });
 
 it('tells a user who cannot read the copy to ask for write access', async () => {
-  const refusal = new BzzzError('UNAUTHORISED', 'refused', {
-    hint: 'ask an administrator to run `bzzz user edit bob --add read:PATH`',
-    details: { scope: 'read' },
-  });
+  const refusal = userLacks({ user: user('bob'), keys: [], paths: [] }, 'this', 'read:PATH');
   const client = { login: {}, invoke: () => Promise.reject(refusal) };
   const copy = new ClusterCopy(client as unknown as ControlClient, new Uint8Array(32), EMPTY_NAME);
   await expect(copy.read((bytes) => bytes)).rejects.toMatchObject({

@@ -2,6 +2,7 @@
  * Checks the hints in error messages. Users run them verbatim, so no hint may change files, owners
  * or processes, and every command in a hint must be valid and complete.
  */
+import { withoutSudo } from '../../src/base/hints.ts';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -95,6 +96,28 @@ describe('hints', () => {
     expect('bzzz key recover ca \\\n  --from lab.snap --identity KEY'.match(fromFile)).toHaveLength(
       1,
     );
+  });
+
+  it('use sudo only in the form that is adapted to a temporary cluster', () => {
+    const remaining = texts.flatMap(({ file, code }) =>
+      (withoutSudo(code).match(/\bsudo\W+(?:-\w+ )*bzzz\b/g) ?? []).map(() => file),
+    );
+    // These two hints are about the packaged service.
+    expect(remaining.sort()).toEqual([
+      'src/cli/commands/local-node.ts',
+      'src/cli/terminal/client.ts',
+    ]);
+  });
+
+  it('advise a login in the words that are adapted to a login file', () => {
+    const copies = texts.filter(({ code }) => /`bzzz login(?: LINK\\?`|\\?` again)/.test(code));
+    // New hints import the constants. The other texts here address callers who have no login.
+    expect(copies.map(({ file }) => file).sort()).toEqual([
+      'src/base/hints.ts',
+      'src/cli/commands/users/show.ts',
+      'src/mpc/request-errors.ts',
+      'src/status/doctor/start-rules.ts',
+    ]);
   });
 
   it('exist for every error code except an interruption', () => {

@@ -3,6 +3,7 @@
  * themselves. Approvals on behalf of a host are in sessions.ts.
  * @module
  */
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
@@ -50,7 +51,7 @@ export async function useEvidence<Result extends object | undefined>(
 export const loginRequired = (): BzzzError =>
   new BzzzError('UNAUTHORISED', 'requests for keys with --approvals are decided by users', {
     why: "a token or the host's socket cannot sign an approval",
-    hint: "run `bzzz login LINK` on the approver's own machine, and repeat the command there",
+    hint: `run ${LOGIN_COMMAND} on the approver's own machine, and repeat the command there`,
   });
 
 function requireUser({ grant }: Call): string {

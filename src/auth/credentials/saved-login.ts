@@ -4,6 +4,7 @@
  * @module
  */
 
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BzzzError, errorText, systemCode, toBzzzError } from '../../base/errors.ts';
@@ -16,7 +17,7 @@ import { LoginStore, parseJson, writePrivate } from '../../client/node/login-sto
 import { makeDirs } from '../../client/node/make-dirs.ts';
 import type { ProverIo } from './ssh-keys.ts';
 
-const LOG_IN = 'run `bzzz login LINK`; an administrator gets the link from `bzzz access link`';
+const LOG_IN = `run ${LOGIN_COMMAND}; an administrator gets the link from \`bzzz access link\``;
 
 const notLoggedIn = (): BzzzError =>
   new BzzzError('NO_TOKEN', 'you are not logged in', {
@@ -70,7 +71,7 @@ function readProfile(path: string): LoginProfile {
   if (matches(id, /^[0-9a-f]{32}$/) && isLink(link) && isComplete) return profile as LoginProfile;
   throw new BzzzError('BAD_CONFIG', `the saved login ${path} is damaged`, {
     why: 'it is not a file that `bzzz login` wrote',
-    hint: 'run `bzzz login LINK` again, or `bzzz logout`',
+    hint: `run ${LOGIN_COMMAND} again, or \`bzzz logout\``,
   });
 }
 

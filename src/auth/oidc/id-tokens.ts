@@ -3,6 +3,7 @@
  * list, and can never make this host contact another. src/access/identity.ts checks the claims.
  * @module
  */
+import { LOG_IN_AGAIN } from '../../base/hints.ts';
 import { decodeJwt } from 'jose/jwt/decode';
 import { type Claims, unknownCredential } from '../../access/identity.ts';
 import type { AccessList } from '../../access/types.ts';
@@ -13,7 +14,7 @@ import { type IssuerDeps, IssuerKeys } from './issuer-keys.ts';
 const invalid = (why: string): BzzzError =>
   new BzzzError('UNAUTHORISED', 'invalid ID token', {
     why,
-    hint: 'run `bzzz login` again',
+    hint: LOG_IN_AGAIN,
     details: { login: 'stale' },
   });
 

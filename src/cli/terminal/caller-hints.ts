@@ -4,6 +4,7 @@
  * common case. This module is loaded only when it is needed.
  * @module
  */
+import { forLoginFile } from '../../base/hints.ts';
 import { existsSync } from 'node:fs';
 import type { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
@@ -49,11 +50,7 @@ async function hintFor(
   if (code === 'UNAUTHORISED' && details.scope === 'owner')
     return ownerHint(context, details.byToken === true, argv);
   if (context.openedLogin === 'saved') return hint;
-  if (context.openedLogin === 'file') {
-    return hint
-      .replace('`bzzz login LINK`', '`bzzz login LINK --token-file FILE --out FILE`')
-      .replace('run `bzzz login` again', 'repeat the command');
-  }
+  if (context.openedLogin === 'file') return forLoginFile(hint);
   if (REFUSALS.includes(code) && hint.includes('bzzz login'))
     return (await unusedLogin(context)) ?? hint;
   if (code !== 'DAEMON_UNREACHABLE' || details.socket === undefined) return hint;

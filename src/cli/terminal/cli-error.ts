@@ -3,6 +3,7 @@
  * request field with the option that supplied it. It also adds the command's usage line to usage errors.
  * @module
  */
+import { fillPermission } from '../../access/advice.ts';
 import type { Command } from 'commander';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
@@ -31,14 +32,14 @@ function withPermission(error: BzzzError, command: Command): BzzzError {
       hint: 'ask an administrator to run this command',
     });
   }
+  if (scope !== 'sign' && scope !== 'decrypt') return error;
   const key: unknown =
     command.registeredArguments[0]?.name() === 'key'
       ? command.args[0]
       : command.getOptionValue('ca');
   // A user's permission cannot contain a key ID.
   if (typeof key !== 'string' || !/^[\w.-]+$/.test(key) || /^[\da-f]{8,}$/.test(key)) return error;
-  const fill = (text: string): string => text.replace(/(?<=\b(?:sign|decrypt):)KEY\b/, key);
-  return changed(error, { why: fill(error.reason), hint: fill(error.hint) });
+  return changed(error, fillPermission(error, scope, key));
 }
 
 /** The client package tries a local socket last, which is not what its user needs to hear about. */

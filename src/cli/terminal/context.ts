@@ -5,6 +5,7 @@
  * @module
  */
 
+import { LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
@@ -67,7 +68,7 @@ const INIT_HINT =
   'run `bzzz init --cluster NAME` or `bzzz join INVITATION`, then start `bzzz daemon`';
 /** The client package cannot start a daemon. */
 const TOKEN_HINT =
-  'run `bzzz login LINK`, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon';
+  `run ${LOGIN_COMMAND}, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon`;
 /** CI systems substitute an empty string for a secret that is missing or withheld from a job. */
 const EMPTY_TOKEN_HINT =
   'BZZZ_TOKEN is set but empty; set it to an API token, and in CI, check that the job can read that secret';
@@ -461,7 +462,7 @@ export class Context {
       ...(file === undefined
         ? {}
         : { why: `there is no token in ${file === '-' ? 'standard input' : file}` }),
-      hint: 'run `bzzz login LINK`; or run `bzzz token create --name NAME --may read` on the remote host, then pass the token with --token-file FILE or BZZZ_TOKEN',
+      hint: `run ${LOGIN_COMMAND}; or run \`bzzz token create --name NAME --may read\` on the remote host, then pass the token with --token-file FILE or BZZZ_TOKEN`,
     });
   }
 
@@ -513,7 +514,7 @@ export class Context {
    * select it, and run the command on this machine's real daemon.
    */
   advice(text: string): string {
-    return temporaryCluster(this.io.env) ? text.replaceAll('sudo bzzz ', 'bzzz ') : text;
+    return temporaryCluster(this.io.env) ? withoutSudo(text) : text;
   }
 
   /** Writes to stdout. */

@@ -5,6 +5,7 @@
  * anything is sent, so the wrong host never receives a token or a request.
  * @module
  */
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { createHash } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
@@ -200,7 +201,7 @@ async function dialAddress(
   if ([...bearers.values()].includes(undefined)) {
     throw new BzzzError('DAEMON_UNREACHABLE', `${hostHeader} is not the host in the link`, {
       why: 'the host presented a different TLS key, so the request was not sent',
-      hint: 'if the host was replaced, ask an administrator for a new link, and run `bzzz login LINK`',
+      hint: `if the host was replaced, ask an administrator for a new link, and run ${LOGIN_COMMAND}`,
       details: { sent: false, endpoint: hostHeader },
     });
   }

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { withOtherPermission } from '../../../access/advice.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
@@ -129,7 +130,7 @@ export class ClusterCopy {
       if (code === 'UNAUTHORISED' && details.scope === 'read' && this.#client.login) {
         throw new BzzzError(code, "no permission for the cluster's copy of the revocation list", {
           why: 'the command reads and updates that copy',
-          hint: hint.replace(/(?<=--add )[^`]+/, `'write:${PATTERN}'`),
+          hint: withOtherPermission(hint, `write:${PATTERN}`),
           details: { scope: 'write' },
         });
       }

@@ -6,12 +6,12 @@
  * @module
  */
 
+import { fillPermission } from '../../../access/advice.ts';
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { shellQuote } from '../../../base/shell-quote.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { series } from '../../../ucxl/address.ts';
@@ -87,7 +87,8 @@ async function explainRefusal(
   preamble: Uint8Array,
   thrown: unknown,
 ): Promise<never> {
-  const { code, message, reason, hint, details } = toBzzzError(thrown);
+  const error = toBzzzError(thrown);
+  const { code, message, details } = error;
   if (code !== 'UNAUTHORISED' || details.scope !== 'unseal') throw thrown;
   const { at, readers } = readPreamble(preamble);
   // The refusal matters more than a failure to explain it.
@@ -99,11 +100,7 @@ async function explainRefusal(
       details,
     });
   }
-  throw new BzzzError(code, message, {
-    why: reason.replace('unseal:PATH', () => `unseal:${at}`),
-    hint: hint.replace('unseal:PATH', () => shellQuote(`unseal:${at}`)),
-    details,
-  });
+  throw new BzzzError(code, message, { ...fillPermission(error, 'unseal', at), details });
 }
 
 async function preambleOf(content: ChunkReader): Promise<Uint8Array> {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { LOGIN_COMMAND } from '../../../base/hints.ts';
 import { formatChange } from '../../../access/history-file.ts';
 import { type Link, providersOf } from '../../../access/link.ts';
 import { type SignedList, signersOf } from '../../../access/list.ts';
@@ -44,7 +45,7 @@ export async function requireLogin(context: Context): Promise<Login> {
   if (login !== undefined) return login;
   throw new BzzzError('NO_TOKEN', 'you must log in as an administrator to change users', {
     why: "hosts accept only changes that an administrator's SSH key has signed",
-    hint: 'run `bzzz login LINK`; on a host, `bzzz access link` prints the link',
+    hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link`,
   });
 }
 
