@@ -4,6 +4,7 @@
  * @module
  */
 
+import { userApprovals } from './load-user-approvals.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
@@ -23,13 +24,6 @@ import { pendingReplacementsText } from './replace.ts';
 import { fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';
 import type { UserApprovals } from './user-approvals.ts';
-
-/** Returns undefined unless a user is logged in. */
-export async function userApprovals(context: Context): Promise<UserApprovals | undefined> {
-  const login = await context.login();
-  // Import lazily, because the message decoders are slow to load.
-  return login && new (await import('./user-approvals.ts')).UserApprovals(context, login);
-}
 
 /**
  * Users cannot approve for a host. Its unverified description of a message is dropped, so that it

@@ -14,7 +14,7 @@ import type { Command } from '../terminal/examples.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { Screen } from '../terminal/screen.ts';
 import { visible } from '../terminal/text.ts';
-import { userApprovals } from './sessions.ts';
+import { userApprovals } from './load-user-approvals.ts';
 import { fetchAllDetails } from './texts/details-text.ts';
 import { type Decoded, overviewScreen, overviewText, type TopView } from './texts/overview-text.ts';
 import { waitsForYou } from './texts/sessions-text.ts';
