@@ -1,4 +1,5 @@
 /** How a command chooses between the saved login and a daemon, and the hints for each kind of caller. */
+import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { LOG_IN_AGAIN, LOGIN_COMMAND } from '../../src/base/hints.ts';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -82,6 +83,16 @@ describe('a saved login for another cluster than the named daemon', () => {
     logIn(ownCluster);
     const { stderr } = await bzzz('user remove bob', { BZZZ_CONTROL_SOCKET: h.groupPath });
     expect(stderr).toContain(`the daemon at ${h.groupPath} belongs to cluster`);
+  });
+
+  it('is used with a warning if the data directory is damaged, but not if it is missing', async () => {
+    const { bzzz, own, home } = await setUp();
+    writeFileSync(dataDirPaths(own.BZZZ_DATA_DIR).genesis, 'damaged');
+    expect((await bzzz('user remove bob', own)).stderr).toMatch(
+      /^warning: using your login to cluster lab, .* is unknown: .* is corrupt/,
+    );
+    const missing = await bzzz('user remove bob', { BZZZ_DATA_DIR: join(home, 'empty') });
+    expect(missing.stderr).not.toContain('is unknown');
   });
 });
 

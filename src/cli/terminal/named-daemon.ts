@@ -3,7 +3,8 @@
  * belong to the same cluster, so that a command meant for a test cluster cannot change the real one.
  * @module
  */
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { deniedAncestor } from '../../system/permission.ts';
+import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Login } from '../../client/node/login.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
@@ -20,20 +21,45 @@ const ASK_MS = 10_000;
 /** The errors of a daemon that is not running, or whose socket this user may not open. */
 const ABSENT = ['DAEMON_UNREACHABLE', 'UNAUTHORISED'];
 
-/** The data directory comes first, because it also identifies a daemon that is stopped. */
+/** Returns undefined if the daemon is absent or has no cluster yet. */
+async function askDaemon(
+  settings: EffectiveConfig,
+  signal: AbortSignal,
+): Promise<Cluster | undefined> {
+  const socketPath = () => findSocket(settings);
+  const client = new ControlClient({ socketPath, timeoutMs: ASK_MS, signal });
+  try {
+    const { clusterId, cluster } = await client.invoke('GET /v1/status');
+    return clusterId === null ? undefined : { clusterId, clusterName: cluster ?? '' };
+  } catch (thrown) {
+    if (ABSENT.includes(toBzzzError(thrown).code)) return undefined;
+    throw thrown;
+  }
+}
+
+/**
+ * The data directory comes first, because it also identifies a daemon that is stopped.
+ * @throws the directory's error if it is damaged, unless the daemon names its cluster.
+ */
 async function clusterOf(
   settings: EffectiveConfig,
   signal: AbortSignal,
 ): Promise<Cluster | undefined> {
-  const genesis = isGiven(settings, 'controlSocket')
-    ? undefined
-    : // Members of the daemon's group cannot read its directory, but can use its socket.
-      await loadGenesis(dataDirPaths(settings.config.dataDir)).catch(() => undefined);
-  if (genesis !== undefined) return { clusterId: genesis.clusterId, clusterName: genesis.name };
-  const socketPath = () => findSocket(settings);
-  const client = new ControlClient({ socketPath, timeoutMs: ASK_MS, signal });
-  const { clusterId, cluster } = await client.invoke('GET /v1/status');
-  return clusterId === null ? undefined : { clusterId, clusterName: cluster ?? '' };
+  if (isGiven(settings, 'controlSocket')) return askDaemon(settings, signal);
+  const paths = dataDirPaths(settings.config.dataDir);
+  try {
+    const genesis = await loadGenesis(paths);
+    if (genesis !== undefined) return { clusterId: genesis.clusterId, clusterName: genesis.name };
+  } catch (thrown) {
+    const running = await askDaemon(settings, signal);
+    // Members of the daemon's group can use its socket, but cannot read its directory.
+    const isDenied =
+      systemCode(toBzzzError(thrown).cause) === 'EACCES' ||
+      deniedAncestor(paths.genesis) !== undefined;
+    if (running === undefined && !isDenied) throw thrown;
+    return running;
+  }
+  return askDaemon(settings, signal);
 }
 
 const describe = ({ clusterId, clusterName }: Cluster): string =>
@@ -54,7 +80,6 @@ export async function checkSameCluster(
   const named = await clusterOf(settings, signal).catch((thrown: unknown) => {
     const { code, message } = toBzzzError(thrown);
     if (code === 'INTERRUPTED') throw thrown;
-    if (ABSENT.includes(code)) return;
     warn(
       `using your login to cluster ${link.clusterName}, although the cluster of ${daemon} is unknown: ${message}`,
     );
