@@ -234,6 +234,12 @@ describe('renew', () => {
     ]);
   });
 
+  it('requests the lists of a chosen host once', async () => {
+    const { succeeds, a } = await setUp(aged(7));
+    await succeeds(`renew FILE --endpoint ${a.address.name}`);
+    expect(a.requests(`/v1/ca/${key.keyId}/lists`)).toHaveLength(1);
+  });
+
   it('waits until it is due, also during an outage', async () => {
     const { succeeds, fails, cert, hosts, file } = await setUp(aged(5.9));
     expect((await succeeds('renew FILE --exec false')).stdout).toContain('not due');

@@ -2,6 +2,7 @@
  * Checks that a certificate may be renewed, without trusting any one host.
  * @module
  */
+import { hasRevokedKey, REVOKED_KEY_WARNING } from './revoked-key.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { readList } from '../../ca/state/revocations.ts';
 import { CA_LIMITS, type ListContent } from '../../ca/types.ts';
@@ -13,20 +14,25 @@ import type { ConfirmedCa } from './confirmed-ca.ts';
 
 const LIST_TIMEOUT_MS = 10_000;
 
-/** A host can hide a revocation behind an older list, but it cannot invent one. So ask them all. */
+/**
+ * A host can hide a revocation behind an older list, but it cannot invent one. So ask them all.
+ * @returns a warning if a host reports that another certificate with the same key was revoked.
+ */
 export async function checkLists(
   ca: ConfirmedCa,
   hosts: readonly HostClient[],
   leaf: SignedCertificate,
-): Promise<void> {
+): Promise<readonly string[]> {
   const seen: ListContent[] = [];
+  let isKeyRevoked = false;
   const fetchLists = async (host: HostClient): Promise<true> => {
     const call = { path: { key: ca.key.keyId }, timeoutMs: LIST_TIMEOUT_MS };
-    const { newest, unmerged } = await host.unchecked('GET /v1/ca/{key}/lists', call);
+    const { newest, unmerged, revokedKeys } = await host.unchecked('GET /v1/ca/{key}/lists', call);
     const lists = [newest, ...unmerged.slice(0, CA_LIMITS.storedLists)].flatMap(
       (text) => readList(ca.format, Buffer.from(String(text), 'base64')) ?? [],
     );
     seen.push(...lists);
+    isKeyRevoked ||= hasRevokedKey(ca, leaf.encoded, revokedKeys);
     if (lists.some(({ isManaged, until }) => isManaged && until > Date.now())) return true;
     throw new BzzzError(
       'NO_QUORUM',
@@ -39,4 +45,5 @@ export async function checkLists(
   await Promise.allSettled([quorum, ...(hosts.length > 1 ? hosts.map(fetchLists) : [])]);
   checkRenewable(leaf, seen, Date.now());
   await quorum;
+  return isKeyRevoked ? [REVOKED_KEY_WARNING] : [];
 }

@@ -1,27 +1,38 @@
 /**
- * Warns before a revoked certificate's key is certified again. It is only advice, so it trusts one host.
+ * Warns before a revoked certificate's key is certified again. It is only advice, so one
+ * host's word is enough.
  * @module
  */
 import { errorText } from '../../base/errors.ts';
 import { keyHashOf } from '../../ca/state/revoked-keys.ts';
 import type { ConfirmedCa } from './confirmed-ca.ts';
 
-/** @param message the new certificate, signed or not. */
+export const REVOKED_KEY_WARNING =
+  'the public key belongs to a revoked certificate; if it was stolen, revoke this certificate too, and create a new private key';
+
+/**
+ * @param certificate signed or not.
+ * @param revokedKeys the unchecked field of a host's response. Hosts of 0.4 omit it.
+ */
+export function hasRevokedKey(
+  { format }: ConfirmedCa,
+  certificate: Uint8Array,
+  revokedKeys: unknown,
+): boolean {
+  const subjectKey = format.x509?.subjectKey(certificate);
+  if (subjectKey === undefined || !Array.isArray(revokedKeys)) return false;
+  return revokedKeys.includes(keyHashOf(subjectKey));
+}
+
+/** Asks the serving host about a new certificate. A renewal gets the answer from `checkLists`. */
 export async function revokedKeyWarnings(
-  { client, key, format }: ConfirmedCa,
+  ca: ConfirmedCa,
   message: Uint8Array,
 ): Promise<readonly string[]> {
-  const subjectKey = format.x509?.subjectKey(message);
-  if (subjectKey === undefined) return [];
   try {
-    // Hosts of 0.4 omit the field.
-    const { revokedKeys = [] } = await client.unchecked('GET /v1/ca/{key}/lists', {
-      path: { key: key.keyId },
-    });
-    if (!revokedKeys.includes(keyHashOf(subjectKey))) return [];
-    return [
-      'the public key belongs to a revoked certificate; if it was stolen, revoke this certificate too, and create a new private key',
-    ];
+    const path = { key: ca.key.keyId };
+    const { revokedKeys } = await ca.client.unchecked('GET /v1/ca/{key}/lists', { path });
+    return hasRevokedKey(ca, message, revokedKeys) ? [REVOKED_KEY_WARNING] : [];
   } catch (error) {
     return [`cannot check whether the public key was revoked: ${errorText(error)}`];
   }

@@ -17,7 +17,6 @@ import {
 } from '../../../ca/x509/renewal.ts';
 import { storedPath, withoutFakes, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { checkLists } from '../../../client/certificates/renewal.ts';
-import { revokedKeyWarnings } from '../../../client/certificates/revoked-key.ts';
 import { quorumRead } from '../../../client/quorum-read.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../formats/x509-key.ts';
@@ -102,9 +101,10 @@ async function renewLocked(
     warnings,
   });
   let ca: ManagedCa;
+  let revoked: readonly string[];
   try {
     ca = await findIssuer(context, file, leaf, options);
-    await checkLists(ca, await allHosts(context), leaf);
+    revoked = await checkLists(ca, await allHosts(context), leaf);
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isOutage = isUnavailable(error) || error.code === 'NO_QUORUM' || error.code === 'TIMEOUT';
@@ -115,7 +115,6 @@ async function renewLocked(
   const request = renewalRequest(leaf, options.days);
   const draft = draftLeaf(x509KeyOf(ca), await storedPath(ca), request, randomSerial(), Date.now());
   const unrecorded = (await reload?.expect(serialText(leaf.serial))) ?? [];
-  const revoked = await revokedKeyWarnings(ca, draft.message);
   const clocks = clockWarnings(ca.client, draft.certificate);
   const signed = await signInTime(context, draft.certificate, clocks, () => ca.sign(draft.message));
   await write(update(signed, draft.intermediates));
