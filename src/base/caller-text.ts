@@ -35,10 +35,11 @@ export function callerName(label: string, evidence?: Evidence): CallerName {
 }
 
 /** Such as `ada (verified)`, `Unix user root` or `token ci`. The result is not escaped. */
-export function callerText(label: string, evidence?: Evidence): string {
-  const caller = callerName(label, evidence);
-  return caller.evidence === undefined ? caller.name : `${caller.name} (${caller.evidence})`;
-}
+export const callerNameText = ({ name, evidence }: CallerName): string =>
+  evidence === undefined ? name : `${name} (${evidence})`;
+
+export const callerText = (label: string, evidence?: Evidence): string =>
+  callerNameText(callerName(label, evidence));
 
 /**
  * Names the source of a pending request, such as `ada (reported) on attic`. An approver has only the

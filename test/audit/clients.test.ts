@@ -68,18 +68,18 @@ it.each(['session.completed', 'session.refused', 'audit.result', 'key.decrypted'
 );
 
 it.each([
-  ['self', 'user.added', { name: 'bob', signedBy: ['ada'] }, 'self (ada, verified)', 'bob'],
+  ['self', 'user.added', { name: 'bob', signedBy: ['ada'] }, 'ada (verified) via self', 'bob'],
   ['self', 'user.added', { name: 'ada', signedBy: [] }, 'self', 'ada'],
   [
     'self',
     'access.changed',
     { signedBy: ['ada', 'max'], added: [], removed: ['bob'] },
-    'self (ada and max, verified)',
+    'ada and max (verified) via self',
     'removed bob',
   ],
-  ['attic', 'key.signed', { login: 'ada', attribution: 'verified' }, 'attic (ada, verified)', ''],
-  ['attic', 'key.signed', { login: 'ada', attribution: 'reported' }, 'attic (ada, reported)', ''],
-  ['attic', 'key.signed', { claimedClient: 'login ada' }, 'attic (ada, claimed)', ''],
+  ['attic', 'key.signed', { login: 'ada', attribution: 'verified' }, 'ada (verified) via attic', ''],
+  ['attic', 'key.signed', { login: 'ada', attribution: 'reported' }, 'ada (reported) via attic', ''],
+  ['attic', 'key.signed', { claimedClient: 'login ada' }, 'ada (claimed) via attic', ''],
   ['attic', 'key.signed', { claimedClient: 'user ada' }, 'attic (Unix user ada)', ''],
   ['attic', 'session.approved', { sessionId: 'ab', by: 'token ada' }, 'attic (token ada)', ''],
   ['owner', 'key.sign', { user: 'ada' }, 'owner (Unix user ada)', ''],

@@ -15,7 +15,7 @@ import {
 } from '../../audit/labels.ts';
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
-import { callerText } from '../../base/caller-text.ts';
+import { callerNameText, callerText } from '../../base/caller-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Named } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -28,7 +28,7 @@ import {
   type NameLookup,
   nameLookup,
   namesOrIds,
-  streamNames,
+  streamNames, userVia
 } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
@@ -109,14 +109,18 @@ export const cellsOf = (
     ...(context.full ? [detailsText(context, row)] : []),
   ]);
 
-/** Adds the caller behind the actor, as in `cellar (ada, verified)`. Scripts get the bare actor. */
+/**
+ * Adds the caller behind the actor: a user as in `top`, `ada (verified) via cellar`, and any other
+ * client as in `cellar (token ci)`. Scripts get the bare actor.
+ */
 function actorText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): string {
   if (quiet) return nameOf(row.actor);
   const isUser = loginNameOf(row.actor) !== undefined;
   if (isUser) return callerText(row.actor, evidenceOf(row));
   const actor = nameOf(row.actor);
-  const { name, evidence } = callerBehind(row) ?? {};
-  return name === undefined ? actor : `${actor} (${name}${evidence ? `, ${evidence}` : ''})`;
+  const caller = callerBehind(row);
+  if (caller === undefined) return actor;
+  return caller.evidence ? userVia(callerNameText(caller), actor) : `${actor} (${caller.name})`;
 }
 
 /** Explains an obscure action, as in `token.make (create token)`. Scripts get the bare action. */
