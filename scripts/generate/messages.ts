@@ -9,7 +9,7 @@ const HEAD = `# Error codes
 
 Every error has one of these codes. The command line prints it at the end of the \`why:\` line; JSON
 output, the HTTP API and the daemon log have it in the \`code\` field. Codes are stable, but messages
-can change between releases. The error's \`try:\` line or \`try\` field has the remedy.
+can change between releases. If an error's own \`try:\` line differs from this page, follow that line.
 `;
 
 const EXIT_CODES: Readonly<Record<number, string>> = {
@@ -25,15 +25,18 @@ const EXIT_CODES: Readonly<Record<number, string>> = {
 };
 
 const sentence = (text: string): string =>
-  `${text.replace(/^(?!bzzz)./, (first) => first.toUpperCase())}.`;
+  text === '' ? '' : `${text.replace(/^(?!bzzz)./, (first) => first.toUpperCase())}.`;
 
 function section(exit: number): string {
   const title = EXIT_CODES[exit];
   if (title === undefined) throw new Error(`exit code ${exit} has no title`);
   const rows = Object.entries(ERRORS)
     .filter(([, kind]) => kind.exit === exit)
-    .map(([code, { http, means }]) => `| \`${code}\` | ${http} | ${sentence(means)} |\n`);
-  const head = '| Code | HTTP | Meaning |\n| --- | --- | --- |\n';
+    .map(([code, { http, means, hint }]) => {
+      const text = `${sentence(means)} ${sentence(hint)}`.trim();
+      return `| \`${code}\` | ${http} | ${text} |\n`;
+    });
+  const head = '| Code | HTTP | Meaning and what to do |\n| --- | --- | --- |\n';
   return `## Exit code ${exit}: ${title}\n\n${head}${rows.sort().join('')}`;
 }
 
