@@ -2,16 +2,19 @@
  * A faulty member misuses every protocol while five healthy daemons sign. bench/faulty-member.ts
  * measures the effect on their speed.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { projectRoot } from '../support/cluster.ts';
 import { faultyMember, type Trial } from '../support/faulty/trial.ts';
 
-const DOCUMENTED = readFileSync(join(projectRoot, 'test/budget/README.md'), 'utf8')
+const PROTOCOLS = readFileSync(join(projectRoot, 'test/budget/README.md'), 'utf8')
   .split('\n')
   .filter((line) => /^\| (?:Notes on )?`/.test(line))
   .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? []);
+const DOCUMENTED = [...PROTOCOLS, ...Object.keys(TOPIC_BUDGETS)];
 
 const notMisused = (told: Trial['told']): readonly string[] =>
   DOCUMENTED.filter((name) => !Object.keys(told).some((what) => what.includes(name)));
@@ -24,8 +27,8 @@ beforeAll(async () => {
 });
 
 describe('with a faulty member', () => {
-  it('every protocol and topic in test/budget/README.md was misused', () => {
-    expect(DOCUMENTED.length).toBeGreaterThan(30);
+  it('every topic, and every protocol in test/budget/README.md, was misused', () => {
+    expect(PROTOCOLS.length).toBeGreaterThan(10);
     expect(notMisused(trial.told)).toEqual([]);
   });
 
