@@ -3,9 +3,10 @@
  * with its current list on every use.
  * @module
  */
-import { LOG_IN_AGAIN } from '../base/hints.ts';
+
 import { BzzzError } from '../base/errors.ts';
 import { quoteIfOdd } from '../base/escape.ts';
+import { LOG_IN_AGAIN } from '../base/hints.ts';
 import { isoTime } from '../base/iso-time.ts';
 import { namesOwner, requiredClaims } from './claims.ts';
 import { isExpired } from './permissions.ts';

@@ -3,7 +3,7 @@
  * identity to `userOf` with the current list.
  * @module
  */
-import { LOGIN_COMMAND } from '../base/hints.ts';
+
 import { type KeyObject, verify } from 'node:crypto';
 import { z } from 'zod';
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -11,6 +11,7 @@ import type { ClusterId } from '../base/brands.ts';
 import { taggedHashHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
+import { LOGIN_COMMAND } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { nativeSodium } from '../base/native-sodium.ts';
 import { ed25519PublicKey } from './ed25519.ts';

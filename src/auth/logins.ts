@@ -8,7 +8,7 @@
  * the identity's proof expires, and when this host stops serving users.
  * @module
  */
-import { LOG_IN_AGAIN } from '../base/hints.ts';
+
 import { timingSafeEqual } from 'node:crypto';
 import { getEventListeners } from 'node:events';
 import { type Identity, userOf, validityOf } from '../access/identity.ts';
@@ -27,6 +27,7 @@ import { REPORT_INTERVAL_MS } from '../audit/violations.ts';
 import type { PeerId } from '../base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { LOG_IN_AGAIN } from '../base/hints.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { Env } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
@@ -149,7 +150,10 @@ export class Logins {
     const { name } = grant.login.user;
     for (const entry of this.#byUser.get(name) ?? []) {
       if (entry.end.signal !== grant.ended) continue;
-      this.#remove(entry, new BzzzError('UNAUTHORISED', `user ${name} logged out`, { hint: LOG_IN_AGAIN }));
+      this.#remove(
+        entry,
+        new BzzzError('UNAUTHORISED', `user ${name} logged out`, { hint: LOG_IN_AGAIN }),
+      );
     }
     return true;
   }

@@ -21,8 +21,9 @@
  * may be particular to one host.
  * @module
  */
-import { LOGIN_COMMAND } from '../base/hints.ts';
+
 import { BzzzError, type ErrorCode } from '../base/errors.ts';
+import { LOGIN_COMMAND } from '../base/hints.ts';
 import { usesSelf } from './addresses.ts';
 import { retryOf, routeOf } from './declarations.ts';
 import { checkRecipient, checkRemoteBody } from './secrets.ts';

@@ -1,13 +1,14 @@
 /** How a command chooses between the saved login and a daemon, and the hints for each kind of caller. */
-import { dataDirPaths } from '../../src/storage/datadir.ts';
-import { LOG_IN_AGAIN, LOGIN_COMMAND } from '../../src/base/hints.ts';
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userLacks } from '../../src/auth/scope.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { LOG_IN_AGAIN, LOGIN_COMMAND } from '../../src/base/hints.ts';
 import { withCallerHints } from '../../src/cli/terminal/caller-hints.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
+import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { user } from '../access/support.ts';
 import { Harness } from '../api/harness.ts';
 import { fakeCluster, loginText } from '../client/login-hosts.ts';

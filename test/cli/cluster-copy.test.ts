@@ -1,9 +1,9 @@
-import { user } from '../access/support.ts';
-import { userLacks } from '../../src/auth/scope.ts';
 import { expect, it } from 'vitest';
+import { userLacks } from '../../src/auth/scope.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { ClusterCopy } from '../../src/cli/commands/certificates/cluster-copy.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
+import { user } from '../access/support.ts';
 
 const LOST = { version: 1, pin: `bafkrei${'a'.repeat(52)}`, size: 500_000 };
 const DELETION = { version: 2, pin: null, size: 0 };

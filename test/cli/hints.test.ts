@@ -2,11 +2,12 @@
  * Checks the hints in error messages. Users run them verbatim, so no hint may change files, owners
  * or processes, and every command in a hint must be valid and complete.
  */
-import { withoutSudo } from '../../src/base/hints.ts';
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
+import { withoutSudo } from '../../src/base/hints.ts';
 import { shellQuote } from '../../src/base/shell-quote.ts';
 import { pages, readPage } from '../support/pages.ts';
 import { isBare, MISSING_ARGUMENT, usageError } from '../support/usage-error.ts';

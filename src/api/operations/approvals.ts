@@ -3,7 +3,7 @@
  * themselves. Approvals on behalf of a host are in sessions.ts.
  * @module
  */
-import { LOGIN_COMMAND } from '../../base/hints.ts';
+
 import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
@@ -11,6 +11,7 @@ import { decodeField } from '../../base/api-input.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { pendingContent, pendingRequest } from '../../mpc/api/approval-schemas.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';

@@ -4,10 +4,10 @@
  * @module
  */
 
-import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BzzzError, errorText, systemCode, toBzzzError } from '../../base/errors.ts';
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { checkPrivate } from '../../base/secret-file-shell.ts';
 import { fieldsOf, isLink, matches } from '../../client/known-hosts.ts';
 import { savedLoginPath } from '../../client/node/home.ts';

@@ -3,12 +3,13 @@
  * list, and can never make this host contact another. src/access/identity.ts checks the claims.
  * @module
  */
-import { LOG_IN_AGAIN } from '../../base/hints.ts';
+
 import { decodeJwt } from 'jose/jwt/decode';
 import { type Claims, unknownCredential } from '../../access/identity.ts';
 import type { AccessList } from '../../access/types.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
+import { LOG_IN_AGAIN } from '../../base/hints.ts';
 import { type IssuerDeps, IssuerKeys } from './issuer-keys.ts';
 
 const invalid = (why: string): BzzzError =>

@@ -28,7 +28,8 @@ import {
   type NameLookup,
   nameLookup,
   namesOrIds,
-  streamNames, userVia
+  streamNames,
+  userVia,
 } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';

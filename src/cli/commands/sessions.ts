@@ -4,7 +4,6 @@
  * @module
  */
 
-import { userApprovals } from './load-user-approvals.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
@@ -20,6 +19,7 @@ import { visible } from '../terminal/text.ts';
 import { type ApproveOptions, confirmApproval, writeMessage } from './approval.ts';
 import { denySession, hostToApprove, hostToCancel, mergeSessions } from './approval-hosts.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
+import { userApprovals } from './load-user-approvals.ts';
 import { pendingReplacementsText } from './replace.ts';
 import { fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';

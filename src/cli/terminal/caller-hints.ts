@@ -4,9 +4,10 @@
  * common case. This module is loaded only when it is needed.
  * @module
  */
-import { forLoginFile } from '../../base/hints.ts';
+
 import { existsSync } from 'node:fs';
 import type { BzzzError } from '../../base/errors.ts';
+import { forLoginFile } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { hasSavedLogin, temporaryCluster } from '../../client/node/home.ts';
 import { hasTokens, loginFromEnv } from '../../client/node/token-variables.ts';

@@ -3,8 +3,9 @@
  * request field with the option that supplied it. It also adds the command's usage line to usage errors.
  * @module
  */
-import { fillPermission } from '../../access/advice.ts';
+
 import type { Command } from 'commander';
+import { fillPermission } from '../../access/advice.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
 import { pathOf } from './examples.ts';

@@ -5,8 +5,8 @@
  * @module
  */
 
-import { LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
@@ -67,8 +67,7 @@ interface ConnectOptions {
 const INIT_HINT =
   'run `bzzz init --cluster NAME` or `bzzz join INVITATION`, then start `bzzz daemon`';
 /** The client package cannot start a daemon. */
-const TOKEN_HINT =
-  `run ${LOGIN_COMMAND}, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon`;
+const TOKEN_HINT = `run ${LOGIN_COMMAND}, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon`;
 /** CI systems substitute an empty string for a secret that is missing or withheld from a job. */
 const EMPTY_TOKEN_HINT =
   'BZZZ_TOKEN is set but empty; set it to an API token, and in CI, check that the job can read that secret';

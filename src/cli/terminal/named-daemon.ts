@@ -3,13 +3,14 @@
  * belong to the same cluster, so that a command meant for a test cluster cannot change the real one.
  * @module
  */
-import { deniedAncestor } from '../../system/permission.ts';
+
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Login } from '../../client/node/login.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import { loadGenesis } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
+import { deniedAncestor } from '../../system/permission.ts';
 import { ControlClient } from './client.ts';
 
 interface Cluster {

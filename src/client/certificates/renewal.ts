@@ -2,7 +2,7 @@
  * Checks that a certificate may be renewed, without trusting any one host.
  * @module
  */
-import { hasRevokedKey, REVOKED_KEY_WARNING } from './revoked-key.ts';
+
 import { BzzzError } from '../../base/errors.ts';
 import { readList } from '../../ca/state/revocations.ts';
 import { CA_LIMITS, type ListContent } from '../../ca/types.ts';
@@ -11,6 +11,7 @@ import { checkRenewable } from '../../ca/x509/renewal.ts';
 import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { ConfirmedCa } from './confirmed-ca.ts';
+import { hasRevokedKey, REVOKED_KEY_WARNING } from './revoked-key.ts';
 
 const LIST_TIMEOUT_MS = 10_000;
 

@@ -5,12 +5,13 @@
  * anything is sent, so the wrong host never receives a token or a request.
  * @module
  */
-import { LOGIN_COMMAND } from '../../base/hints.ts';
+
 import { createHash } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { hostClock } from '../host-clock.ts';
 import { onAbort } from '../signals.ts';
 import type { Endpoint, Target } from './endpoints.ts';

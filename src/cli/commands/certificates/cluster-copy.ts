@@ -5,8 +5,8 @@
  * @module
  */
 
-import { withOtherPermission } from '../../../access/advice.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { withOtherPermission } from '../../../access/advice.ts';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { comparableName } from '../../../ca/x509/names.ts';

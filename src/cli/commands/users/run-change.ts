@@ -4,7 +4,6 @@
  * @module
  */
 
-import { LOGIN_COMMAND } from '../../../base/hints.ts';
 import { formatChange } from '../../../access/history-file.ts';
 import { type Link, providersOf } from '../../../access/link.ts';
 import { type SignedList, signersOf } from '../../../access/list.ts';
@@ -13,6 +12,7 @@ import { findUser } from '../../../access/permissions.ts';
 import { signAsUser } from '../../../auth/credentials/ssh-keys.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { BzzzError, ERRORS } from '../../../base/errors.ts';
+import { LOGIN_COMMAND } from '../../../base/hints.ts';
 import {
   changeList,
   checkConfirmed,
