@@ -34,12 +34,10 @@ export function fillPermission(
   };
 }
 
-const ADD = '--add';
-
 /** The command that gives a user a permission, in backticks. */
 export const grantCommand = (user: string, permission: string): string =>
-  `\`bzzz user edit ${user} ${ADD} ${shellQuote(permission)}\``;
+  `\`bzzz user edit ${user} --add ${shellQuote(permission)}\``;
 
 /** Replaces the permission of the {@link grantCommand} in a host's hint. */
 export const withOtherPermission = (hint: string, permission: string): string =>
-  hint.replace(new RegExp(`(?<=${ADD} )[^\`]+`), () => shellQuote(permission));
+  hint.replace(/(?<=bzzz user edit \S+ --add )[^`]+/, () => shellQuote(permission));
