@@ -73,7 +73,9 @@ describe('--help', () => {
     const topics = [...stdout.matchAll(/bzzz help ([a-z]+)/g)].map(([, name = '']) => name);
     expect(topics).toEqual(['all', 'network', 'files', 'recovery', 'compatibility']);
     for (const topic of topics) {
-      expect(await run('help', topic)).toMatchObject({ code: 0, stderr: '' });
+      const ran = await run('help', topic);
+      expect(ran).toMatchObject({ code: 0, stderr: '' });
+      expect(await run('--full', 'help', topic)).toEqual(ran);
     }
   });
 
@@ -238,13 +240,13 @@ describe('the next step', () => {
     const peerId = peerIdOf(first);
     await report({ peerId, role: null }, { peerId });
     expect(lastLine(await online('c', ...JOIN))).toMatch(/^next: run `bzzz status` to check/);
-    expect(lastLine(await online('c', ...JOIN))).toMatch(/^next: run `bzzz members`/);
+    expect(lastLine(await online('c', ...JOIN))).toMatch(/^next: run `bzzz roster`/);
   });
 
   it('after a waiting daemon has joined is to list the members', async () => {
     await report({ peerId: null }, {});
     const ran = await online('d', 'join', await invitationTo('lab'));
-    expect(lastLine(ran)).toMatch(/^next: run `bzzz members`/);
+    expect(lastLine(ran)).toMatch(/^next: run `bzzz roster`/);
   });
 
   it('after keygen and invite has the recovery list', async () => {

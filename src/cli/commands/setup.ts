@@ -178,7 +178,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
     if (isAdmitted && hasUsers)
       return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
-    if (isAdmitted) return `run ${bzzz('members')} to list the hosts in the cluster`;
+    if (isAdmitted) return `run ${bzzz('roster')} to list the hosts in the cluster`;
     if (needsApproval) return joinerRemedy(joined.peerId);
     const check = `run ${bzzz('status')} to check whether this host has been admitted`;
     return daemon === undefined && running === null

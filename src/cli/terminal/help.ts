@@ -199,9 +199,7 @@ function describeCommand(program: Command, path: string): readonly [string, stri
 export function topicHelp(program: Command, argv: readonly string[]): string | undefined {
   const [first, name = '', ...rest] = argv.filter((word) => !word.startsWith('-'));
   const topic = Object.hasOwn(TOPICS, name) ? TOPICS[name] : undefined;
-  if (first !== 'help' || argv[0] !== first || topic === undefined || rest.length > 0) {
-    return undefined;
-  }
+  if (first !== 'help' || topic === undefined || rest.length > 0) return undefined;
   const groups = Object.entries(topic.groups).map(
     ([heading, paths]) => [heading, paths.map((path) => describeCommand(program, path))] as const,
   );
