@@ -1,6 +1,7 @@
 /** Tests the outbox, which keeps unpublished signature results across a restart (P2). */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
 import { refused } from '../../../src/dht/rules.ts';
 import { ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import { seriesId } from '../../../src/ucxl/address.ts';
@@ -111,6 +112,30 @@ describe('a signature that a client has received', () => {
     await cluster.kill(node);
     await cluster.boot(node);
     expect((await sign(node)).signature).toBe(signature);
+  });
+
+  it('P2, S6: stays in the outbox until its signature is stored', async () => {
+    const [reached, disk] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    cluster = await TestCluster.start(2, {
+      patchDeps(name, deps) {
+        const put: KeyValue['put'] = async (...args) => {
+          reached.resolve();
+          await disk.promise;
+          await deps.answers.put(...args);
+        };
+        return name === 'node0' ? { ...deps, answers: { ...deps.answers, put } } : deps;
+      },
+    });
+    const node = cluster.node(0);
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 2 };
+    await node.party.createKey(keyRequest, forever());
+    const { address } = await sign(node);
+    await reached.promise;
+    await node.deps.outbox.written(address ?? '');
+    const rows = () => [...node.disk.keys()].filter(isResult);
+    expect(rows()).toHaveLength(1);
+    disk.resolve();
+    await until('the row is deleted', () => rows().length === 0);
   });
 
   it('is not published again after a full store rejected it', async () => {
