@@ -21,6 +21,8 @@ import type { NetEnv } from './common/env.ts';
  */
 const TOLERANCE_MS = 15 * 60_000;
 const INTERVAL_MS = 60_000;
+/** Two consecutive samples that are this close confirm each other. */
+const JITTER_MS = 1_000;
 const TOPIC = 'clock';
 const BYTES = 8;
 
@@ -46,6 +48,24 @@ function errorOf(offset: number, majority: number | undefined): number {
   return Math.abs(error) > TOLERANCE_MS ? error : 0;
 }
 
+/** A member's wall clock minus this host's monotonic clock. */
+interface Reading {
+  readonly estimate: number;
+  readonly lastSample: number;
+}
+
+/**
+ * Clock filter. A delayed message makes its sender's clock look behind, but never ahead. A sample
+ * below the estimate therefore counts only if the previous sample confirms it, or if no connection
+ * would have survived such a delay.
+ */
+function withSample(before: Reading | undefined, sample: number): Reading {
+  const { estimate = sample, lastSample = sample } = before ?? {};
+  const mayBeDelayed = sample < estimate && estimate - sample < TOLERANCE_MS;
+  const isConfirmed = Math.abs(sample - lastSample) <= JITTER_MS;
+  return { estimate: mayBeDelayed && !isConfirmed ? estimate : sample, lastSample: sample };
+}
+
 export interface ClockSkewDeps extends NetEnv {
   readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
 }
@@ -53,11 +73,8 @@ export interface ClockSkewDeps extends NetEnv {
 /** Tracks the clock offsets of connected members. */
 export class ClockSkew {
   readonly #deps: ClockSkewDeps;
-  /**
-   * Each member's wall clock minus this host's monotonic clock. Because the reference is monotonic,
-   * correcting this host's wall clock takes effect immediately.
-   */
-  readonly #reported = new Map<PeerId, number>();
+  /** Because the reference is monotonic, correcting this host's wall clock takes effect immediately. */
+  readonly #reported = new Map<PeerId, Reading>();
   #cleanups: readonly Cancel[] = [];
 
   constructor(deps: ClockSkewDeps) {
@@ -108,7 +125,7 @@ export class ClockSkew {
   offsetsMs(): ReadonlyMap<PeerId, number> {
     const { clock } = this.#deps;
     const own = clock.wallMs() - clock.now();
-    return new Map([...this.#reported].map(([peer, reported]) => [peer, reported - own]));
+    return new Map([...this.#reported].map(([peer, { estimate }]) => [peer, estimate - own]));
   }
 
   #send(peers: readonly PeerId[]): void {
@@ -123,6 +140,6 @@ export class ClockSkew {
     if (!Number.isFinite(wallMs)) {
       throw new BzzzError('BAD_MESSAGE', `${from} sent an invalid timestamp`);
     }
-    this.#reported.set(from, wallMs - this.#deps.clock.now());
+    this.#reported.set(from, withSample(this.#reported.get(from), wallMs - this.#deps.clock.now()));
   }
 }

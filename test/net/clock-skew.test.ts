@@ -83,6 +83,21 @@ describe('ClockSkew', () => {
     ).toBe(0);
   });
 
+  it('does not mistake delayed messages for a clock that is behind', () => {
+    const { ahead, of, time } = hosts(['ada', 'ben']);
+    const offsetAfter = (apparentMs: number) => {
+      ahead.set('ben', apparentMs);
+      time.advance(MINUTE_MS);
+      return of('ada')
+        .offsetsMs()
+        .get('ben' as PeerId);
+    };
+    // The two messages that queue up during a stall of 100 seconds, and a prompt one.
+    expect([-100_000, -40_000, 0].map(offsetAfter)).toEqual([0, 0, 0]);
+    // A clock that was set back, and then forward.
+    expect([-40_000, -40_100, 5_000].map(offsetAfter)).toEqual([0, -40_100, 5_000]);
+  });
+
   it('blames neither of two hosts that disagree, but both report the difference', () => {
     const { ahead, of, time, links } = hosts(['ada', 'ben']);
     ahead.set('ben', -DAY_MS);
