@@ -11,13 +11,13 @@ const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 const page = read('docs/internals/invariants.md');
-const rules = [...page.matchAll(/^\| ([A-Z]\d) \|/gm)].map(([, id = '']) => id);
-/** Matches anything that looks like an invariant id, even an unknown one. */
-const ID = new RegExp(`\\b[${[...new Set(rules.map((id) => id[0]))].join('')}]\\d\\b`, 'g');
+const rules = [...page.matchAll(/^\| ([A-Z]\d+) \|/gm)].map(([, id = '']) => id);
+/** Matches anything that looks like an invariant id, even an unknown one, but not `P256`. */
+const ID = new RegExp(`\\b[${[...new Set(rules.map((id) => id[0]))].join('')}]\\d\\d?\\b`, 'g');
 
 /** Returns the ids in a text, and expands ranges such as `E1 to E4`. */
 function idsIn(text: string): readonly string[] {
-  const ranges = [...text.matchAll(/\b([A-Z])(\d) to \1(\d)\b/g)].flatMap(([, kind, from, to]) =>
+  const ranges = [...text.matchAll(/\b([A-Z])(\d+) to \1(\d+)\b/g)].flatMap(([, kind, from, to]) =>
     Array.from({ length: Number(to) - Number(from) }, (_, i) => `${kind}${Number(from) + i}`),
   );
   return [...ranges, ...(text.match(ID) ?? [])];
@@ -57,6 +57,11 @@ const idsOfSource = globSync('src/**/*.ts', { cwd: root }).flatMap((file) =>
     .flatMap(idsIn)
     .map((id) => ({ id, at: file })),
 );
+
+it('reads ids with two digits', () => {
+  expect(rules).toContain('K10');
+  expect(idsIn('K9 to K11, A10, P256').toSorted()).toEqual(['A10', 'K10', 'K11', 'K9', 'K9']);
+});
 
 it('every invariant has a test with its id in the title', () => {
   expect(rules.length).toBeGreaterThan(30);

@@ -146,7 +146,7 @@ async function push(
   await to.deps.keyring.accepted(certificate);
 }
 
-describe('a thief', () => {
+describe('K10: a thief', () => {
   it('changes nothing with the shares of two epochs, but could with two of one', async () => {
     const { a, b, c, d, all, refresh } = await startProtected(false);
     const old = await shareOf(a);
