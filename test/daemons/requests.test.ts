@@ -1,9 +1,7 @@
 /** Edge cases of requests: duplicates, too few participants and invalid input. */
 import { rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { RESULT_BATCH_MS } from '../../src/mpc/protocols/sign/result-batches.ts';
 import { untilActive } from '../support/active-key.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
@@ -64,16 +62,16 @@ const fails = async (args: readonly string[], node = 0): Promise<Failed & { exit
 
 describe('S6: duplicate requests', () => {
   it('concurrent requests get one result, and a later one needs no session', async () => {
-    const before = await ownSessions(2);
     for (let round = 0; round < 10; round++) {
-      const ask = (i: number) =>
-        cluster.node(i).json<Signed>(['sign', 'edge', '--message', `same ${round}`]);
+      const request = { key: 'edge', message: Buffer.from(`same ${round}`).toString('hex') };
+      const ask = (i: number) => cluster.node(i).post<Signed>('/v1/sign', request);
       const [a, b] = await Promise.all([ask(0), ask(1)]);
       expect(b.signature).toBe(a.signature);
-      // The third holder may get the result in a batch.
-      await sleep(RESULT_BATCH_MS);
-      const third = await ask(2);
-      expect(third).toMatchObject({ cached: true, signature: a.signature, address: a.address });
+      // Until its replica arrives, the third holder needs a session to get the result from a signer.
+      const same = { signature: a.signature, address: a.address };
+      expect(await ask(2)).toMatchObject(same);
+      const before = await ownSessions(2);
+      expect(await ask(2)).toMatchObject({ ...same, cached: true });
       await expectNoneSince(before, 2);
     }
   });

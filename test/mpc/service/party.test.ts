@@ -18,6 +18,7 @@ import {
   type TestNode,
   until,
 } from './cluster.ts';
+import { makeQuick } from './quick-sessions.ts';
 
 let cluster: TestCluster;
 const start = async (count: number, setup: ClusterOptions = {}): Promise<TestCluster> => {
@@ -431,20 +432,13 @@ describe('party service', () => {
     const { nodes } = await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
-    const { sessionId } = await sign(cluster.node(1), 'a moment');
+    await makeQuick(cluster, 'release');
+    const proposer = cluster.node(0);
+    const { sessionId } = await sign(proposer, 'a moment');
     for (const node of nodes) {
       const view = () => node.party.sessions.list().find((one) => one.sessionId === sessionId);
-      await until('ended here', () => view()?.state === 'completed');
-      await until('events arrive', () => (view()?.events.length ?? 0) > 0);
-      const own = view()?.parties.find(({ peerId }) => peerId === node.peerId);
-      expect(own?.state).toBe('completed');
-      // A host that skipped its `joined` event because the session had ended must skip `completed`
-      // too.
-      const events = view()?.events ?? [];
-      for (const { author } of events.filter(({ kind }) => kind === 'completed')) {
-        const began = events.some((one) => one.author === author && one.kind === 'joined');
-        expect(began || author === cluster.node(1).peerId).toBe(true);
-      }
+      await until('it has ended', () => view()?.state === 'completed' && view()!.events.length > 0);
+      expect(view()?.events).toMatchObject([{ author: proposer.peerId, kind: 'completed' }]);
     }
   });
 
