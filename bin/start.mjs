@@ -40,8 +40,8 @@ for (const place of places) {
   if (status !== constants.compileCacheStatus.FAILED) break;
 }
 
-// Node searches the file system for the real path and the package.json of every import. The daemon's
-// chunks have over 1,000 imports, and all are ES modules in the importer's own folder.
+// Node searches the file system for the real path and the package.json of every import. The bundle's
+// chunks import each other many times, and all are ES modules in the importer's own folder.
 const dist = new URL('dist/', root).href;
 registerHooks({
   resolve: (specifier, context, next) =>

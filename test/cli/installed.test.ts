@@ -21,6 +21,7 @@ import {
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { buildProgram } from '../../src/cli/run.ts';
 import { projectRoot, run } from '../support/cluster.ts';
 
 const RUNTIME = `node-linux-${process.arch}`;
@@ -31,7 +32,8 @@ const tree = join(home, 'tree');
 const packed = join(home, 'packed/package');
 
 beforeAll(() => {
-  for (const name of ['bin', 'scripts', 'src', 'bootstrap', 'docs', 'package.json', 'README.md']) {
+  const files = ['package.json', 'tsconfig.json', 'README.md'];
+  for (const name of ['bin', 'scripts', 'src', 'bootstrap', 'docs', ...files]) {
     cpSync(join(projectRoot, name), join(tree, name), { recursive: true });
   }
   symlinkSync(modules, join(tree, 'node_modules'));
@@ -209,6 +211,17 @@ describe('the bundle', () => {
     expect(urls.join()).not.toContain('tiny-secp256k1');
     const bundled = urls.filter((url) => url.includes(`${tree}/dist/`));
     expect(bundled.length, bundled.join(' ')).toBeLessThanOrEqual(5);
+  });
+
+  it('uses that copy only if `daemon` is the command', async () => {
+    const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
+    const { options } = await buildProgram(() => async () => undefined, io, ['version']);
+    const values = options.flatMap(({ required, long }) => (required ? [long!, 'daemon'] : []));
+    const none = join(home, 'none');
+    const entryFor = async (...args: string[]) =>
+      basename((await loadedBy(bzzz, args)).urls[1] ?? '');
+    expect(await entryFor(...values, '--json', 'version', 'daemon')).toBe('main.js');
+    expect(await entryFor('--json', '--data-dir', none, 'daemon')).toBe('main-daemon.js');
   });
 
   it('is ASCII, which V8 stores with one byte per character', () => {
