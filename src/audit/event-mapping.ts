@@ -25,6 +25,8 @@ export interface SessionMetadata extends Attribution {
   /** The audit action for this kind of session, such as `key.signed`. */
   readonly action: string;
   readonly requester: string;
+  /** Set if the session ran without this host. */
+  readonly isObserved?: true;
   /** The key's name, if this host knows it. */
   readonly key?: string | undefined;
   readonly keyId?: string | undefined;
@@ -181,6 +183,8 @@ export function toAuditEvent(
   data: Data,
   lookup: (sessionId: string) => SessionMetadata | undefined,
 ): AuditEvent | undefined {
+  // A host that took no part knows only that no ending reached it. The session may have succeeded.
+  if (kind === 'session.expired' && lookup(String(data.sessionId))?.isObserved) return undefined;
   const end = SESSION_OUTCOMES[kind];
   if (end !== undefined) return sessionEndEvent(end, data, lookup);
   if (kind === 'session.approval') {

@@ -36,6 +36,7 @@ export const sessionMetadata =
     return {
       action: proposalType(proposal).auditAction,
       requester: proposer === self ? 'self' : proposer,
+      ...(!known.participating && proposer !== self && { isObserved: true }),
       key: keyNameOf(known.signed, keyring),
       keyId,
       purpose: purpose === '' ? undefined : purpose,

@@ -12,6 +12,7 @@ import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import type { BzzzError } from '../../base/errors.ts';
 import type { SessionResponse } from '../api/responses.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
+import type { EventData } from '../sessions/events.ts';
 import type { SessionView } from '../sessions/fold.ts';
 import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';
@@ -101,6 +102,11 @@ export interface SessionKind<P extends Proposal = Proposal> {
     message: Uint8Array,
     refusal: LateRefusal,
   ): Promise<void>;
+  /**
+   * Called at the deadline of a session that ran without this host, if no ending was reported.
+   * @returns the data of the proposer's `completed` event, if a local record stands in for it.
+   */
+  findCompletion?(signed: SignedProposal<P>): Promise<EventData | undefined>;
   /**
    * The key epoch (generation of shares) that the session creates. A host that is still in an
    * earlier epoch fetches the key's certificate.

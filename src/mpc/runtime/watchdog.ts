@@ -1,8 +1,8 @@
 /**
  * A watchdog for sessions. It warns about sessions on this host that make no progress. It also
  * observes sessions that run on other hosts, and marks such a session as expired if no outcome is
- * reported by its deadline. One timer serves all sessions, and it stops when there is nothing to
- * watch.
+ * reported by its deadline and its proposer has published no result. One timer serves all sessions,
+ * and it stops when there is nothing to watch.
  * @module
  */
 
@@ -10,7 +10,9 @@ import type { Millis, SessionId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { Timer } from '../../base/task.ts';
-import { isTerminal } from '../sessions/fold.ts';
+import type { EventData } from '../sessions/events.ts';
+import { isTerminal, RESULT_NOTE } from '../sessions/fold.ts';
+import type { KnownSession } from '../sessions/store.ts';
 import type { SignedProposal } from '../types.ts';
 import type { ActiveSession } from './active-session.ts';
 import type { PartyDeps } from './ports.ts';
@@ -22,6 +24,8 @@ const OBSERVER_GRACE_MS = 2_000;
 
 interface WatchdogDeps extends Pick<PartyDeps, 'clock' | 'sessions' | 'log'> {
   readonly reports: Pick<SessionReports, 'emit'>;
+  /** See `SessionKind.findCompletion`. */
+  readonly findCompletion: (signed: SignedProposal) => Promise<EventData | undefined> | undefined;
 }
 
 export class SessionWatchdog {
@@ -103,33 +107,66 @@ export class SessionWatchdog {
     }
   }
 
+  /**
+   * Only a running state machine prevents expiry, because an ended machine may have been unable to
+   * record its outcome. That happens if this host refused the session and later resumed it for a
+   * peer: the event log accepts no outcome after a refusal.
+   */
+  #runs(sid: SessionId): boolean {
+    return this.#sessions().some((session) => session.sid === sid && !session.ended);
+  }
+
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
-    const { sessions, log, reports } = this.#deps;
+    const { sessions, log } = this.#deps;
     const known = sessions.get(sid);
-    // Only a running state machine prevents expiry, because an ended machine may have been unable
-    // to record its outcome. That happens if this host refused the session and later resumed it for
-    // a peer: the event log accepts no outcome after a refusal.
-    const runs = this.#sessions().some((session) => session.sid === sid && !session.ended);
+    const runs = this.#runs(sid);
     if (known === undefined || isTerminal(known.view.state)) {
       this.#deadlines.delete(sid);
     } else if (now >= deadline && !runs) {
       this.#deadlines.delete(sid);
+      this.#end(known).catch((thrown: unknown) => {
+        const { code, message } = toBzzzError(thrown);
+        log.warn(
+          { sessionId: sid, code, hint: CHECK_DISK },
+          `failed to store the session result: ${message}`,
+        );
+      });
+    }
+  }
+
+  /** Ends a session whose deadline has passed. Only its completion event may have been lost. */
+  async #end({ signed, participating }: KnownSession): Promise<void> {
+    const { sessions, reports } = this.#deps;
+    const { sid, proposal } = signed;
+    const completion = participating ? undefined : await this.#findCompletion(signed);
+    // The session may have been evicted, ended or joined during the lookup.
+    const known = sessions.get(sid);
+    if (this.#closed || known === undefined || isTerminal(known.view.state)) return;
+    if (this.#runs(sid)) {
+      this.observe(signed);
+    } else if (completion !== undefined && !known.participating) {
+      if (await sessions.append(sid, 'note', { ...completion, what: RESULT_NOTE }))
+        reports.emit(sid, 'completed', completion, proposal.proposer);
+    } else {
       const event = {
         code: 'SESSION_EXPIRED',
         message: 'no result was reported before the deadline',
       };
-      sessions.append(sid, 'expired', event).then(
-        (opened) => {
-          if (opened !== undefined) reports.emit(sid, 'expired', event);
-        },
-        (thrown: unknown) => {
-          const { code, message } = toBzzzError(thrown);
-          log.warn(
-            { sessionId: sid, code, hint: CHECK_DISK },
-            `failed to store the session result: ${message}`,
-          );
-        },
+      if (await sessions.append(sid, 'expired', event)) reports.emit(sid, 'expired', event);
+    }
+  }
+
+  /** A disk error is only logged, because the session must still end (invariant S1). */
+  async #findCompletion(signed: SignedProposal): Promise<EventData | undefined> {
+    try {
+      return await this.#deps.findCompletion(signed);
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      this.#deps.log.warn(
+        { sessionId: signed.sid, code, hint: CHECK_DISK },
+        `failed to look up the session result: ${message}`,
       );
+      return undefined;
     }
   }
 }

@@ -81,6 +81,12 @@ const isEnd = (kind: EventKind): boolean => isFailure(kind) || kind === 'complet
 export const isTerminal = (state: SessionState): boolean =>
   state === 'completed' || state === 'failed' || state === 'expired' || state === 'cancelled';
 
+/** The topic of the note by which a node records that it found the proposer's result in the DHT. */
+export const RESULT_NOTE = 'published';
+
+export const isResultNote = ({ kind, data }: SessionEvent): boolean =>
+  kind === 'note' && data.what === RESULT_NOTE;
+
 /** The inputs to {@link foldSession} other than the event chains. */
 export interface SessionFacts {
   readonly self: PeerId;
@@ -199,8 +205,8 @@ function forkedEnd(chain: Chain | undefined): SessionEvent | undefined {
 
 /**
  * For a node that cannot verify completion itself, returns a `completed` event from the proposer,
- * or from a party if enough parties sent one. Forked chains count too, because a power cut can fork
- * an honest node's chain.
+ * or from a party if enough parties sent one, or else this node's note of the proposer's result.
+ * Forked chains count too, because a power cut can fork an honest node's chain.
  */
 function reportedCompletion(
   { self, proposer, parties, needed, participating, perRequest }: SessionFacts,
@@ -208,13 +214,14 @@ function reportedCompletion(
 ): SessionEvent | undefined {
   const expectsEvidence = participating || (parties.includes(self) && !perRequest);
   if (self === proposer || expectsEvidence) return undefined;
-  const completedBy = (peer: PeerId): readonly OpenedEvent[] =>
-    [...(chains.get(peer)?.values() ?? [])]
-      .flat()
-      .filter(({ event }) => event.kind === 'completed');
+  const eventsOf = (peer: PeerId): readonly SessionEvent[] =>
+    [...(chains.get(peer)?.values() ?? [])].flat().map(({ event }) => event);
+  const completedBy = (peer: PeerId): readonly SessionEvent[] =>
+    eventsOf(peer).filter(({ kind }) => kind === 'completed');
   const [byProposer] = completedBy(proposer);
   const byParties = parties.flatMap((peer) => completedBy(peer).slice(0, 1));
-  return (byProposer ?? (byParties.length >= needed ? byParties[0] : undefined))?.event;
+  const byQuorum = byParties.length >= needed ? byParties[0] : undefined;
+  return byProposer ?? byQuorum ?? eventsOf(self).find(isResultNote);
 }
 
 function stateOfSession(

@@ -1,11 +1,16 @@
 /** Tests how a signature reaches each holder, and counts the messages and rows that this takes. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { toAuditEvent } from '../../../src/audit/event-mapping.ts';
+import { sessionMetadata } from '../../../src/audit/session-metadata.ts';
+import { millis, type SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
+import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { RESULT_BATCH_MS, ResultBatches } from '../../../src/mpc/protocols/sign/result-batches.ts';
-import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testClock } from '../../support/world.ts';
-import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 import { makeQuick } from './quick-sessions.ts';
 
 describe('ResultBatches', () => {
@@ -144,6 +149,72 @@ describe('a quick signature', () => {
       expect([state, typeof endedAt]).toEqual(['completed', 'string']);
       expect(completed.map(({ peerId }) => peerId)).toEqual(signed.signers);
     }
+  });
+
+  it('has an end time on a signer that gets no gossip', async () => {
+    const { cluster, sign } = await start();
+    cluster.net.tamper = ({ topic }) => (topic === TOPICS.session ? 'drop' : 'pass');
+    const { signed, signer } = await sign(REQUEST);
+    const session = () => signer.party.sessions.get(signed.sessionId);
+    await until('the signer has the result', () => session().state === 'completed');
+    expect(session()).toMatchObject({ events: [], endedAt: session().createdAt });
+  });
+
+  describe('on a holder that misses the completion event', () => {
+    /** Signs, and gossips only the proposal to the third holder. */
+    async function startMissed() {
+      const { cluster, first, sign } = await start();
+      cluster.net.tamper = ({ topic }) => (topic === TOPICS.session ? 'drop' : 'pass');
+      const { signed, signer, third } = await sign(REQUEST);
+      const [sid, address] = [signed.sessionId as SessionId, signed.address!];
+      await until('the event is lost', () =>
+        cluster.net.frames.some(({ topic }) => topic === TOPICS.session),
+      );
+      cluster.net.tamper = () => 'pass';
+      const proposals = [first.deps.sessions.get(sid)!.signed.envelope];
+      await first.deps.gossip.publish(TOPICS.session, wire.gossip({ proposals, events: [] }));
+      await until('the proposal arrives', () => third.deps.sessions.get(sid) !== undefined);
+      const session = () => third.party.sessions.get(sid);
+      /** @returns the holder's audit rows about the session. */
+      const passDeadline = async () => {
+        const now = third.clock.now;
+        vi.spyOn(third.clock, 'now').mockImplementation(() => millis(now() + 3_600_000));
+        const own = () => third.events.filter(({ data }) => data.sessionId === sid);
+        await until('its end is reported', () => own().length > 1);
+        const lookup = sessionMetadata({ ...third.deps, self: third.peerId });
+        return own().flatMap(({ kind, data }) => toAuditEvent(kind, data, lookup) ?? []);
+      };
+      const result = first.party.kinds.sign.context.results.ofSession(sid, first.peerId)!;
+      const store = (bytes: Uint8Array) => third.deps.records.publish(address, bytes, 'witness');
+      return { cluster, first, signed, signer, third, session, passDeadline, result, store };
+    }
+
+    it('is listed as completed from its replica, also after a restart', async () => {
+      const { cluster, signed, third, session, passDeadline, result, store } = await startMissed();
+      await store(result);
+      expect(await passDeadline()).toEqual([]);
+      await cluster.kill(third);
+      await cluster.boot(third);
+      expect(session()).toMatchObject({ state: 'completed', reported: true });
+      const completed = session().parties.filter(({ state }) => state === 'completed');
+      expect(completed.map(({ peerId }) => peerId)).toEqual(signed.signers);
+    });
+
+    it("is not completed by another host's record, or by one of another session", async () => {
+      const { first, signer, session, passDeadline, result, store } = await startMissed();
+      const { record } = openResult(result, clusterId);
+      await store(signResult(record, signer.signer));
+      await store(signResult({ ...record, sid: '00'.repeat(32) as SessionId }, first.signer));
+      await passDeadline();
+      expect(session().state).toBe('expired');
+    });
+
+    it('expires, but is not audited as failed, if the replica cannot be read', async () => {
+      const { cluster, session, passDeadline } = await startMissed();
+      cluster.records.beforeLocalRead = () => Promise.reject(new BzzzError('DISK_FAILED', 'EIO'));
+      expect(await passDeadline()).toEqual([]);
+      expect(session().state).toBe('expired');
+    });
   });
 
   it('S6: is returned for an equal request on the holder that did not sign', async () => {

@@ -87,6 +87,23 @@ describe("a user's request", () => {
     expect(eventsOf(third, 'audit.result')).toMatchObject([{ sessionId }]);
   });
 
+  it('is audited once by that holder if the gossip arrives before the result', async () => {
+    const { a, b, c, cluster } = await start();
+    await makeQuick(cluster, key);
+    const held: (() => void)[] = [];
+    const { resultBatches } = a.party.kinds.sign.context;
+    vi.spyOn(resultBatches, 'add').mockImplementation((send) => void held.push(send));
+    const { signers, sessionId } = await sign(a, 'one');
+    const third = [b, c].find(({ peerId }) => !signers.includes(peerId))!;
+    const view = () => third.deps.sessions.get(sessionId as SessionId)?.view;
+    await until('the gossip arrives', () => view()?.reported === true);
+    const accept = vi.spyOn(third.party.kinds.sign, 'acceptResult');
+    for (const send of [...held, ...held]) send();
+    await until('the result arrives twice', () => accept.mock.settledResults.length === 2);
+    await Promise.all(accept.mock.results.map(({ value }) => value));
+    expect(eventsOf(third, 'audit.result')).toMatchObject([{ sessionId }]);
+  });
+
   it('counts as named', async () => {
     const { a } = await start(undefined, { limits: { namedTokens: true } });
     await sign(a, 'one');

@@ -1,4 +1,5 @@
 /** Tests that the watchdog expires sessions that this host only observes. */
+import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -39,7 +40,8 @@ async function watched(live: readonly ActiveSession[]) {
   );
   const peers = [proposer.peerId, signer.peerId];
   await sessions.register(signed, peers, 2, { participating: false, sync: false });
-  const watch = new SessionWatchdog({ ...deps, sessions }, 10_000, () => live);
+  const findCompletion = () => undefined;
+  const watch = new SessionWatchdog({ ...deps, sessions, findCompletion }, 10_000, () => live);
   return {
     clock,
     sealed: signed,
@@ -54,6 +56,7 @@ it('S1: expires a session on time however often its proposal is repeated', async
   for (let second = 0; second < 10; second++) {
     watch.observe(signed);
     clock.advance(1_000);
+    await setImmediate();
   }
   expect(state()).toBe('expired');
   expect(watch.timers).toBe(0);
@@ -69,5 +72,6 @@ it('S1: expires a refused session even if an inquiry resumed its machine', async
   woken.ended = true;
   expect(await sessions.append(signed.sid, 'failed')).toBeUndefined();
   clock.advance(7_000);
+  await setImmediate();
   expect(state()).toBe('expired');
 });

@@ -150,6 +150,7 @@ export const metaLine = (meta: string | undefined): string =>
 const NOTES: Readonly<Record<string, string>> = {
   'note.waiting': 'waiting for approval',
   'note.approved': 'approved by the operator',
+  'note.published': 'found the published signature',
   'note.retrying': 'retrying',
   'note.refused': 'received a refusal',
   'note.culprit': 'detected a faulty host',

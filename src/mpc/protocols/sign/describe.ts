@@ -13,7 +13,7 @@ import { requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';
 import type { PartyState, SessionView } from '../../sessions/fold.ts';
-import { isTerminal } from '../../sessions/fold.ts';
+import { isResultNote, isTerminal } from '../../sessions/fold.ts';
 import type { KeyInfo, SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
@@ -51,8 +51,9 @@ export function describeSigning(
 }
 
 /**
- * The signers that the proposer's event names. No signature backs that claim, so it must not overrule
- * a holder's own report that it refused or failed, or this host's knowledge that it took no part.
+ * The signers that the proposer's event or unverified result names. No signature backs that claim, so
+ * it must not overrule a holder's own report that it refused or failed, or this host's knowledge that
+ * it took no part.
  */
 function reportedSigners(
   { sid, proposal }: SignedProposal<SignProposal>,
@@ -61,7 +62,9 @@ function reportedSigners(
 ): readonly PeerId[] {
   if (view.state !== 'completed') return [];
   const report = view.events.find(
-    ({ event }) => event.author === proposal.proposer && event.kind === 'completed',
+    ({ event }) =>
+      (event.author === proposal.proposer && event.kind === 'completed') ||
+      (event.author === self && isResultNote(event)),
   );
   const tookPart = deps.sessions.get(sid)?.participating === true;
   return (report?.event.data.signers ?? []).filter(

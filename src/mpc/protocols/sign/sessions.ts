@@ -161,7 +161,9 @@ export class SigningSessions {
       hasFlag(proposal, 'user') || key.guard
         ? await this.#userOf(signed, body, request)
         : undefined;
-    const isNew = deps.sessions.get(sid) === undefined;
+    // Gossip may have announced the session, or reported its completion, before the result arrived.
+    const view = deps.sessions.get(sid)?.view;
+    const isNew = view?.state !== 'completed' || view.reported;
     const options = {
       participating: false,
       sync: false,
