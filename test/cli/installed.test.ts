@@ -224,6 +224,11 @@ describe('the bundle', () => {
     expect(await entryFor('--json', '--data-dir', none, 'daemon')).toBe('main-daemon.js');
   });
 
+  it('has a web page without unresolved imports, although it was built in this folder', () => {
+    const page = readFileSync(join(tree, 'dist/page/page.js'), 'utf8');
+    expect(page.match(/\}from"[^.][^"]*"/g)).toBeNull();
+  });
+
   it('is ASCII, which V8 stores with one byte per character', () => {
     expect(chunks().filter((name) => !isAscii(readFileSync(join(tree, 'dist', name))))).toEqual([]);
   });
