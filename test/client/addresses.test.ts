@@ -181,6 +181,15 @@ describe.concurrent('a host with several addresses', () => {
     });
   });
 
+  it('asks for a token if its self-signed certificate cannot be checked without one', async () => {
+    const [endpoint] = readEndpoints([`https://${good}`], [], []);
+    if (endpoint === undefined) throw new Error('the URL has no endpoint');
+    await expect(dial(endpoint)).rejects.toMatchObject({
+      code: 'DAEMON_UNREACHABLE',
+      hint: expect.stringContaining('BZZZ_TOKEN_FILE'),
+    });
+  });
+
   it('is no longer dialled after the caller aborts', async () => {
     const others = await silent(1);
     const abort = new AbortController();

@@ -129,9 +129,13 @@ function unreachable(name: string, causes: readonly unknown[]): BzzzError {
   const [first] = causes;
   if (first instanceof BzzzError && causes.every((one) => one instanceof BzzzError)) return first;
   const isRefused = causes.some((cause) => systemCode(cause) === 'ECONNREFUSED');
+  // Only a connection without a pin verifies the certificate, which is self-signed by default.
+  const isUntrusted = causes.some((cause) => /SELF_SIGNED|^UNABLE_TO_/.test(systemCode(cause)));
   return new BzzzError('DAEMON_UNREACHABLE', `cannot connect to ${name}`, {
     why: causes.map(errorText).join('; '),
-    hint: `check \`bzzz status\` on that host, or try again; to use a different address, ${SET_ENDPOINTS}`,
+    hint: isUntrusted
+      ? "set the `tokens` option or BZZZ_TOKEN_FILE to a login file or token, which pins the host's TLS key"
+      : `check \`bzzz status\` on that host, or try again; to use a different address, ${SET_ENDPOINTS}`,
     cause: causes.at(-1),
     details: { sent: false, endpoint: name, ...(isRefused && { connectionRefused: true }) },
   });
