@@ -129,7 +129,10 @@ export const NETWORK_RULES: readonly Rule[] = [
     level: 'error',
     explains: [...DISCOVERY, ...AWAY, 'other-network'],
     find: (facts) =>
-      needsDiscovery(facts) && !hasAddress(facts.host)
+      // Hosts on one machine can be connected through the loopback interface alone.
+      needsDiscovery(facts) &&
+      !hasAddress(facts.host) &&
+      !facts.node?.members.some(({ isConnected }) => isConnected)
         ? advise(
             'this host has no network connection: no interface is up and has an address',
             'check the cable and the network settings (see `ip addr`)',
@@ -200,7 +203,7 @@ export const NETWORK_RULES: readonly Rule[] = [
       const passes = used.some(({ hasMulticast }) => hasMulticast);
       if (!needsDiscovery(facts) || anyPeerResponds(facts) || !mdns.isEnabled || passes)
         return NONE;
-      const names = listOf(used.map(({ name }) => name));
+      const names = listOf(used.map(({ name }) => name)) || 'only loopback is up';
       const text = `mDNS cannot discover hosts because no interface supports multicast (${names})`;
       return advise(
         text,

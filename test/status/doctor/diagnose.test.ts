@@ -112,6 +112,12 @@ describe('a diagnosis', () => {
     }
   });
 
+  it('does not blame the network of a host that is connected through loopback', () => {
+    const host = { interfaces: [], mdns: { isEnabled: false } };
+    const facts = running({ members: [member(2), away(3, 'silent')] }, host);
+    expect(diagnose(facts).map(({ id }) => id)).toEqual(['member-away']);
+  });
+
   it('suggests another port only if one is free', () => {
     const remedyOf = (one: object) => diagnose(stopped({}, { listen: [{ ...taken, ...one }] }))[0];
     expect(remedyOf({ freePort: 4_753 })?.remedy).toContain('/tcp/4753');
