@@ -52,7 +52,7 @@ const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
     ['time', r.time ?? 'unknown'],
     ['source', r.source],
     ['stale', r.stale ? 'yes' : 'no'],
-    ['replicas', r.holders.map(nameOf).join(', ')],
+    ['found on', r.holders.map(nameOf).join(', ')],
     ...versionRows(nameOf, 'conflicts', r.siblings),
   ]);
 
