@@ -8,6 +8,8 @@ import { join } from 'node:path';
 for (const [program = '', ...options] of [
   ['peers.ts'],
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '10'],
+  ['users.ts', '--users', '20', '--runs', '300', '--commands', '11'],
+  ['acme.ts', '--certificates', '1000'],
   ['sessions.ts', '--shapes', '2/3', '--seconds', '6'],
   ['decrypt.ts'],
   ['agent.ts'],
