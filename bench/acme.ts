@@ -4,6 +4,12 @@
  * size of the inventory, and the first order after the start is reported separately. Caddy has its
  * defaults and stores only the measured certificates. Needs root, lego and Caddy.
  *
+ * The result is the median of the ratios of the turns, which are 200 ms apart. Both times include
+ * lego's startup and its own pause of about 55 ms, so the servers alone differ by more. The first order
+ * is several times slower, because V8 has not optimized the signing code yet. It can overlap with the
+ * holders' ECDSA setup, and for the first size it includes registering the account. Caddy runs in
+ * lego's network namespace, and each daemon in its own.
+ *
  * Options: --certificates 0,1000,10000 (ascending)  --runs 31
  */
 import { writeFileSync } from 'node:fs';
