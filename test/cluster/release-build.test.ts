@@ -87,7 +87,8 @@ describe.skipIf(isMissing('dpkg-deb'))('a release', () => {
     const manifest = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8'));
     const bundled = listed(file, 'bundled');
     const others = Object.keys(manifest.dependencies).filter((name) => !bundled.includes(name));
-    expect(new Set(others)).toEqual(new Set(manifest.unbundled));
+    // The client library has its own copy of libsodium, which the daemon loads from node_modules.
+    expect(new Set([...others, 'libsodium-wrappers-sumo'])).toEqual(new Set(manifest.unbundled));
     // An indirect dependency, and a development dependency that is part of the web UI.
     expect(bundled).toEqual(expect.arrayContaining(['cborg', 'preact']));
     expect(bundled).not.toContain('vitest');
