@@ -104,7 +104,7 @@ export interface SessionKind<P extends Proposal = Proposal> {
   ): Promise<void>;
   /**
    * Called at the deadline of a session that ran without this host, if no ending was reported.
-   * @returns the data of the proposer's `completed` event, if a local record stands in for it.
+   * @returns the data for a `completed` event, if this host has a replica of the proposer's result.
    */
   findCompletion?(signed: SignedProposal<P>): Promise<EventData | undefined>;
   /**
