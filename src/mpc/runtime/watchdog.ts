@@ -117,20 +117,13 @@ export class SessionWatchdog {
   }
 
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
-    const { sessions, log } = this.#deps;
-    const known = sessions.get(sid);
+    const known = this.#deps.sessions.get(sid);
     const runs = this.#runs(sid);
     if (known === undefined || isTerminal(known.view.state)) {
       this.#deadlines.delete(sid);
     } else if (now >= deadline && !runs) {
       this.#deadlines.delete(sid);
-      this.#end(known).catch((thrown: unknown) => {
-        const { code, message } = toBzzzError(thrown);
-        log.warn(
-          { sessionId: sid, code, hint: CHECK_DISK },
-          `failed to store the session result: ${message}`,
-        );
-      });
+      this.#end(known).catch((thrown: unknown) => this.#warn(sid, 'store', thrown));
     }
   }
 
@@ -144,9 +137,12 @@ export class SessionWatchdog {
     if (this.#closed || known === undefined || isTerminal(known.view.state)) return;
     if (this.#runs(sid)) {
       this.observe(signed);
-    } else if (completion !== undefined && !known.participating) {
-      if (await sessions.append(sid, 'note', { ...completion, what: RESULT_NOTE }))
-        reports.emit(sid, 'completed', completion, proposal.proposer);
+    } else if (
+      completion !== undefined &&
+      !known.participating &&
+      (await sessions.append(sid, 'note', { ...completion, what: RESULT_NOTE }))
+    ) {
+      reports.emit(sid, 'completed', completion, proposal.proposer);
     } else {
       const event = {
         code: 'SESSION_EXPIRED',
@@ -161,12 +157,16 @@ export class SessionWatchdog {
     try {
       return await this.#deps.findCompletion(signed);
     } catch (thrown) {
-      const { code, message } = toBzzzError(thrown);
-      this.#deps.log.warn(
-        { sessionId: signed.sid, code, hint: CHECK_DISK },
-        `failed to look up the session result: ${message}`,
-      );
+      this.#warn(signed.sid, 'look up', thrown);
       return undefined;
     }
+  }
+
+  #warn(sessionId: SessionId, action: 'store' | 'look up', thrown: unknown): void {
+    const { code, message } = toBzzzError(thrown);
+    this.#deps.log.warn(
+      { sessionId, code, hint: CHECK_DISK },
+      `failed to ${action} the session result: ${message}`,
+    );
   }
 }

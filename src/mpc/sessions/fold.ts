@@ -212,16 +212,18 @@ function reportedCompletion(
   { self, proposer, parties, needed, participating, perRequest }: SessionFacts,
   chains: ReadonlyMap<PeerId, Chain>,
 ): SessionEvent | undefined {
-  const expectsEvidence = participating || (parties.includes(self) && !perRequest);
-  if (self === proposer || expectsEvidence) return undefined;
+  if (participating || (parties.includes(self) && !perRequest)) return undefined;
   const eventsOf = (peer: PeerId): readonly SessionEvent[] =>
     [...(chains.get(peer)?.values() ?? [])].flat().map(({ event }) => event);
+  const note = eventsOf(self).find(isResultNote);
+  // A proposer can learn of its own session from its peers after its disk was restored or copied.
+  if (self === proposer) return note;
   const completedBy = (peer: PeerId): readonly SessionEvent[] =>
     eventsOf(peer).filter(({ kind }) => kind === 'completed');
   const [byProposer] = completedBy(proposer);
   const byParties = parties.flatMap((peer) => completedBy(peer).slice(0, 1));
   const byQuorum = byParties.length >= needed ? byParties[0] : undefined;
-  return byProposer ?? byQuorum ?? eventsOf(self).find(isResultNote);
+  return byProposer ?? byQuorum ?? note;
 }
 
 function stateOfSession(

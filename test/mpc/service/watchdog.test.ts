@@ -1,4 +1,4 @@
-/** Tests that the watchdog expires sessions that this host only observes. */
+/** Tests that the watchdog ends sessions that this host only observes. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
@@ -13,9 +13,10 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
 
-async function watched(live: readonly ActiveSession[]) {
+async function watched(live: readonly ActiveSession[], { isOwn = false, hasResult = false } = {}) {
   const clock = testClock();
-  const [proposer, signer] = [await testSigner('a'), await testSigner('b')];
+  const [proposer, other] = [await testSigner('a'), await testSigner('b')];
+  const signer = isOwn ? proposer : other;
   const deps = { clock, log: quietLogger, reports: { emit: () => {} } };
   const kv = memoryKeyValue();
   const sessions = await SessionStore.open({ ...deps, kv, clusterId, signer });
@@ -38,9 +39,9 @@ async function watched(live: readonly ActiveSession[]) {
     },
     proposer,
   );
-  const peers = [proposer.peerId, signer.peerId];
+  const peers = [proposer.peerId, other.peerId];
   await sessions.register(signed, peers, 2, { participating: false, sync: false });
-  const findCompletion = () => undefined;
+  const findCompletion = async () => (hasResult ? { signers: peers } : undefined);
   const watch = new SessionWatchdog({ ...deps, sessions, findCompletion }, 10_000, () => live);
   return {
     clock,
@@ -72,6 +73,29 @@ it('S1: expires a refused session even if an inquiry resumed its machine', async
   woken.ended = true;
   expect(await sessions.append(signed.sid, 'failed')).toBeUndefined();
   clock.advance(7_000);
+  await setImmediate();
+  expect(state()).toBe('expired');
+});
+
+it.each([
+  { isOwn: false, hasResult: false, end: 'expired' },
+  { isOwn: false, hasResult: true, end: 'completed' },
+  // A copy of this host proposed the session, or this host did before its disk was restored.
+  { isOwn: true, hasResult: false, end: 'expired' },
+  { isOwn: true, hasResult: true, end: 'completed' },
+])('S1: ends a session as $end (own: $isOwn, result: $hasResult)', async ({ end, ...options }) => {
+  const { clock, sealed: signed, watch, state } = await watched([], options);
+  watch.observe(signed);
+  clock.advance(8_000);
+  await setImmediate();
+  expect(state()).toBe(end);
+});
+
+it('S1: expires a session with a result if its chain has no room to note that', async () => {
+  const { clock, sealed: signed, sessions, watch, state } = await watched([], { hasResult: true });
+  while (await sessions.append(signed.sid, 'note'));
+  watch.observe(signed);
+  clock.advance(8_000);
   await setImmediate();
   expect(state()).toBe('expired');
 });

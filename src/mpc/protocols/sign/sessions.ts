@@ -163,7 +163,7 @@ export class SigningSessions {
         : undefined;
     // Gossip may have announced the session, or reported its completion, before the result arrived.
     const view = deps.sessions.get(sid)?.view;
-    const isNew = view?.state !== 'completed' || view.reported;
+    const wasUnverified = view?.state !== 'completed' || view.reported;
     const options = {
       participating: false,
       sync: false,
@@ -172,7 +172,7 @@ export class SigningSessions {
     };
     // Do not wait for the disk, so that consecutive results can share one write.
     background('store a session', deps.sessions.register(signed, parties, key.threshold, options));
-    if (isNew && client?.login !== undefined)
+    if (wasUnverified && client?.login !== undefined)
       deps.emit('audit.result', { sessionId: sid, what: request.parsed() });
     return true;
   }
