@@ -1,4 +1,5 @@
 /** Leader failover with real daemons: clean shutdown, crash and permanent loss. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { untilActive } from '../support/active-key.ts';
@@ -215,10 +216,13 @@ describe('permanent loss of a host', () => {
     // The lost host returns with the old voter set. It logs the recovery and the command to run.
     lost.spawn();
     const reason = /ignored roster recovery: roster entry 3 is a recovery/;
-    await until('the lost one says why', async () => reason.test(await lost.log()));
+    const log = () => readFileSync(lost.logFile, 'utf8');
+    await until('the lost one says why', () => reason.test(log()));
     // It logs this once, however often it receives the entry, and keeps it in its status.
     await sleep(3_000);
-    const reported = (await lost.log()).split('\n').filter((line) => reason.test(line));
+    const reported = log()
+      .split('\n')
+      .filter((line) => reason.test(line));
     expect(reported).toHaveLength(1);
     const { warnings } = await lost.get<{ warnings: string[] }>('/v1/status');
     expect(warnings.filter((line) => line.includes(recover.join(' ')))).toHaveLength(1);

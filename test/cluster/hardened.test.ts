@@ -147,7 +147,7 @@ describe('a cluster that is hardened from the start', () => {
 
   it('lets a compromised leader change no member and use no key', async () => {
     const { epoch } = await rosterOf(a);
-    const refusals = async () => (await a.log()).split('required endorsements').length;
+    const refusals = () => readFileSync(a.logFile, 'utf8').split('required endorsements').length;
     async function attempt(attack: () => Promise<unknown>): Promise<void> {
       // A new term ends the leader's earlier attempt.
       for (const leader of [b, m]) {
@@ -157,9 +157,9 @@ describe('a cluster that is hardened from the start', () => {
         });
       }
       writeFileSync(trigger, '');
-      const before = await refusals();
+      const before = refusals();
       await attack();
-      await until('a voter refuses the entry', async () => (await refusals()) > before);
+      await until('a voter refuses the entry', () => refusals() > before);
       expect((await rosterOf(a)).epoch).toBe(epoch);
     }
     for (const [verb, host] of [
