@@ -1,7 +1,7 @@
 /**
  * Makes a release's data archive. Three real daemons store one of everything, and `expected.json`
  * says what later versions must do with it. When bzzz stores a new kind of data, create it in
- * `SETUP`, and read it back in `STABLE_OUTPUTS`, `COMMANDS` or `SCRIPTS`.
+ * `SETUP` or `HARDENED_SETUP`, and read it back in `STABLE_OUTPUTS`, `COMMANDS` or `SCRIPTS`.
  * @module
  */
 import { spawnSync } from 'node:child_process';
@@ -56,7 +56,25 @@ const SETUP: readonly string[] = [
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr; rm wiki.key',
   'bzzz cert issue --ca tls --csr wiki.csr --days 30 --out revoked.crt',
   'bzzz cert revoke --ca tls --crl tls.crl --create revoked.crt',
+  "bzzz cert init confined --names '*.lab' --max 90d --name-constraints",
+  'bzzz cert issue --ca confined --csr wiki.csr --days 30 --out listed.crt',
+  "mkdir -p ada/.ssh; ssh-keygen -q -t ed25519 -N '' -C ada -f ada/.ssh/id_ed25519",
 ];
+
+/** Commands that follow `SETUP`, and the hosts that run each. */
+const HARDENING: readonly { readonly hosts: readonly number[]; readonly script: string }[] = [
+  { hosts: [0, 1, 2], script: 'bzzz access init ada --ssh-key ada/.ssh/id_ed25519.pub' },
+  { hosts: [0, 1], script: 'bzzz harden --yes recorded' },
+];
+
+/** Commands for the first host, once the cluster is hardened. */
+const HARDENED_SETUP: readonly string[] = [
+  'bzzz key create guarded',
+  'bzzz access link --json | jq -er .link > link',
+];
+
+/** Runs `bzzz` as the administrator, without the environment of a host. */
+const AS_ADA = 'env -i PATH="$PATH" HOME="$PWD/ada" bzzz';
 
 /** Commands whose output must stay the same, byte for byte. */
 const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
@@ -99,10 +117,20 @@ const SCRIPTS: NonNullable<Expected['scripts']> = [
     script:
       'bzzz cert revoke --ca tls --crl tls.crl; openssl crl -in tls.crl -CAfile tls.crt -noout -text | grep "$(openssl x509 -in revoked.crt -noout -serial | cut -d= -f2)"',
   },
+  {
+    host: 2,
+    script:
+      'bzzz cert ls --ca confined | grep wiki.lab; bzzz cert issue --ca confined --csr wiki.csr --days 30 --out later.crt; openssl verify -CAfile confined.crt later.crt',
+  },
+  {
+    host: 0,
+    script: `${AS_ADA} login "$(cat link)"; ${AS_ADA} user edit ada --add sign:guarded; ${AS_ADA} sign guarded --message today`,
+  },
+  { host: 1, script: '! bzzz sign guarded --message unauthorized' },
 ];
 
-/** Creates a cluster of three voters, and returns its roster. */
-async function createCluster(cluster: ArchivedCluster): Promise<Expected['roster']> {
+/** Creates a cluster of three voters. */
+async function createCluster(cluster: ArchivedCluster): Promise<void> {
   writeFileSync(cluster.passphraseFile, 'a public passphrase for test data\n', { mode: 0o600 });
   const founder = cluster.node(0);
   await founder.json(['init', '--cluster', 'recorded']);
@@ -112,10 +140,28 @@ async function createCluster(cluster: ArchivedCluster): Promise<Expected['roster
     await node.json(['join', invitation]);
   }
   await cluster.start();
-  return until('three voters', async () => {
+  await until('three voters', async () => {
     const roster = await founder.get<{ members: { voter: boolean }[] }>('/v1/roster');
-    return roster.members.filter(({ voter }) => voter).length === 3 && roster;
+    return roster.members.filter(({ voter }) => voter).length === 3;
   });
+}
+
+/** Runs the setup commands, and returns the resulting roster. */
+async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']> {
+  const shell = (host: number, script: string): Promise<void> => {
+    progress(script);
+    return cluster.shell(host, script);
+  };
+  for (const script of SETUP) await shell(0, script);
+  for (const { hosts, script } of HARDENING) for (const host of hosts) await shell(host, script);
+  for (const node of cluster.nodes) {
+    await until(
+      `${node.name} is hardened`,
+      async () => (await node.get<{ hardened: boolean }>('/v1/roster')).hardened,
+    );
+  }
+  for (const script of HARDENED_SETUP) await shell(0, script);
+  return cluster.node(0).get('/v1/roster');
 }
 
 async function describeKeys(cluster: ArchivedCluster): Promise<Expected['keys']> {
@@ -151,16 +197,14 @@ async function hashOutputs(cluster: ArchivedCluster): Promise<readonly ExpectedC
 
 /** Writes the archive to a path. */
 export async function recordData(archive: string): Promise<void> {
-  const missing = SCRIPT_PROGRAMS.filter((program) => spawnSync(program, ['--version']).error);
+  const programs = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
+  const missing = programs.filter((program) => spawnSync(program, ['--version']).error);
   if (missing.length > 0) throw new Error(`install these programs first: ${missing.join(', ')}`);
   const cluster = await ArchivedCluster.create({ http: true });
   try {
     progress('starting three daemons');
-    const roster = await createCluster(cluster);
-    for (const script of SETUP) {
-      progress(script);
-      await cluster.shell(0, script);
-    }
+    await createCluster(cluster);
+    const roster = await fillCluster(cluster);
     progress('recording the results and making backups');
     const expected: Expected = {
       http: true,

@@ -35,8 +35,9 @@ const linesOf = (path: string): string[] =>
   existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [];
 
 describe('a trial recording', async () => {
-  if (SCRIPT_PROGRAMS.some(isMissing)) {
-    it.skip(`needs ${SCRIPT_PROGRAMS.join(', ')}`);
+  const programs = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
+  if (programs.some(isMissing)) {
+    it.skip(`needs ${programs.join(', ')}`);
     return;
   }
   // The archive's contents define its tests, so it is recorded while the tests are collected.
