@@ -56,8 +56,8 @@ const SETUP: readonly string[] = [
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr; rm wiki.key',
   'bzzz cert issue --ca tls --csr wiki.csr --days 30 --out revoked.crt',
   'bzzz cert revoke --ca tls --crl tls.crl --create revoked.crt',
-  "bzzz cert init confined --names '*.lab' --max 90d --name-constraints",
-  'bzzz cert issue --ca confined --csr wiki.csr --days 30 --out listed.crt',
+  "bzzz cert init confined --names '*.lab' --max 3000d --name-constraints",
+  'bzzz cert issue --ca confined --csr wiki.csr --days 3000 --out listed.crt',
   "mkdir -p ada/.ssh; ssh-keygen -q -t ed25519 -N '' -C ada -f ada/.ssh/id_ed25519",
 ];
 

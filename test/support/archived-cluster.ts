@@ -86,6 +86,8 @@ export class ArchivedCluster {
       mkdirSync(own, { mode: 0o700 });
       return new TestNode(name, own, port, {
         BZZZ_KEY_PASSPHRASE_FILE: this.passphraseFile,
+        // Once an archive is 30 days old, a hardened cluster would rotate its shares during the tests.
+        BZZZ_KEY_REFRESH: 'off',
         ...(http ? { BZZZ_HTTP_LISTEN: `127.0.0.1:${httpPort}` } : {}),
       });
     });
