@@ -68,6 +68,12 @@ export type StoredEnvelope = Pick<Version, 'id' | 'envelope'>;
 /** The fields that order the versions of one address. */
 export type Rank = Pick<Version, 'seq' | 'id'>;
 
+export const DEFAULT_TYPE = 'application/octet-stream';
+/**
+ * A media type is sent in an HTTP header. Only a faulty author signs one with other characters, but
+ * its version is still accepted, because earlier releases accept it.
+ */
+const PRINTABLE_ASCII = /^[ -~]*$/;
 const TYPE_BYTES = 128;
 const REQUEST_BYTES = 16;
 const ID_TAG = 'ucxl/version/1';
@@ -149,7 +155,7 @@ function read(
     at,
     seq,
     size,
-    type,
+    type: PRINTABLE_ASCII.test(type) ? type : DEFAULT_TYPE,
     timeMs: time,
     pin: pin === null ? null : `b${toBase32(pin.bytes)}`,
     parents: parents.map((id) => toHex(id) as VersionId),

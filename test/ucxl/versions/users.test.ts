@@ -46,6 +46,17 @@ it.each(['', 'Ada', 'ada via attic', '\u001b[2J', 7])(
   },
 );
 
+it.each([
+  ['text/plain; charset="utf-8"', 'text/plain; charset="utf-8"'],
+  ['€', 'application/octet-stream'],
+  ['text/plain\r\nlocation: /', 'application/octet-stream'],
+  ['\u001b[2J', 'application/octet-stream'],
+])("reads another host's media type %j as %j", async (type, expected) => {
+  const { signer } = await new TestLan().add('a');
+  const body = { ...input, at: PAGE, seq: 1, parents: [], timeMs: 0, type };
+  expect(openVersion(CLUSTER, signVersion(signer, CLUSTER, body).envelope).type).toBe(expected);
+});
+
 it.skipIf(oldReleaseMissing())(
   'stays readable by the previous release, with the same ID',
   async () => {
