@@ -34,7 +34,7 @@ Options:
     },
     messages: {
       file: 'messages/run.ts',
-      summary: "A faulty member's generated messages on every topic; --long sends more",
+      summary: "A faulty member's messages; --long sends more, --proposals only roster changes",
     },
     roster: { file: 'roster/run.ts', summary: "A faulty voter's takeover, and the rollback" },
     sessions: {

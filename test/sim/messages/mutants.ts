@@ -5,6 +5,8 @@ interface MessageMutant extends Edit {
   readonly name: string;
   /** Part of the reported violation. */
   readonly expects: string;
+  /** The simulator's options. A whole seed takes minutes, and may miss a rare message. */
+  readonly flags: readonly string[];
 }
 
 export const MESSAGE_MUTANTS: readonly MessageMutant[] = [
@@ -14,5 +16,6 @@ export const MESSAGE_MUTANTS: readonly MessageMutant[] = [
     snippet: '    crypto.hash(body);\n',
     replacement: '',
     expects: 'leader election has stopped on this host',
+    flags: ['--proposals'],
   },
 ];

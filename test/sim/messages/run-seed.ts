@@ -62,6 +62,7 @@ const MESSAGES = { perField: 2, least: 8, most: 100 };
 const PERSISTENCE = 16;
 /** The share of a round that mallory sends in each of its later roles. */
 const LATER_ROUNDS = 0.15;
+const ONE_TOPIC_ROUNDS = 40;
 
 const RECIPIENT = ageRecipient(new Uint8Array(32).fill(9));
 
@@ -122,10 +123,7 @@ class Run {
 
   async run(): Promise<void> {
     const { cluster } = this;
-    this.#note(`mallory is: ${this.#sender}`);
-    await this.#setUp();
-    await this.#work();
-    await this.#discoverFormats();
+    await this.#prepare();
 
     this.#note('mutating messages in flight');
     this.#tampered = ['request', 'response'];
@@ -143,6 +141,14 @@ class Run {
     await this.#become('observer');
     await cluster.restart('ben');
     await this.#checkServices(cluster.ben);
+  }
+
+  /** Sends many rounds on one topic and nothing else, to reach its rare combinations of fields. */
+  async runOnly(topic: Topic): Promise<void> {
+    await this.#prepare();
+    for (let i = 0; i < ONE_TOPIC_ROUNDS && this.faults.size === 0; i++)
+      await this.#sendTopic(topic, this.#length);
+    if (this.faults.size === 0) await this.#checkServices(this.cluster.ada);
   }
 
   fault(text: string): void {
@@ -182,6 +188,13 @@ class Run {
   #note(text: string): void {
     const at = Math.round(this.cluster.clock.now());
     this.trace.push(() => `${at} ms: ${text}`);
+  }
+
+  async #prepare(): Promise<void> {
+    this.#note(`mallory is: ${this.#sender}`);
+    await this.#setUp();
+    await this.#work();
+    await this.#discoverFormats();
   }
 
   async #setUp(): Promise<void> {
@@ -476,6 +489,7 @@ export async function runSeed(
   seed: number,
   isTraced: boolean,
   length: number,
+  topic?: Topic,
 ): Promise<SeedResult<Stats>> {
   Error.stackTraceLimit = 12;
   const run = new Run(seed, length);
@@ -497,7 +511,7 @@ export async function runSeed(
   };
   let stopped: Violation | undefined;
   try {
-    await run.run();
+    await (topic === undefined ? run.run() : run.runOnly(topic));
   } catch (thrown) {
     if (thrown instanceof Violation) stopped = thrown;
     else run.fault(`the run ended with ${thrown instanceof Error ? thrown.stack : thrown}`);

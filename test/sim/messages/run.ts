@@ -8,13 +8,14 @@ const { runCommand } = await import('../seeds.ts');
 const { explanations, NO_STATS, runSeed } = await import('./run-seed.ts');
 
 const isLong = process.argv.includes('--long');
+const topic = process.argv.includes('--proposals') ? 'election/propose' : undefined;
 // bzzz refuses group-writable files.
 process.umask(0o022);
 await runCommand({
   name: 'messages',
   none: NO_STATS,
-  flags: isLong ? ['long'] : [],
-  runSeed: (seed, isTraced) => runSeed(seed, isTraced, isLong ? 4 : 1),
+  flags: [...(isLong ? ['long'] : []), ...(topic ? ['proposals'] : [])],
+  runSeed: (seed, isTraced) => runSeed(seed, isTraced, isLong ? 4 : 1, topic),
   explain: async (seed) => explanations.get(seed) ?? [],
   summarize: ({ stats: { generated, handled, tampered, decoded } }) =>
     `${generated} messages sent, ${handled} handled without an error, ` +
