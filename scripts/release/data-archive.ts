@@ -17,6 +17,8 @@ import {
 import { until } from '../../test/support/cluster.ts';
 import { progress } from '../program.ts';
 
+export const RECORDING_PROGRAMS: readonly string[] = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
+
 /** The keys with signing rules, and their options for `bzzz key create`. */
 const RULED_KEYS: Readonly<Record<string, string>> = {
   tls: "--suite ecdsa-p256 --allow 'x509:dns=*.lab,max=90d,purpose=server'",
@@ -154,12 +156,7 @@ async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']
   };
   for (const script of SETUP) await shell(0, script);
   for (const { hosts, script } of HARDENING) for (const host of hosts) await shell(host, script);
-  for (const node of cluster.nodes) {
-    await until(
-      `${node.name} is hardened`,
-      async () => (await node.get<{ hardened: boolean }>('/v1/roster')).hardened,
-    );
-  }
+  await cluster.untilHardened();
   for (const script of HARDENED_SETUP) await shell(0, script);
   return cluster.node(0).get('/v1/roster');
 }
@@ -197,8 +194,7 @@ async function hashOutputs(cluster: ArchivedCluster): Promise<readonly ExpectedC
 
 /** Writes the archive to a path. */
 export async function recordData(archive: string): Promise<void> {
-  const programs = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
-  const missing = programs.filter((program) => spawnSync(program, ['--version']).error);
+  const missing = RECORDING_PROGRAMS.filter((program) => spawnSync(program, ['--version']).error);
   if (missing.length > 0) throw new Error(`install these programs first: ${missing.join(', ')}`);
   const cluster = await ArchivedCluster.create({ http: true });
   try {

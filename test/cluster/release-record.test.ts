@@ -14,12 +14,13 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
 import { publicNames } from '../../scripts/release/contract.ts';
+import { RECORDING_PROGRAMS } from '../../scripts/release/data-archive.ts';
 import { recordedReleases, recordingOf } from '../../scripts/release/recordings.ts';
 import { SUITES } from '../../src/mpc/types.ts';
 import { programVersion } from '../../src/system/version.ts';
 import { RECORDED } from '../compat/wire/samples.ts';
 import { testArchive } from '../support/archive-checks.ts';
-import { expectedOf, SCRIPT_PROGRAMS } from '../support/archived-cluster.ts';
+import { expectedOf } from '../support/archived-cluster.ts';
 import { projectRoot, run } from '../support/cluster.ts';
 import { isMissing } from '../support/signing-tools.ts';
 
@@ -35,9 +36,8 @@ const linesOf = (path: string): string[] =>
   existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [];
 
 describe('a trial recording', async () => {
-  const programs = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
-  if (programs.some(isMissing)) {
-    it.skip(`needs ${programs.join(', ')}`);
+  if (RECORDING_PROGRAMS.some(isMissing)) {
+    it.skip(`needs ${RECORDING_PROGRAMS.join(', ')}`);
     return;
   }
   // The archive's contents define its tests, so it is recorded while the tests are collected.

@@ -36,11 +36,7 @@ export function testArchive(archive: string, { hasBackup = true, hardens = false
     if (!hardens) return;
     for (const node of kept.nodes.slice(0, 2))
       await node.json(['harden', '--yes', `${expected.roster.cluster}`]);
-    for (const node of kept.nodes)
-      await until(
-        'the host is hardened',
-        async () => (await node.get<{ hardened: boolean }>('/v1/roster')).hardened,
-      );
+    await kept.untilHardened();
   });
   afterAll(() => kept?.stop());
 

@@ -163,6 +163,15 @@ export class ArchivedCluster {
     }
   }
 
+  async untilHardened(): Promise<void> {
+    for (const node of this.nodes) {
+      await until(
+        `${node.name} is hardened`,
+        async () => (await node.get<{ hardened: boolean }>('/v1/roster')).hardened,
+      );
+    }
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
     this.#lock.close();
