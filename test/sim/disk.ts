@@ -1,7 +1,8 @@
 /**
  * A simulated disk with LevelDB's durability. A synced write also makes all earlier writes durable.
- * A power failure loses a suffix of the unsynced writes, and a process crash loses none. Writes
- * take time and complete in order, as in src/storage/group-commit.ts.
+ * A power failure loses a suffix of the unsynced writes, and a process crash loses none. A batch is
+ * kept or lost as a whole. Writes take time and complete in order, as in
+ * src/storage/group-commit.ts.
  */
 import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../../src/base/ports.ts';
@@ -21,6 +22,8 @@ export const STEADY_USER: DiskUser = { passes: async () => {}, lives: async () =
 interface Undo {
   readonly key: string;
   readonly before: Uint8Array | undefined;
+  /** The same object for all changes of one batch. */
+  readonly batch: object;
 }
 
 export class Disk {
@@ -69,11 +72,12 @@ export class Disk {
 
   /**
    * Rolls back the newest unsynced writes.
-   * @param share the fraction to roll back.
+   * @param share the fraction of the changes to roll back, rounded up to whole batches.
    */
   losePower(share: number): void {
-    const lost = Math.ceil(this.#tail.length * share);
-    for (const { key, before } of this.#tail.splice(this.#tail.length - lost).reverse()) {
+    const oldest = this.#tail[this.#tail.length - Math.ceil(this.#tail.length * share)];
+    const from = this.#tail.findIndex(({ batch }) => batch === oldest?.batch);
+    for (const { key, before } of from < 0 ? [] : this.#tail.slice(from).reverse()) {
       if (before === undefined) this.#now.delete(key);
       else this.#now.set(key, before);
     }
@@ -88,7 +92,8 @@ export class Disk {
       this.#last.set(process, ready);
       await ready;
       if (this.full) throw new BzzzError('DISK_FAILED', 'no space left');
-      for (const op of ops) this.#apply(prefix, op);
+      const batch = {};
+      for (const op of ops) this.#apply(prefix, op, batch);
       if (sync) this.#tail = [];
       await process.passes(sync ? 'synced' : 'written');
     };
@@ -114,9 +119,9 @@ export class Disk {
     }
   }
 
-  #apply(prefix: string, op: KeyValueOp): void {
+  #apply(prefix: string, op: KeyValueOp, batch: object): void {
     const key = prefix + op.key;
-    this.#tail.push({ key, before: this.#now.get(key) });
+    this.#tail.push({ key, before: this.#now.get(key), batch });
     if (op.type === 'put') this.#now.set(key, op.value.slice());
     else this.#now.delete(key);
   }
