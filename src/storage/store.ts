@@ -194,8 +194,12 @@ function keyValueOf(db: Database, prefix: string): KeyValue {
       ),
     async *entries(begin = '', from = begin) {
       const range = { gte: prefix + (from > begin ? from : begin), lt: `${prefix + begin}\uffff` };
-      for await (const [key, value] of db.iterator(range)) {
-        yield [key.slice(prefix.length), value] as const;
+      try {
+        for await (const [key, value] of db.iterator(range)) {
+          yield [key.slice(prefix.length), value] as const;
+        }
+      } catch (thrown) {
+        throw toBzzzError(thrown, 'DISK_FAILED');
       }
     },
     sub: (name) => keyValueOf(db, prefix + prefixOf(name)),

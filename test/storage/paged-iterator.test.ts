@@ -42,6 +42,13 @@ describe('a scan of the store', () => {
     expect(keys).toHaveLength(ROWS);
   });
 
+  it('fails with DISK_FAILED, like a single read', async () => {
+    await store.db.close();
+    const failure = { code: 'DISK_FAILED' };
+    await expect(store.root.get('a')).rejects.toMatchObject(failure);
+    await expect(Array.fromAsync(store.root.entries())).rejects.toMatchObject(failure);
+  });
+
   it('respects the bounds and the limit of a range', async () => {
     const keys: string[] = [];
     const range = { gt: `many!${name(3)}`, lt: `many!${name(9_000)}`, limit: 5_000 };
