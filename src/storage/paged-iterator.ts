@@ -11,7 +11,7 @@
  * that memory, so thousands of iterators can accumulate. This file minimizes what each retains.
  * @module
  */
-import { systemCode } from '../base/errors.ts';
+import { systemCode, toBzzzError } from '../base/errors.ts';
 import type { Database } from './reopen-after-failure.ts';
 
 /** A page ends with the entry that exceeds this size, plus one lookahead entry. */
@@ -46,7 +46,10 @@ interface LevelIterator {
 export function iterateInPages(db: Database, settled: () => Promise<void>): void {
   const originalIterator = db.iterator.bind(db) as (options: object) => LevelIterator;
 
-  /** Reads a page, and retries if the database was reopened in the meantime. */
+  /**
+   * Reads a page, and retries if the database was reopened in the meantime.
+   * @throws DISK_FAILED.
+   */
   const read = async (options: object, size: number): Promise<Page> => {
     for (;;) {
       await settled();
@@ -63,9 +66,9 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
           await iterator.close();
         }
       } catch (thrown) {
-        if (!isClosed(thrown)) throw thrown;
+        if (!isClosed(thrown)) throw toBzzzError(thrown, 'DISK_FAILED');
         await settled();
-        if (db.status !== 'open') throw thrown;
+        if (db.status !== 'open') throw toBzzzError(thrown, 'DISK_FAILED');
       }
     }
   };

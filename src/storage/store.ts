@@ -194,12 +194,8 @@ function keyValueOf(db: Database, prefix: string): KeyValue {
       ),
     async *entries(begin = '', from = begin) {
       const range = { gte: prefix + (from > begin ? from : begin), lt: `${prefix + begin}\uffff` };
-      try {
-        for await (const [key, value] of db.iterator(range)) {
-          yield [key.slice(prefix.length), value] as const;
-        }
-      } catch (thrown) {
-        throw toBzzzError(thrown, 'DISK_FAILED');
+      for await (const [key, value] of db.iterator(range)) {
+        yield [key.slice(prefix.length), value] as const;
       }
     },
     sub: (name) => keyValueOf(db, prefix + prefixOf(name)),

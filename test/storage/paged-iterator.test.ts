@@ -47,6 +47,7 @@ describe('a scan of the store', () => {
     const failure = { code: 'DISK_FAILED' };
     await expect(store.root.get('a')).rejects.toMatchObject(failure);
     await expect(Array.fromAsync(store.root.entries())).rejects.toMatchObject(failure);
+    await expect(Array.fromAsync(store.db.keys())).rejects.toMatchObject(failure);
   });
 
   it('respects the bounds and the limit of a range', async () => {
