@@ -93,6 +93,7 @@ const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
 
 const COMMANDS: readonly ExpectedCommand[] = [
   { host: 2, args: ['get', 'db/password'], code: 7 },
+  { host: 1, args: ['sign', 'guarded', '--message', 'unauthorized'], code: 7 },
   { host: 0, args: ['audit', 'verify'] },
   { host: 0, args: ['audit', '--action', 'token.', '--json'], contains: ['app'] },
   { host: 2, args: ['key', 'show', 'ssh', '--json'], contains: ['principal=deploy'] },
@@ -128,7 +129,6 @@ const SCRIPTS: NonNullable<Expected['scripts']> = [
     host: 0,
     script: `${AS_ADA} login "$(cat link)"; ${AS_ADA} user edit ada --add sign:guarded; ${AS_ADA} sign guarded --message today`,
   },
-  { host: 1, script: '! bzzz sign guarded --message unauthorized' },
 ];
 
 /** Creates a cluster of three voters. */
