@@ -65,6 +65,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/health',
   'cluster/host-keys',
   'cluster/key-conflicts',
+  'cluster/key-recovery',
   'cluster/key-rotation',
   'cluster/large-files',
   'cluster/login',
