@@ -30,6 +30,7 @@ it.each([
   ['a stopped holder has lost its share since a recovery', '47001673'],
   ["a thief's denied proposals have used up a host's quota", '77516'],
   ['the same, with another plan', '77576'],
+  ['only the backups of removed hosts have enough shares', '9540100'],
 ])('the advice makes a key usable if %s', async (_, seed) => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
   expect(code, output).toBe(0);

@@ -537,19 +537,25 @@ function fromReports(
       .find((found) => found?.hosts.every(isMember) === false);
     return quorum && recoverRoster(quorum.hosts, facts);
   };
-  // A holder that was removed before the key moved on has never reported, and may still have its share.
+  // A removed host no longer reports. Without an earlier report, it may have any share that it held.
   const fromUnreported = (): Remedy | undefined => {
     const older = (host: HolderReport): readonly LinkRef[] =>
       anywhere(host).filter(({ epoch }) => epoch < key.epoch);
-    for (const link of facts.earlier) {
-      const removed = link.parties.filter(
-        ({ peerId }) => roster.formerMembers.has(peerId) && !ids(known).includes(peerId),
-      );
-      const others = present.filter(({ peerId }) => isHolder(link, peerId));
-      if (removed.length > 0 && newestQuorum(others, older, removed.length))
-        return recoverRoster(removed, facts);
-    }
-    return undefined;
+    const reported = ids(known.filter(isChecked));
+    const links = facts.earlier.map((link) => ({
+      threshold: link.threshold,
+      others: present.filter(({ peerId }) => isHolder(link, peerId)),
+      removed: link.parties.filter(
+        ({ peerId, role }) =>
+          role === 'persistent' && roster.formerMembers.has(peerId) && !reported.includes(peerId),
+      ),
+    }));
+    // Prefer a link of which members are known to have shares.
+    const found =
+      links.find(
+        ({ others, removed }) => removed.length > 0 && newestQuorum(others, older, removed.length),
+      ) ?? links.find(({ threshold, removed }) => removed.length >= threshold);
+    return found && recoverRoster(found.removed, facts);
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
     const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
@@ -579,12 +585,13 @@ function fromReports(
     return startHosts(intact.filter(({ problem }) => problem === 'offline'));
   }
   const conflicting = holders.filter(({ problem }) => problem === 'conflict');
+  const otherwise = step(conflicting.length > 0 ? 'resolve' : 'none', conflicting);
+  const readmit = fromUnreported();
   return (
     fromPresent() ??
     fromRemoved() ??
     fromUnheard() ??
-    fromUnreported() ??
-    step(conflicting.length > 0 ? 'resolve' : 'none', conflicting)
+    (readmit ? { ...readmit, otherwise } : otherwise)
   );
 }
 

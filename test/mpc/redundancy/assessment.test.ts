@@ -344,3 +344,17 @@ it('suggests a removed former holder that never reported, if its old share is th
     otherwise: { action: 'recover-roster', hosts: ['barn'] },
   });
 });
+
+it('suggests removed former holders if only they can have a threshold of shares', () => {
+  const removed: HostState = { ...gone, isFormer: true, removedAt: 7 };
+  const remedyWith = (loft: HostState) =>
+    assessKey(keyFacts({ attic: empty, cellar: empty, barn: removed, loft })).remedy;
+  expect(remedyWith({ ...removed, removedAt: 5 })).toMatchObject({
+    action: 'recover-roster',
+    hosts: ['barn', 'loft'],
+    fromEpoch: 4,
+    otherwise: { action: 'none' },
+  });
+  // This host reported before its removal that it has no share.
+  expect(remedyWith({ ...removed, ...empty })).toMatchObject({ action: 'none' });
+});
