@@ -585,14 +585,16 @@ function fromReports(
     return startHosts(intact.filter(({ problem }) => problem === 'offline'));
   }
   const conflicting = holders.filter(({ problem }) => problem === 'conflict');
-  const otherwise = step(conflicting.length > 0 ? 'resolve' : 'none', conflicting);
-  const readmit = fromUnreported();
-  return (
-    fromPresent() ??
-    fromRemoved() ??
-    fromUnheard() ??
-    (readmit ? { ...readmit, otherwise } : otherwise)
-  );
+  // Removed hosts may have erased their shares, so the harmless steps come first.
+  const lastResort = (): Remedy => {
+    const readmit = fromUnreported();
+    const own = step(conflicting.length > 0 ? 'resolve' : 'none', conflicting);
+    if (readmit === undefined) return own;
+    return own.action === 'resolve'
+      ? { ...own, otherwise: readmit }
+      : { ...readmit, otherwise: own };
+  };
+  return fromPresent() ?? fromRemoved() ?? fromUnheard() ?? lastResort();
 }
 
 /**

@@ -117,8 +117,8 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'none':
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
-        'the hosts report too few shares, also in their newest backups; compare with the other holders, and ',
-        ' on older backups to find a set for `bzzz key recover`',
+        'compare with the other holders, and ',
+        ' on older backups to find a set for `bzzz key recover`, because the hosts report too few shares, also in their newest backups',
       );
   }
 }

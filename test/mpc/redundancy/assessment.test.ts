@@ -225,7 +225,7 @@ it.each<[string, Hosts, RegExp]>([
   ],
   ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
   ['a lost and a removed holder', { cellar: gone, shed: { removedAt: 5 } }, /online; .*-epoch 4/],
-  ['one share of each epoch', { cellar: old, shed: empty }, /too few shares.*backup verify/],
+  ['one share of each epoch', { cellar: old, shed: empty }, /backup verify.*too few shares/],
 ])('a key with %s is unusable, and no host suggests a repair', (_, hosts, remedy) => {
   expect(assess(hosts).state).toBe('unusable');
   expect(advice(hosts)).toMatch(remedy);
@@ -347,13 +347,19 @@ it('suggests a removed former holder that never reported, if its old share is th
 
 it('suggests removed former holders if only they can have a threshold of shares', () => {
   const removed: HostState = { ...gone, isFormer: true, removedAt: 7 };
-  const remedyWith = (loft: HostState) =>
-    assessKey(keyFacts({ attic: empty, cellar: empty, barn: removed, loft })).remedy;
+  const remedyWith = (loft: HostState, cellar = empty) =>
+    assessKey(keyFacts({ attic: empty, cellar, barn: removed, loft })).remedy;
   expect(remedyWith({ ...removed, removedAt: 5 })).toMatchObject({
     action: 'recover-roster',
     hosts: ['barn', 'loft'],
     fromEpoch: 4,
     otherwise: { action: 'none' },
+  });
+  expect(
+    remedyWith(removed, { ...empty, conflict: { configHash: 'other', epoch: 2 } }),
+  ).toMatchObject({
+    action: 'resolve',
+    otherwise: { action: 'recover-roster' },
   });
   // This host reported before its removal that it has no share.
   expect(remedyWith({ ...removed, ...empty })).toMatchObject({ action: 'none' });
