@@ -115,9 +115,10 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'wait':
       return run('bzzz doctor', '', ` to check the shares on ${names(hosts)}`);
     case 'none':
+      // A host that was restored from before the list does not know that the others store seals.
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
-        'compare with the other holders, and ',
+        "run `bzzz recovery set FILE` if this host lacks the cluster's recovery list; otherwise compare with the other holders, and ",
         ' on older backups to find a set for `bzzz key recover`, because the hosts report too few shares, also in their newest backups',
       );
   }
