@@ -32,6 +32,7 @@ it.each([
   ['the same, with another plan', '77576'],
   ['only the backups of removed hosts have enough shares', '9540100'],
   ['a host was restored from before it had the recovery list', '356301'],
+  ['only a host that the recovery list omits has the seals', '338368'],
 ])('the advice makes a key usable if %s', async (_, seed) => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
   expect(code, output).toBe(0);
