@@ -32,10 +32,16 @@ it.each([
   ['the same, with another plan', '77576'],
   ['only the backups of removed hosts have enough shares', '9540100'],
   ['a host was restored from before it had the recovery list', '356301'],
-  ['only a host that the recovery list omits has the seals', '338368'],
 ])('the advice makes a key usable if %s', async (_, seed) => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);
   expect(code, output).toBe(0);
+});
+
+it('a key is recovered by listing the only host that has its seals', async () => {
+  const flags = ['--seeds', '1', '--from', '338368', '--trace'];
+  const { code, output } = await simulate('lifecycle', flags);
+  expect(code, output).toBe(0);
+  expect(output).toContain('operators add the hosts with seals to the recovery list');
 });
 
 it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) => {

@@ -398,7 +398,7 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
 
 /**
  * The one procedure for an unusable protected key: bring the holders back, unlock them, and let
- * `key recover` search for shares. Any other host may store the seals, so this host cannot know what
+ * `key recover` search for shares. Any listed host may store the seals, so this host cannot know what
  * the search will find, and does not try to predict it. Each step is the fallback of the one before.
  */
 function recoverProtected(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {

@@ -146,7 +146,7 @@ export class SealSets {
 
   /**
    * Collects the sets of one key for `recovery unlock`.
-   * @param isUnusable whether to ask every member, even if this host has all the current seals. A
+   * @param isUnusable whether to ask every peer, even if this host has all the current seals. A
    * recovery may then need an earlier set that only one of them has kept.
    * @throws NOT_FOUND; DISK_FAILED; the signal's reason.
    */
@@ -158,30 +158,14 @@ export class SealSets {
     const { keyring } = this.#deps;
     await this.#challenge(signal, [keyId]);
     signal?.throwIfAborted();
-    const entry = keyring.get(keyId);
-    const fetched = await Promise.all([
-      this.#fetchSets(entry, this.#sources(), isUnusable),
-      ...(isUnusable ? this.#fetchFromUnlisted(entry) : []),
-    ]);
-    // The listed hosts' sets come first, so that the others cannot displace them.
-    const all = fetched.flat();
-    const links = all.map((one) => one.entry.key.sid);
-    const others = all.filter((one, i) => links.indexOf(one.entry.key.sid) === i);
+    const others = await this.#fetchSets(keyring.get(keyId), this.#sources(), isUnusable);
     return (await this.#readKey(keyring.get(keyId), others)).sets;
   }
 
   /**
-   * A member stores seals even if the list omits it, and may have the last copy. A faulty voter can
-   * admit any number of such members, so they are asked in parallel.
+   * Only listed hosts are asked. A faulty voter can admit any number of other members, which could
+   * answer first with outdated receipts, or with false seals for a stolen share.
    */
-  #fetchFromUnlisted(entry: KeyEntry): readonly Promise<readonly VerifiedSet[]>[] {
-    const { direct, protection } = this.#deps;
-    return direct
-      .connected()
-      .filter((peer) => !protection.recipientOf(peer))
-      .map((peer) => this.#fetchSets(entry, new Map([[peer, PEER_TIME_LIMIT_MS]]), true));
-  }
-
   #sources(): Sources {
     const { direct, protection } = this.#deps;
     const listed = direct.connected().filter((peer) => protection.recipientOf(peer));

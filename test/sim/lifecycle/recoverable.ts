@@ -77,7 +77,7 @@ async function makeUsable(
     // The advice may rest on a measurement that is up to a day old.
     await doctor(world, adviser);
   }
-  if (hasLastResort && (await restoreCluster(world)))
+  if (hasLastResort && ((await listSealKeepers(world)) || (await restoreCluster(world))))
     return makeUsable(world, rng, checkAll, false);
   return world.fail(
     'RECOVERABLE',
@@ -98,6 +98,19 @@ function canUnlock(world: World, host: Host): boolean {
   const opens = (holder: Host): boolean =>
     isSealed(seals, holder, key, world.recovery.keysOf(holder)[0]?.recipient);
   return world.online.filter(opens).length >= key.threshold;
+}
+
+/** The last resort if the seals are on hosts that `recovery unlock` does not ask: operators list them. */
+async function listSealKeepers(world: World): Promise<boolean> {
+  const { recovery, online } = world;
+  const isListed = ({ id }: Host): boolean => recovery.list.some(({ peerId }) => peerId === id);
+  const keepers = online.filter((host) => canUnlock(world, host));
+  if (keepers.length === 0 || keepers.some(isListed)) return false;
+  world.say('-- operators add the hosts with seals to the recovery list');
+  world.stats['last resorts']++;
+  for (const host of keepers) recovery.generate(host);
+  await recovery.set(online);
+  return true;
 }
 
 /**
