@@ -45,9 +45,10 @@ describe('a scan of the store', () => {
   it('fails with DISK_FAILED, like a single read', async () => {
     await store.db.close();
     const failure = { code: 'DISK_FAILED' };
+    const first = (rows: AsyncIterable<unknown>) => rows[Symbol.asyncIterator]().next();
     await expect(store.root.get('a')).rejects.toMatchObject(failure);
-    await expect(Array.fromAsync(store.root.entries())).rejects.toMatchObject(failure);
-    await expect(Array.fromAsync(store.db.keys())).rejects.toMatchObject(failure);
+    await expect(first(store.root.entries())).rejects.toMatchObject(failure);
+    await expect(first(store.db.keys())).rejects.toMatchObject(failure);
   });
 
   it('respects the bounds and the limit of a range', async () => {
