@@ -1,6 +1,7 @@
 /** The webhook on three real daemons that share one receiver. The tests run in order. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -105,6 +106,9 @@ it('a sender that cannot deliver warns, and the next host sends too', async () =
   status = 404;
   await signAndApprove(sender, next, 'third');
   await until('the warning', isWarned);
+  // Each host checks on its own schedule, and only the sender shows that the founder's last outage
+  // is over. Until the next host has noticed that too, it would not report a new one.
+  await sleep(8_000);
   await cluster.founder.kill();
   await until('the report of the next host', () =>
     received('host.down').find((body) => body.sender === 'n3'),
