@@ -585,7 +585,7 @@ function fromReports(
     return startHosts(intact.filter(({ problem }) => problem === 'offline'));
   }
   const conflicting = holders.filter(({ problem }) => problem === 'conflict');
-  // Removed hosts may have erased their shares, so the harmless steps come first.
+  // Removed hosts may have erased their shares, so a conflict is resolved before they return.
   const lastResort = (): Remedy => {
     const readmit = fromUnreported();
     const own = step(conflicting.length > 0 ? 'resolve' : 'none', conflicting);
