@@ -22,6 +22,8 @@ async function allVerify(count: number): Promise<void> {
   for (const node of cluster.nodes) {
     await until(`${node.name} counts ${count} shares`, async () => {
       const { redundancy } = await show(node);
+      // A restarted holder that has not reconnected yet would give the same counts.
+      if (redundancy?.holders.some(({ problem }) => problem === 'offline')) return false;
       return redundancy?.verified === count && redundancy.spare === count - 2;
     });
   }
@@ -91,7 +93,8 @@ it('with two shares gone, a failed repair names the recovery that works', async 
   await Promise.all([victim, second].map((node) => loseShare(node, keyId)));
   await allVerify(1);
   const { stderr } = await second.cli(['key', 'repair', 'main', victim.name]);
-  expect(stderr).toMatch(/try: run `bzzz key recover main --participants n1,n2,n3`.*--from FILE/);
+  const remedy = /try: run `bzzz key recover main --participants n1,n2,n3`.*--from FILE/;
+  expect(stderr, stderr).toMatch(remedy);
   const command = [...commandIn(stderr), '--yes', 'main'];
   const backups = new Map([
     [second, 'first'],
