@@ -191,7 +191,7 @@ export class Replica {
       if (this.#manifest === undefined) this.#loadError = loadErrorOf(error);
       this.#deps.log.error(
         { err: error, hint: CHECK_DISK },
-        'the stored job table is corrupt; waiting for a new replica from the leader',
+        'failed to load the stored job table; waiting for a new replica from the leader',
       );
     }
   }
