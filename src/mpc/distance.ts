@@ -15,7 +15,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 
-/** Returns the latest RTT to a peer in ms, or null if none has been measured. */
+/** Returns the RTT to a peer in ms, or null if none has been measured. */
 export type RoundTrip = (peer: PeerId) => number | null;
 
 /** Allowance for RTT variation while this host is busy. */

@@ -11,7 +11,7 @@
  *
  * | Peer | Checked | Action |
  * | --- | --- | --- |
- * | sent a frame in the last two rounds | every `everyMs` | ping only if the round-trip time is stale |
+ * | sent a frame in the last two rounds | every `everyMs` | ping only if the round-trip time is stale or has jumped |
  * | has not | every `everyMs` | ping |
  * | has an outdated payload, and got no ping or pong in two rounds | every `everyMs` | ping |
  * | is silent, and has ignored two pings | after `deadMs` | disconnect |
@@ -78,6 +78,8 @@ const PING = 0;
 const PONG = 1;
 const HEADER_BYTES = 5;
 const RTT_SAMPLES = 5;
+/** A round-trip time this far above the minimum is measured again, in case the path has changed. */
+const RTT_JUMP_MS = 100;
 /**
  * The silence, in rounds, after which a host pings. The host with the smaller peer ID thus pings in
  * every second round, and the other only if those pings stop.
@@ -127,11 +129,12 @@ export class ConnectionMonitor {
   }
 
   /**
-   * The minimum of the last five round-trip times, in ms. This filters out delays on busy hosts.
+   * The minimum of the recent round-trip times in ms, or null if there are fewer than `samples`.
+   * This filters out the late pongs of a busy or paused host.
    */
-  minRttMs(peer: PeerId): number | null {
+  minRttMs(peer: PeerId, samples = RTT_SAMPLES): number | null {
     const rtts = this.#peers.get(peer)?.rtts ?? [];
-    return rtts.length < RTT_SAMPLES ? null : Math.min(...rtts);
+    return rtts.length < samples ? null : Math.min(...rtts);
   }
 
   /** Time since the peer's last frame in ms, or null if it has no stream. */
@@ -203,8 +206,7 @@ export class ConnectionMonitor {
     const { everyMs, measureMs } = this.#options;
     const rounds = this.#deps.self < peer ? QUIET_ROUNDS.smallerId : QUIET_ROUNDS.largerId;
     const isQuiet = now - this.#lastSeenAt(peer, state) > rounds * everyMs;
-    if (isQuiet || state.rtts.length < RTT_SAMPLES || now - state.measuredAt > measureMs)
-      return true;
+    if (isQuiet || isUnsettled(state.rtts) || now - state.measuredAt > measureMs) return true;
     // On a quiet stream, the next regular ping or pong delivers a new payload soon enough.
     const { payload, at = now } = state.sent ?? {};
     const isOverdue = now - at > QUIET_ROUNDS.largerId * everyMs;
@@ -253,6 +255,10 @@ export class ConnectionMonitor {
     else if (state !== undefined) recordPong(state, seq, now);
   }
 }
+
+/** Whether the samples are too few, or the newest contradicts their minimum. */
+const isUnsettled = (rtts: readonly number[]): boolean =>
+  rtts.length < RTT_SAMPLES || (rtts[0] ?? 0) - Math.min(...rtts) > RTT_JUMP_MS;
 
 /** Records a round-trip time. Pongs arrive in order, so any earlier outstanding pings were lost. */
 function recordPong(state: PeerState, seq: number, now: number): void {

@@ -14,7 +14,7 @@ const B = 'b' as PeerId;
 
 /** Two monitors joined by a link that has a one-way delay of `travelMs` and can be cut. */
 function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
-  const state = { cut: false, streams: true };
+  const state = { cut: false, streams: true, travelMs };
   const cuts: string[] = [];
   const sent: PeerId[] = [];
   const handlers = new Map<PeerId, NoteHandler>();
@@ -39,7 +39,7 @@ function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
         onNote: (_topic, handler) => void handlers.set(self, handler),
         note(to, _topic, body) {
           sent.push(self);
-          if (!state.cut) clock.after(travelMs, () => deliver(to, self, body));
+          if (!state.cut) clock.after(state.travelMs, () => deliver(to, self, body));
           return true;
         },
       },
@@ -123,6 +123,28 @@ describe('ConnectionMonitor', () => {
     clock.advance(55_000);
     expect([a.rtt(B), b.rtt(A), a.minRttMs(B)]).toEqual([1_800, 1_800, 1_800]);
     expect(cuts).toEqual([]);
+  });
+
+  it('has a minimum after one pong, and keeps it when a pong is late', () => {
+    const { clock, state, a } = pair();
+    clock.advance(1_000);
+    expect([a.minRttMs(B, 1), a.minRttMs(B)]).toEqual([8, null]);
+    clock.advance(60_000);
+    state.travelMs = 400;
+    clock.advance(3_000);
+    expect([a.rtt(B), a.minRttMs(B, 1)]).toEqual([800, 8]);
+  });
+
+  it('raises the minimum within 16 s if a busy path becomes slower', () => {
+    const { clock, state, lastFrames, a } = pair();
+    const busySecond = () => {
+      for (const host of [A, B]) lastFrames.set(host, clock.now());
+      clock.advance(1_000);
+    };
+    clock.advance(60_000);
+    state.travelMs = 150;
+    for (let second = 0; second < 16; second++) busySecond();
+    expect(a.minRttMs(B)).toBe(300);
   });
 
   it('disconnects an unplugged peer after the timeout, and not before', () => {

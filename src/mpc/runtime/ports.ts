@@ -52,7 +52,7 @@ export interface RecordsPort {
 
 /** Connectivity information about members. */
 export interface ReachPort {
-  /** The latest round-trip time to a connected member in ms, or null if none was measured. */
+  /** The round-trip time to a connected member in ms, or null if none was measured. */
   readonly roundTrip: RoundTrip;
   /** False if the member announces that it is not ready. */
   isReady(peer: PeerId): boolean;
