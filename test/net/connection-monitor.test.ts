@@ -49,7 +49,12 @@ function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
   // Real hosts never start at the same instant.
   clock.advance(300);
   b.start();
-  return { clock, state, cuts, sent, lastFrames, a, b };
+  /** Advances the clock by a second in which both hosts receive other frames. */
+  const busySecond = (): void => {
+    for (const host of [A, B]) lastFrames.set(host, clock.now());
+    clock.advance(1_000);
+  };
+  return { clock, state, cuts, sent, busySecond, a, b };
 }
 
 describe('ConnectionMonitor', () => {
@@ -82,13 +87,10 @@ describe('ConnectionMonitor', () => {
   });
 
   it('pings only to measure while other frames arrive', () => {
-    const { clock, cuts, sent, lastFrames } = pair();
+    const { clock, cuts, sent, busySecond } = pair();
     clock.advance(60_000);
     sent.length = 0;
-    for (let second = 0; second < 60; second++) {
-      for (const host of [A, B]) lastFrames.set(host, clock.now());
-      clock.advance(1_000);
-    }
+    for (let second = 0; second < 60; second++) busySecond();
     expect(sent.length).toBeLessThanOrEqual(2 * 2 * 6);
     expect(cuts).toEqual([]);
   });
@@ -100,14 +102,14 @@ describe('ConnectionMonitor', () => {
     const run = (next: Uint8Array | undefined) => {
       let payload: Uint8Array = Uint8Array.of(1);
       const received = new Map<PeerId, number | undefined>();
-      const { clock, sent, lastFrames } = pair(4, testClock(), {
+      const { clock, sent, busySecond } = pair(4, testClock(), {
         payload: () => payload,
         receive: (peer, bytes) => void received.set(peer, bytes[0]),
       });
       for (let second = 0; second < 22; second++) {
         if (second === 18) payload = next ?? payload;
-        if (kind === 'busy') for (const host of [A, B]) lastFrames.set(host, clock.now());
-        clock.advance(1_000);
+        if (kind === 'busy') busySecond();
+        else clock.advance(1_000);
       }
       return { messages: sent.length, received: [...received.values()] };
     };
@@ -136,11 +138,7 @@ describe('ConnectionMonitor', () => {
   });
 
   it('raises the minimum within 16 s if a busy path becomes slower', () => {
-    const { clock, state, lastFrames, a } = pair();
-    const busySecond = () => {
-      for (const host of [A, B]) lastFrames.set(host, clock.now());
-      clock.advance(1_000);
-    };
+    const { clock, state, busySecond, a } = pair();
     clock.advance(60_000);
     state.travelMs = 150;
     for (let second = 0; second < 16; second++) busySecond();
