@@ -32,7 +32,8 @@ function approvalCommand(change: Change): string {
 }
 
 /**
- * Returns the problem and its remedy, each as a sentence without a period.
+ * Returns the problem and its remedy, each as a sentence without a period, and the command in the
+ * remedy: the approval, or the first check if this host cannot approve.
  * @param replacement the command that approves the change as part of a host replacement.
  */
 export function pendingText(
@@ -40,7 +41,7 @@ export function pendingText(
   self: PeerId,
   nameOf: NameLookup = String,
   replacement?: string,
-): { readonly text: string; readonly remedy: string } {
+): { readonly text: string; readonly remedy: string; readonly command: string } {
   const subject = 'peer' in change ? change.peer : undefined;
   const what =
     'peer' in change
@@ -52,11 +53,13 @@ export function pendingText(
       text: `this host cannot approve ${what}${by} because that host has other users or an outdated or forged roster`,
       remedy:
         'compare `bzzz user ls` on the members; then join that host again, with an empty data directory and an invitation from another member',
+      command: 'bzzz user ls',
     };
   }
   const others = waitingFor.filter((peer) => peer !== subject);
   const hosts = (others.length > 0 ? others : waitingFor).map(nameOf).sort();
-  const run = `run \`${replacement ?? approvalCommand(change)}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
+  const command = replacement ?? approvalCommand(change);
+  const run = `run \`${command}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
   // A compromised host can ask for anything, and can give a host of its own any name.
   const condition =
     replacement !== undefined
@@ -69,7 +72,11 @@ export function pendingText(
     others.length === 0 && endorsedBy.includes(self)
       ? `; if that host is lost or compromised, first run \`sudo bzzz roster recover --voters ${nameOf(self)}\``
       : '';
-  return { text: `${what}${by} is waiting for approval`, remedy: `${condition}, ${run}${lost}` };
+  return {
+    text: `${what}${by} is waiting for approval`,
+    remedy: `${condition}, ${run}${lost}`,
+    command,
+  };
 }
 
 export function approvalRequired(pending: PendingChange, self: PeerId): BzzzError {

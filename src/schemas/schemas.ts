@@ -291,6 +291,8 @@ const pendingChange = z.strictObject({
   waitingFor: z.array(peerId).meta({ description: 'The approval of one of these hosts suffices' }),
   text: z.string(),
   remedy: z.string(),
+  /** The command in the remedy. Release 0.5 omits this. */
+  command: z.string().optional(),
 });
 export type PendingChangeView = ViewOf<typeof pendingChange>;
 export const roster = z.strictObject({

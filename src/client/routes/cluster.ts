@@ -79,6 +79,7 @@ export interface ClusterRoutes {
         waitingFor: string[];
         text: string;
         remedy: string;
+        command?: string;
       }[];
       removed?: { peerId: string; name?: string; formerName?: string }[];
     };
@@ -147,6 +148,7 @@ export interface ClusterRoutes {
         waitingFor: string[];
         text: string;
         remedy: string;
+        command?: string;
       };
     };
   };
@@ -166,6 +168,7 @@ export interface ClusterRoutes {
         waitingFor: string[];
         text: string;
         remedy: string;
+        command?: string;
       };
     };
   };
