@@ -174,5 +174,5 @@ export function createVersions(deps: VersionNetworkDeps) {
       isStoring: () => versions.isStoring,
     },
   });
-  return { exchange, versions, sync, olderDisks: diskRollbacks, retention, eraser };
+  return { exchange, versions, sync, diskRollbacks, retention, eraser };
 }
