@@ -1,0 +1,114 @@
+/**
+ * Opens this host's copy of the roster (the signed membership log) and its invitations.
+ * @module
+ */
+import { loadAbstention } from '../backup/abstention.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
+import type { Logger } from '../base/ports.ts';
+import { checkAgainstRoster } from '../config/rules.ts';
+import { InvitationStore } from '../roster/invitation-store.ts';
+import { pinAnchors, unpinAnchors, withPinnedAnchors } from '../roster/pinned-anchors.ts';
+import { RosterService } from '../roster/service.ts';
+import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
+import { formatFile, raiseFormat } from '../storage/format.ts';
+import type { LocalCore, Run } from './core.ts';
+
+/** The store's namespace for the anchors that a joining host has pinned. */
+const JOINING = 'joining';
+
+/** @throws NOT_INITIALISED if this host is not in the roster and has no invitation. */
+export async function openMembership(run: Run, given: NodeFiles): Promise<LocalCore> {
+  const { store, signer, config, clock, random, log, logOf } = run;
+  const joining = store.root.sub(JOINING);
+  const pinned = async (): Promise<NodeFiles> => ({
+    ...given,
+    invitation: await withPinnedAnchors(joining, given.invitation),
+  });
+  const roster = await openRoster(run, await pinned());
+  await pinAnchors(joining, given.invitation, roster);
+  const files = await pinned();
+  await guardHardenedRoster(
+    roster,
+    () => raiseFormat(store.root, formatFile(files.paths.db), 'harden'),
+    log,
+  );
+  const abstention = await loadAbstention({
+    store: store.root.sub('node'),
+    roster,
+    log: logOf('roster'),
+  });
+  const isElecting = config.electionEnabled && abstention === undefined;
+  const invitations = new InvitationStore({
+    store: store.root.sub('invitations'),
+    roster,
+    signer,
+    random,
+    clock,
+  });
+  return { ...run, files, roster, invitations, abstention, isElecting };
+}
+
+async function openRoster(run: Run, { genesis, invitation }: NodeFiles): Promise<RosterService> {
+  const { store, signer, clock, logOf, effective } = run;
+  const begin = {
+    genesis: genesis.bytes,
+    ...(invitation === undefined ? {} : { checkpoint: invitation.checkpoint }),
+  };
+  const roster = await RosterService.open(begin, {
+    store: store.root.sub('roster'),
+    signer,
+    clock,
+    log: logOf('roster'),
+  });
+  if (roster.status === 'stranger' && invitation === undefined) {
+    throw new BzzzError(
+      'NOT_INITIALISED',
+      'this host is not a member of the cluster and has no invitation',
+      {
+        hint: 'run `bzzz invite` on a voter, then run `bzzz join INVITATION` on this host',
+      },
+    );
+  }
+  const { clusterName, members } = roster.view;
+  checkAgainstRoster(effective, { clusterName, role: members.get(roster.self)?.role });
+  return roster;
+}
+
+/** Release 0.4 would take a hardened roster for a corrupt one. A newer data format tells it why. */
+async function guardHardenedRoster(
+  roster: RosterService,
+  raise: () => Promise<void>,
+  log: Logger,
+): Promise<void> {
+  if (roster.view.hardenedAt !== undefined) return raise();
+  const stop = roster.onChange(({ hardenedAt }) => {
+    if (hardenedAt === undefined) return;
+    stop();
+    raise().catch((error: unknown) => {
+      log.warn(
+        { error: errorText(error) },
+        'failed to record the data format; retrying at the next start',
+      );
+    });
+  });
+}
+
+/** Deletes the invitation file once the node is admitted, because it contains a secret. */
+export function forgetInvitationOnceAdmitted({ store, roster, files, log }: LocalCore): void {
+  const { paths, invitation } = files;
+  const joining = store.root.sub(JOINING);
+  const forget = (): void => {
+    const isAdmitted = roster.status === 'member' && roster.checkpointReached;
+    if (isAdmitted) stop();
+    // `bzzz join` may have deleted the file before the admission.
+    const dropped = isAdmitted && invitation !== undefined && dropInvitation(paths);
+    Promise.all([dropped, unpinAnchors(joining, roster)]).catch((error: unknown) => {
+      log.warn(
+        { error: errorText(error) },
+        'failed to delete the used invitation; retrying at the next start',
+      );
+    });
+  };
+  const stop = roster.onChange(forget);
+  forget();
+}
