@@ -6,12 +6,12 @@
 import { readSavedLogin } from '../auth/credentials/saved-login.ts';
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
+import { hasSavedLogin } from '../base/home-shell.ts';
 import {
   type ConnectOptions,
   type Connector,
   connect as connectTo,
 } from '../client/node/connect.ts';
-import { hasSavedLogin } from '../client/node/home.ts';
 import { ownsDaemon } from '../client/node/local-sockets.ts';
 import { readTokens } from '../client/node/token-file.ts';
 import { endpointsFromEnv, loginFromEnv, tokensFromEnv } from '../client/node/token-variables.ts';

@@ -5,13 +5,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { savedLoginPath } from '../../src/base/home-shell.ts';
 import { TOKEN_VARIABLES } from '../../src/base/token-text.ts';
 import {
   daemonEnvironment,
   programEnvironment,
   shellCommands,
 } from '../../src/cli/local-cluster/environment.ts';
-import { savedLoginPath } from '../../src/client/node/home.ts';
 import { localSockets } from '../../src/client/node/local-sockets.ts';
 import { SETTING_LIST } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
@@ -35,7 +35,7 @@ const FOR_THE_PROGRAM = [
 /** The fixed locations, by the reason why they cannot lead a command to the real cluster. */
 const LOCATIONS = [
   // `xdgFolder` moves these below the cluster's folder. The other files apply only without a home.
-  'src/client/node/home.ts: .local/share .local/state',
+  'src/base/home-shell.ts: .local/share .local/state',
   'src/cli/commands/certificates/revoke-targets.ts: .local/state/bzzz',
   'src/cli/commands/users/connect.ts: .local/state/bzzz',
   'src/config/resolve.ts: .local/share',

@@ -85,6 +85,12 @@ describe('the source tree', () => {
     expect(wrong).toEqual([]);
   });
 
+  it.each(['system', 'config', 'storage'])('keeps the client library out of %s', (layer) => {
+    const files = sources(`src/${layer}`);
+    expect(files).not.toEqual([]);
+    expect(files.filter((file) => /'(?:\.\.\/)+client\//.test(read(file)))).toEqual([]);
+  });
+
   it('has no import cycles between folders', () => {
     const imports = new Map<string, Set<string>>();
     for (const file of sources('src')) {

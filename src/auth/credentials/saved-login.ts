@@ -8,13 +8,13 @@ import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BzzzError, errorText, systemCode, toBzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND } from '../../base/hints.ts';
+import { savedLoginPath } from '../../base/home-shell.ts';
+import { makeDirs } from '../../base/make-dirs-shell.ts';
 import { checkPrivate } from '../../base/secret-file-shell.ts';
 import { fieldsOf, isLink, matches } from '../../client/known-hosts.ts';
-import { savedLoginPath } from '../../client/node/home.ts';
 import { Login, type LoginDeps, type LoginProfile } from '../../client/node/login.ts';
 import type { Prover } from '../../client/node/login-keys.ts';
 import { LoginStore, parseJson, writePrivate } from '../../client/node/login-store.ts';
-import { makeDirs } from '../../client/node/make-dirs.ts';
 import type { ProverIo } from './ssh-keys.ts';
 
 const LOG_IN = `run ${LOGIN_COMMAND}; an administrator gets the link from \`bzzz access link\``;

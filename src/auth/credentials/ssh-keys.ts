@@ -27,9 +27,9 @@ import {
 } from '../../access/ssh-signature.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { homeDirectory } from '../../base/home-shell.ts';
 import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
-import { homeDirectory } from '../../client/node/home.ts';
 import type { CredentialSource, SshKeySource } from '../../client/node/login-keys.ts';
 import { onAbort } from '../../client/signals.ts';
 import { failureOf, Program } from '../../system/program.ts';

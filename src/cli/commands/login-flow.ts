@@ -14,8 +14,8 @@ import {
 } from '../../auth/credentials/saved-login.ts';
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { hasSavedLogin } from '../../base/home-shell.ts';
 import { hasHost, isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
-import { hasSavedLogin } from '../../client/node/home.ts';
 import { Login, witnessEntry } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
 import type { CredentialSource } from '../../client/node/login-keys.ts';

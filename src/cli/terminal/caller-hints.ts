@@ -8,8 +8,8 @@
 import { existsSync } from 'node:fs';
 import type { BzzzError } from '../../base/errors.ts';
 import { forLoginFile } from '../../base/hints.ts';
+import { hasSavedLogin, temporaryCluster } from '../../base/home-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { hasSavedLogin, temporaryCluster } from '../../client/node/home.ts';
 import { hasTokens, loginFromEnv } from '../../client/node/token-variables.ts';
 import {
   findSocket,

@@ -3,8 +3,9 @@
  * use, so that help and other commands that do neither start without Node's HTTP client.
  * @module
  */
+
+export { hasSavedLogin } from '../../base/home-shell.ts';
 export { CLIENT_HEADER } from '../../base/token-text.ts';
-export { hasSavedLogin } from '../../client/node/home.ts';
 export { readTokens } from '../../client/node/token-file.ts';
 export {
   endpointsFromEnv,

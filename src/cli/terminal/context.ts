@@ -7,10 +7,10 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
+import { temporaryCluster } from '../../base/home-shell.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import { temporaryCluster } from '../../client/node/home.ts';
 import type { Login } from '../../client/node/login.ts';
 import type { HeaderObserver, TokenWarning } from '../../client/node/token-warnings.ts';
 import type { EffectiveConfig, SettingKey } from '../../config/config.ts';

@@ -5,6 +5,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
+import { stateFolder } from '../../base/home-shell.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import { ANY_HOST } from '../retry-policy.ts';
@@ -14,7 +15,6 @@ import type { ConnectOptions } from './connect-options.ts';
 import { type Endpoint, readEndpoints } from './endpoints.ts';
 import { firstConnected } from './first-connected.ts';
 import { followHosts } from './follow-hosts.ts';
-import { stateFolder } from './home.ts';
 import { HttpHost } from './http-host.ts';
 import { localSockets } from './local-sockets.ts';
 import { Login } from './login.ts';

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { dataFolder, temporaryCluster } from './home.ts';
+import { dataFolder, temporaryCluster } from '../../base/home-shell.ts';
 
 const SYSTEM_DIR = '/var/lib/bzzz';
 

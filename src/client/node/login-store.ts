@@ -10,8 +10,8 @@ import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode } from '../../base/errors.ts';
-import { stateFolder } from './home.ts';
-import { makeDirs } from './make-dirs.ts';
+import { stateFolder } from '../../base/home-shell.ts';
+import { makeDirs } from '../../base/make-dirs-shell.ts';
 
 const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;

@@ -5,9 +5,9 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { homeDirectory } from '../../base/home-shell.ts';
 import { expandHome, unquoted } from '../../base/setting-values.ts';
 import { isLoginText, isToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
-import { homeDirectory } from './home.ts';
 import { readTokens, tokenLines } from './token-file.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;

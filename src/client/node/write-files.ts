@@ -23,9 +23,9 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, type ErrorShape, systemCode } from '../../base/errors.ts';
+import { makeDirs } from '../../base/make-dirs-shell.ts';
 import type { QueuedWrite } from '../outbox-policy.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
-import { makeDirs } from './make-dirs.ts';
 
 const TOUCH_MS = 5_000;
 const STALE_MS = 15_000;

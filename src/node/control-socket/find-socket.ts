@@ -9,7 +9,7 @@ import { constants, readFileSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { temporaryCluster } from '../../client/node/home.ts';
+import { temporaryCluster } from '../../base/home-shell.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { SocketAddress } from './socket.ts';

@@ -9,7 +9,7 @@ import { connect, type Server } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { makeDirs } from '../../client/node/make-dirs.ts';
+import { makeDirs } from '../../base/make-dirs-shell.ts';
 import { checkPrivateDir, exists } from '../../storage/datadir.ts';
 import { LISTEN_BACKLOG } from '../../system/open-files.ts';
 

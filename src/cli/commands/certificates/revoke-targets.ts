@@ -5,6 +5,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { stateFolder } from '../../../base/home-shell.ts';
+import { makeDirs } from '../../../base/make-dirs-shell.ts';
 import { isFromFuture, readList } from '../../../ca/state/revocations.ts';
 import type { ConfirmedCa } from '../../../client/certificates/confirmed-ca.ts';
 import {
@@ -18,8 +20,6 @@ import {
   revokeConfirmed,
   type Target,
 } from '../../../client/certificates/revoker.ts';
-import { stateFolder } from '../../../client/node/home.ts';
-import { makeDirs } from '../../../client/node/make-dirs.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames } from '../../terminal/host-names.ts';
 import { updateOutput } from '../../terminal/output-file.ts';

@@ -5,7 +5,7 @@
  */
 import { chmod, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { systemCode } from '../../base/errors.ts';
+import { systemCode } from './errors.ts';
 
 /**
  * @param mode the mode of each new directory, regardless of the umask.

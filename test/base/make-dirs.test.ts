@@ -3,7 +3,7 @@ import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { makeDirs } from '../../src/client/node/make-dirs.ts';
+import { makeDirs } from '../../src/base/make-dirs-shell.ts';
 
 let home: string;
 beforeAll(async () => {
