@@ -5,7 +5,7 @@
  */
 
 import type { ErrorDetails } from './error-details.ts';
-import { CHECK_VERSIONS, RESTORE_COMMANDS, SETTLE_FORK } from './hints.ts';
+import { CHECK_VERSIONS, RESTORE_COMMANDS, SETTLE_FORK, showSessionHint } from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
@@ -205,7 +205,7 @@ export const ERRORS = {
   ]),
   SESSION_EXPIRED: kind(6, 504, [
     'not enough hosts responded before the session expired',
-    'run `bzzz session show ID` to see which hosts did not respond',
+    showSessionHint('ID'),
   ]),
   // Exit code 7: permission denied
   REFUSED_BY_POLICY: kind(7, 403, [

@@ -13,7 +13,8 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { durationText } from '../../../base/duration-text.ts';
-import { BzzzError, ERRORS } from '../../../base/errors.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { showSessionHint } from '../../../base/hints.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
@@ -130,14 +131,10 @@ export function noSignature(
     ...(present.length === 0 ? [] : [`${who} ${present.join(', ')}`]),
     ...(away.length === 0 ? [] : [`not connected: ${away.join(', ')}`]),
   ];
-  const show = ERRORS.SESSION_EXPIRED.hint.replace(
-    'session show ID',
-    `session show ${sid.slice(0, 16)}`,
-  );
   const hints = [
     ...(problems.length > 0 ? [OT_HINT] : []),
     ...(needsApproval ? [APPROVAL_HINT] : []),
-    show,
+    showSessionHint(sid.slice(0, 16)),
   ];
   return new BzzzError('SESSION_EXPIRED', `signing timed out after ${durationText(timeoutMs)}`, {
     ...(why.length === 0 ? {} : { why: why.join('; ') }),
