@@ -124,11 +124,11 @@ async function discardInterrupted(paths: DataDirPaths): Promise<void> {
   }
 }
 
-/** @param mayRun whether to look for a daemon. That opens the store, which rewrites its log. */
+/** @param checkForDaemon whether to test the lock by opening the store, which rewrites its log. */
 async function checkReplaceable(
   paths: DataDirPaths,
   force: boolean,
-  mayRun: boolean,
+  checkForDaemon: boolean,
 ): Promise<void> {
   const found = await existing(hostFiles(paths));
   if (found.length > 0 && !force) {
@@ -137,7 +137,7 @@ async function checkReplaceable(
       hint: 'restore into an empty directory, or use --force to move the existing files aside',
     });
   }
-  if (!mayRun || !found.includes(paths.db)) return;
+  if (!checkForDaemon || !found.includes(paths.db)) return;
   try {
     await (await openStore(paths.db, 'existing')).close();
   } catch (thrown) {

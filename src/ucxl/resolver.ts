@@ -51,13 +51,13 @@ import {
 } from './reader.ts';
 import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
-  contentGone,
-  contentPurged,
+  addressDeleted,
+  erasedByPurge,
   expired,
-  gone,
   hasPin,
   notFound,
   notFoundUncertain,
+  prunedByRetention,
   requireBare,
   requireSamePin,
   requireUsedBase,
@@ -396,15 +396,17 @@ export class Resolver {
   ): Promise<FoundContent> {
     const { version, siblings, purgedBy } = await versions.find(target);
     const { pin, seq, type, author, by, timeMs } = version;
-    if (pin === null) throw gone(target, version, siblings);
-    if (purgedBy !== undefined) throw contentPurged(target, { version, marker: purgedBy });
+    if (pin === null) throw addressDeleted(target, version, siblings);
+    if (purgedBy !== undefined) throw erasedByPurge(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
     const found = await this.#find(pinned, options).catch((thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
       const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
-      throw code === 'GONE' || (isNowhere && queriedAll) ? contentGone(target, version) : thrown;
+      throw code === 'GONE' || (isNowhere && queriedAll)
+        ? prunedByRetention(target, version)
+        : thrown;
     });
     const meta: ResolvedMeta = {
       ...found.meta,
@@ -423,13 +425,13 @@ export class Resolver {
   /** @throws GONE if the pinned content was purged, even if a host still has it. */
   async #requireNotPurged(target: ConcreteAddress): Promise<void> {
     const purged = await this.#versions?.purgedContent(pinnedLocation(target).suffix);
-    if (purged !== undefined) throw contentPurged(target, purged);
+    if (purged !== undefined) throw erasedByPurge(target, purged);
   }
 
   /** @throws GONE if this host has pruned the pinned content. */
   async #requireNotPruned(target: ConcreteAddress): Promise<void> {
     const version = await this.#versions?.prunedVersion(pinnedLocation(target).suffix);
-    if (version !== undefined) throw contentGone(target, version);
+    if (version !== undefined) throw prunedByRetention(target, version);
   }
 
   /**
@@ -499,7 +501,7 @@ export class Resolver {
       } catch (thrown) {
         if (toBzzzError(thrown).details.isGivenUp !== true) throw thrown;
         const old = version ?? (await versions?.prunedVersion(meta.pin));
-        throw old === undefined ? thrown : contentGone(target, old);
+        throw old === undefined ? thrown : prunedByRetention(target, old);
       }
     }
     return { ...meta, size, source, read };

@@ -142,7 +142,7 @@ export function notFoundUncertain(address: ConcreteAddress): BzzzError {
  * GONE for a deleted address.
  * @param conflicting the versions that conflict with the deletion, for an address with `?siblings`.
  */
-export function gone(
+export function addressDeleted(
   address: ConcreteAddress,
   { seq, author, by, timeMs, isPurge }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
@@ -170,7 +170,7 @@ const PURGED_HINT =
   'purged content cannot be recovered from the cluster; store it again if you need it';
 
 /** GONE for a version whose content was erased by `bzzz rm --purge`. */
-export function contentPurged(address: ConcreteAddress, { version, marker }: Purged): BzzzError {
+export function erasedByPurge(address: ConcreteAddress, { version, marker }: Purged): BzzzError {
   return new BzzzError('GONE', `the content at ${format(address)} was purged`, {
     why: `${marker.author} erased the content of version ${version.seq} at ${new Date(marker.timeMs).toISOString()}`,
     hint: PURGED_HINT,
@@ -179,7 +179,7 @@ export function contentPurged(address: ConcreteAddress, { version, marker }: Pur
 }
 
 /** GONE for an old version whose content was deleted by the retention policy. */
-export function contentGone(
+export function prunedByRetention(
   address: ConcreteAddress,
   { seq, author, timeMs }: VersionMetadata,
 ): BzzzError {

@@ -238,8 +238,8 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isForGroup = error.details.group !== undefined;
-    const mayRun = isBusyOrStarting(error) || ['TIMEOUT', 'INTERRUPTED'].includes(error.code);
-    if (isForGroup || isForService || mayRun) throw error;
+    const mayBeRunning = isBusyOrStarting(error) || ['TIMEOUT', 'INTERRUPTED'].includes(error.code);
+    if (isForGroup || isForService || mayBeRunning) throw error;
     return undefined;
   }
 }

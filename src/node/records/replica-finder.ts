@@ -19,7 +19,7 @@ import type { ReplicaPart, ReplicasResponse } from '../../schemas/dht-schemas.ts
 import { type ConcreteAddress, format } from '../../ucxl/address.ts';
 import { contentLocation, type RecordLocation, recordLocation } from '../../ucxl/locations.ts';
 import { findKind, type RecordRules } from '../../ucxl/records.ts';
-import { gone } from '../../ucxl/select.ts';
+import { addressDeleted } from '../../ucxl/select.ts';
 import type { VersionReader } from '../../ucxl/version-reader.ts';
 
 export interface ReplicaFinderDeps {
@@ -81,7 +81,7 @@ export class ReplicaFinder {
     }
     const { version, siblings } = await versions.find(target);
     const { pin, size } = version;
-    if (pin === null) throw gone(target, version, siblings);
+    if (pin === null) throw addressDeleted(target, version, siblings);
     return { address, pin, parts: await this.#content(pin, size, signal) };
   }
 
