@@ -194,7 +194,7 @@ export class Discovery {
       this.#deps.log.debug({ peer, source, addrs: fresh }, 'discovered new addresses for host');
       this.#saveSoon();
     }
-    // The second argument skips the back-off. It is always true for a token (an invitation to a key
+    // The second argument resets the back-off. It is always true for a token (an invitation to a key
     // generation), because a user is waiting. It is never true for unauthenticated addresses, or
     // anyone could make this node dial nonstop.
     this.#deps.onPeerFound(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
