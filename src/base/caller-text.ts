@@ -23,6 +23,9 @@ const KINDS: ReadonlyMap<string, string> = new Map([
   ['acme', 'ACME account'],
 ]);
 
+/** A label that may be sent to other hosts. Only plain ASCII, because they display it. */
+export const CALLER_PATTERN = /^[a-z]{1,16}(?: [\w.@$-]{1,64})?$/;
+
 const LABEL = /^[\w-]*(?: [\w.@$-]+)?$/;
 
 /** Labels of other kinds, such as `token ci`, `owner` and `self`, are already names. */

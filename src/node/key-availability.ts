@@ -63,7 +63,7 @@ function compareNames(a: string, b: string): number {
 }
 
 /** The most key names listed per host. */
-const MAX_NAMES = 8;
+export const MAX_NAMES = 8;
 
 /** The keys that cannot sign without a given host: their number and the first few names. */
 interface DependentKeys {

@@ -28,6 +28,7 @@ import {
   title,
 } from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
+import { MemberChanges } from './member-changes.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
 import { ReplacementCard } from './replacement.tsx';
 import { href, parseRoute, type Route } from './route.ts';
@@ -239,11 +240,7 @@ function View(props: {
           {overview.replacements.map((one) => (
             <ReplacementCard key={one.id} of={one} announce={announce} />
           ))}
-          <Warnings
-            title="Pending changes of the members"
-            warnings={overview.memberChanges ?? []}
-            isComplete
-          />
+          <MemberChanges />
           <Warnings title="Remaining steps" warnings={steps} isComplete />
           <Warnings
             title="Warnings"

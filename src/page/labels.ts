@@ -29,7 +29,7 @@ export interface Label {
   readonly text: string;
 }
 
-const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 /**
  * Describes whether a key can be used.

@@ -12,7 +12,7 @@ import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { ago, type NameLookup, type Overview, span, type Tone, withNames } from './labels.ts';
 import { Card } from './layout.tsx';
-import { Text } from './text.tsx';
+import { Text, TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 interface Props {
@@ -35,15 +35,7 @@ export function Warnings({ title, warnings, isComplete }: WarningsProps): JSX.El
       <ul>
         {shown.map(({ text, command }, i) => (
           <li key={text}>
-            {text.split('`').map((part, j) =>
-              j % 2 === 0 ? (
-                <Text of={part} />
-              ) : (
-                <code class="selectable">
-                  <Text of={part} />
-                </code>
-              ),
-            )}
+            <TextWithCode of={text} />
             {command !== null &&
               !text.includes(command) &&
               (isComplete || shown.findIndex((one) => one.command === command) === i) && (

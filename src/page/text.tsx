@@ -21,3 +21,17 @@ export function TextBlock({ of }: { readonly of: string }): JSX.Element {
   const parts = of.split(/((?:\r?\n|\t)+)/);
   return <pre>{parts.flatMap((part, i) => (i % 2 === 0 ? withEscapes(part) : part))}</pre>;
 }
+
+/** Like {@link Text}, but shows the parts between backticks as code. */
+export function TextWithCode({ of }: { readonly of: string }): JSX.Element {
+  const parts = of.split('`').map((part, i) =>
+    i % 2 === 0 ? (
+      <Text of={part} />
+    ) : (
+      <code class="selectable">
+        <Text of={part} />
+      </code>
+    ),
+  );
+  return <>{parts}</>;
+}

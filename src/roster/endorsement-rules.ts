@@ -39,6 +39,8 @@ export interface Approval {
   readonly head: Uint8Array;
   /** Unix time in ms. */
   readonly expiresAt: number;
+  /** The caller that approved, such as `login ada`. Release 0.5 did not store it. */
+  readonly by?: string;
 }
 
 export const APPROVAL_MS = 24 * 3_600_000;

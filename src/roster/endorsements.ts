@@ -10,7 +10,8 @@
  */
 import { z } from 'zod';
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
+import { equalBytes, toHex } from '../base/bytes.ts';
+import { CALLER_PATTERN } from '../base/caller-text.ts';
 import { field, wireObject } from '../base/codec.ts';
 import { BzzzError, type ErrorCode, errorText, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
@@ -48,10 +49,12 @@ import { rosterField } from './fields.ts';
 import type { InvitationStore } from './invitation-store.ts';
 import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from './join-wire.ts';
 import { checkChange } from './membership.ts';
-import { approvalRequired, type PendingChange } from './pending-change.ts';
+import { approvalRequired, type ChangeOrigin, type PendingChange } from './pending-change.ts';
 import type { Evidence, RosterService } from './service.ts';
 
 const MESSAGE_BYTES = 16_384;
+
+const callerSchema = z.string().regex(CALLER_PATTERN);
 
 const requestSchema = wireObject({
   v: z.literal(1),
@@ -60,6 +63,10 @@ const requestSchema = wireObject({
   invitationId: rosterField.invitationId.exactOptional(),
   join: field.bytesUpTo(MESSAGE_BYTES / 2).exactOptional(),
   endorsements: endorsementsSchema.exactOptional(),
+  approval: z
+    .object({ by: callerSchema.exactOptional(), remainingMs: z.int().min(0) })
+    .nullable()
+    .exactOptional(),
 });
 
 interface Request extends Proposal {
@@ -68,6 +75,11 @@ interface Request extends Proposal {
   readonly join?: Uint8Array;
   /** Those that the sender has collected. */
   readonly endorsements?: readonly Uint8Array[];
+  /**
+   * The approval of the sender's operator, or null if there is none. It is unsigned, and only for
+   * display. Release 0.5 omits and ignores it.
+   */
+  readonly approval?: { readonly by?: string; readonly remainingMs: number } | null;
 }
 
 export const endorseRpc = rpc(
@@ -93,6 +105,7 @@ const approvalsCodec = messageCodec<readonly Approval[]>(
       epoch: field.epoch,
       head: rosterField.hash,
       expiresAt: rosterField.wallMs,
+      by: callerSchema.exactOptional(),
     }),
   ),
   MAX_APPROVALS * 256,
@@ -157,9 +170,9 @@ export class Endorsements {
       while (await wait((await this.#proposeApproved(signal)) ? PROPOSE_MS : undefined));
     });
     deps.roster.useCollector((proposal, evidence) => this.#collect(proposal, evidence));
-    endorseRpc.handle(deps.direct, async (_from, request) => ({
+    endorseRpc.handle(deps.direct, async (from, request) => ({
       v: 1 as const,
-      endorsement: (await this.#serve(request)) ?? null,
+      endorsement: (await this.#serve(from, request)) ?? null,
     }));
   }
 
@@ -211,10 +224,11 @@ export class Endorsements {
   /**
    * Records the operator's approval and proposes the change, except for an admission, which the
    * joining host requests. The approval lasts for a day.
+   * @param by the caller, whom the other hosts show as the requester.
    * @returns the epoch of the change, or undefined for an admission.
    * @throws APPROVAL_REQUIRED if it waits for another host; the errors of `RosterService.propose`.
    */
-  async approve(subject: Subject): Promise<Epoch | undefined> {
+  async approve(subject: Subject, by?: string): Promise<Epoch | undefined> {
     const { roster, clock } = this.#deps;
     const { membership, genesis, view } = roster.chain;
     const change = changeOf(subject);
@@ -236,6 +250,7 @@ export class Endorsements {
       epoch: view.epoch,
       head: view.head,
       expiresAt: clock.wallMs() + APPROVAL_MS,
+      ...(by !== undefined && { by }),
     };
     await this.#update((all) => [
       ...all.filter((one) => !isSameSubject(one.subject, subject)),
@@ -351,7 +366,7 @@ export class Endorsements {
           log.debug({ peer, error: errorText(thrown) }, 'failed to get an endorsement'),
         );
     add(evidence.endorsement);
-    add(await this.#serve(request));
+    add(await this.#serve(roster.self, request));
     const peers = direct
       .connected()
       .filter((peer) => view.hardenedAt !== undefined || tags.supports(peer, 'harden/1'));
@@ -360,8 +375,9 @@ export class Endorsements {
     const [endorsedBy, endorsements] = [[...signed.keys()], [...signed.values()]];
     const isComplete = endorsements.length >= need;
     if (endorsements.length > 0 && (!isComplete || dismisses(change))) {
-      await this.#serve({ ...request, endorsements });
-      for (const peer of peers) void ask(peer, { ...request, endorsements });
+      const report = { ...request, endorsements, approval: this.#ownApproval(change) };
+      await this.#serve(roster.self, report);
+      for (const peer of peers) void ask(peer, report);
     }
     if (isComplete) return endorsements;
     const waitingFor = endorsers.filter((peer) => !endorsedBy.includes(peer));
@@ -372,7 +388,7 @@ export class Endorsements {
    * Notes the endorsements in a request, and returns this host's own if it has a reason to give one.
    * @throws BAD_MESSAGE; the errors of an invalid join request.
    */
-  async #serve(request: Request): Promise<Uint8Array | undefined> {
+  async #serve(from: PeerId, request: Request): Promise<Uint8Array | undefined> {
     const { roster, invitations, signer, clock, wouldPlan, hasAccessList } = this.#deps;
     const join = this.#joinOf(request);
     const tokenStatus =
@@ -383,7 +399,7 @@ export class Endorsements {
       return undefined;
     const nowMs = clock.wallMs();
     if (request.change.kind !== 'admit' || isRequested(request, { chain, join, nowMs }))
-      this.#note(request, join);
+      this.#note(from, request, join);
     const canHarden = (): boolean => this.unreadyToHarden().length === 0;
     const facts = {
       self,
@@ -407,7 +423,28 @@ export class Endorsements {
     return request?.kind === 'join' ? request : undefined;
   }
 
-  #note(request: Request, join: JoinRequest | undefined): void {
+  /** It has a duration instead of a time, because the hosts' clocks may differ. */
+  #ownApproval(change: Change): Required<Request>['approval'] {
+    const approval = this.#inForce().find(({ subject }) => isSameSubject(subject, change));
+    if (approval === undefined) return null;
+    const { by, expiresAt } = approval;
+    const remainingMs = Math.max(0, Math.round(expiresAt - this.#deps.clock.wallMs()));
+    return { ...(by !== undefined && { by }), remainingMs };
+  }
+
+  /** Only the endorser can describe its approval. Any member can forward its endorsement. */
+  #originOf(from: PeerId, { change, approval }: Request, host: PeerId): ChangeOrigin | undefined {
+    if (from !== host) {
+      const known = this.pending().find((one) => isSameSubject(one.change, change))?.origin;
+      return known?.host === host ? known : undefined;
+    }
+    if (approval === undefined) return undefined;
+    if (approval === null) return { kind: 'automatic', host };
+    const expiresAt = this.#deps.clock.wallMs() + Math.min(approval.remainingMs, APPROVAL_MS);
+    return { kind: 'approval', host, by: approval.by, expiresAt };
+  }
+
+  #note(from: PeerId, request: Request, join: JoinRequest | undefined): void {
     const { roster, clock, wakeElection, hasAccessList } = this.#deps;
     const { membership, view } = roster.chain;
     const { change, prev, endorsements = [] } = request;
@@ -418,10 +455,14 @@ export class Endorsements {
     const at = clock.now();
     const others = this.pending().filter((one) => !isSameSubject(one.change, change));
     const facts = { join, chain: roster.chain, nowMs: clock.wallMs(), hasAccessList };
+    const invitation = change.kind === 'admit' && join ? invitationOf(join) : undefined;
     if (change.kind === 'admit' && !hasGenuineAnchors(facts)) {
       // Report it even without an endorsement, because an honest inviter refuses it too.
       if (others.filter(({ isMisled }) => isMisled).length >= MAX_PENDING) return;
-      this.#pending = [...others, { change, endorsedBy, waitingFor: [], isMisled: true, prev, at }];
+      this.#pending = [
+        ...others,
+        { change, endorsedBy, waitingFor: [], isMisled: true, origin: invitation, prev, at },
+      ];
       return;
     }
     // A host could otherwise hide its waiting removal by pretending to leave.
@@ -431,7 +472,8 @@ export class Endorsements {
       if (first === peerOf(change) && others.length < this.pending().length) return;
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
-      this.#pending = [...others, { change, endorsedBy, waitingFor, prev, at }];
+      const origin = invitation ?? this.#originOf(from, request, first);
+      this.#pending = [...others, { change, endorsedBy, waitingFor, origin, prev, at }];
       if (change.kind !== 'admit') return;
       const { peer: peerId, name, role } = change;
       this.#applicants = [
@@ -448,6 +490,13 @@ export class Endorsements {
     }
   }
 }
+
+const invitationOf = ({ issuer, token }: JoinRequest): ChangeOrigin => ({
+  kind: 'invitation',
+  host: issuer,
+  id: toHex(token.id),
+  expiresAt: token.expiresAt,
+});
 
 const dismisses = (change: Change): change is Extract<Change, { kind: 'remove' | 'demote' }> =>
   change.kind === 'demote' || (change.kind === 'remove' && change.reason === 'removed');

@@ -7,6 +7,18 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Change } from './entry.ts';
 
+/** Why a host wants a change. Times are Unix times in ms. */
+export type ChangeOrigin = {
+  readonly host: PeerId;
+} & /** Its operator approved. Other hosts have only its word for the caller and the expiry. */
+(
+  | { readonly kind: 'approval'; readonly by: string | undefined; readonly expiresAt: number }
+  /** It signed the new host's invitation. */
+  | { readonly kind: 'invitation'; readonly id: string; readonly expiresAt: number }
+  /** Its daemon adjusts the voters, or completes a rollback. */
+  | { readonly kind: 'automatic' }
+);
+
 export interface PendingChange {
   readonly change: Change;
   readonly endorsedBy: readonly PeerId[];
@@ -14,6 +26,8 @@ export interface PendingChange {
   readonly waitingFor: readonly PeerId[];
   /** Set if the new host has a roster or an access list that this host cannot confirm. */
   readonly isMisled?: boolean;
+  /** Undefined if the endorser has not described its approval, as in release 0.5. */
+  readonly origin?: ChangeOrigin | undefined;
 }
 
 type NameLookup = (peer: PeerId) => string;
@@ -26,9 +40,38 @@ const NOUNS = {
 } as const;
 
 /** The command with which an operator approves a change. It has the peer ID, since names can repeat. */
-function approvalCommand(change: Change): string {
-  if (!('peer' in change)) return 'sudo bzzz harden';
-  return `sudo bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
+export function approvalCommand(change: Change): string {
+  if (!('peer' in change)) return 'bzzz harden';
+  return `bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
+}
+
+const othersOf = ({ change, waitingFor }: PendingChange): readonly PeerId[] =>
+  waitingFor.filter((peer) => !('peer' in change) || peer !== change.peer);
+
+/** The hosts to ask for approval. The affected host is among them only if no other can approve. */
+export function approversOf(pending: PendingChange): readonly PeerId[] {
+  const others = othersOf(pending);
+  return others.length > 0 ? others : pending.waitingFor;
+}
+
+/**
+ * The command to run first if only the affected host can approve, and it is lost. It is never a
+ * recovery in favor of another host, which would then be in sole control.
+ */
+export const recoveryCommand = (
+  pending: PendingChange,
+  self: PeerId,
+  nameOf: NameLookup,
+): string | undefined =>
+  !pending.isMisled && othersOf(pending).length === 0 && pending.endorsedBy.includes(self)
+    ? `sudo bzzz roster recover --voters ${nameOf(self)}`
+    : undefined;
+
+/** A compromised host can ask for anything, and can give a host of its own any name. */
+export function approvalCondition({ kind }: Change, isReplacement: boolean): string {
+  if (isReplacement)
+    return 'if you are replacing the host in this command, and `bzzz join` printed this peer ID on its successor';
+  return kind === 'admit' ? 'if `bzzz join` printed this peer ID on your new host' : 'if you agree';
 }
 
 /**
@@ -37,12 +80,12 @@ function approvalCommand(change: Change): string {
  * @param replacement the command that approves the change as part of a host replacement.
  */
 export function pendingText(
-  { change, endorsedBy, waitingFor, isMisled }: PendingChange,
+  pending: PendingChange,
   self: PeerId,
   nameOf: NameLookup = String,
   replacement?: string,
 ): { readonly text: string; readonly remedy: string; readonly command: string } {
-  const subject = 'peer' in change ? change.peer : undefined;
+  const { change, endorsedBy, isMisled } = pending;
   const what =
     'peer' in change
       ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? (change.name ?? 'a new host') : nameOf(change.peer)}`
@@ -56,22 +99,12 @@ export function pendingText(
       command: 'bzzz user ls',
     };
   }
-  const others = waitingFor.filter((peer) => peer !== subject);
-  const hosts = (others.length > 0 ? others : waitingFor).map(nameOf).sort();
-  const command = replacement ?? approvalCommand(change);
+  const hosts = approversOf(pending).map(nameOf).sort();
+  const command = replacement ?? `sudo ${approvalCommand(change)}`;
   const run = `run \`${command}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
-  // A compromised host can ask for anything, and can give a host of its own any name.
-  const condition =
-    replacement !== undefined
-      ? 'if you are replacing the host in this command, and `bzzz join` printed this peer ID on its successor'
-      : change.kind === 'admit'
-        ? 'if `bzzz join` printed this peer ID on your new host'
-        : 'if you agree';
-  // Never suggest a recovery in favor of another host, which would then be in sole control.
-  const lost =
-    others.length === 0 && endorsedBy.includes(self)
-      ? `; if that host is lost or compromised, first run \`sudo bzzz roster recover --voters ${nameOf(self)}\``
-      : '';
+  const condition = approvalCondition(change, replacement !== undefined);
+  const recovery = recoveryCommand(pending, self, nameOf);
+  const lost = recovery ? `; if that host is lost or compromised, first run \`${recovery}\`` : '';
   return {
     text: `${what}${by} is waiting for approval`,
     remedy: `${condition}, ${run}${lost}`,

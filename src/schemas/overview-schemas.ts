@@ -109,6 +109,53 @@ const change = z.strictObject({ time, component: z.string(), from: z.string(), t
 
 const warning = z.strictObject({ text: z.string(), command: z.string().nullable() });
 
+const memberAction = z.strictObject({
+  command: z.string(),
+  via: z.enum(['shell', 'token', 'login', 'owner']).meta({
+    description:
+      'How the caller runs the command, or `owner` if it needs the owner of one of `hosts`',
+  }),
+  hosts: z.array(peerId),
+});
+
+const memberChangeDetails = z.strictObject({
+  change: z.enum(['admit', 'remove', 'promote', 'demote', 'harden']),
+  host: z
+    .strictObject({ peerId, name: z.string().optional(), role: z.string().optional() })
+    .optional()
+    .meta({ description: 'The affected host. Only a new host has `name` and `role`.' }),
+  isMisled: z.boolean().meta({ description: 'The new host has other users or another roster' }),
+  isReplacement: z.boolean(),
+  isStep: z.boolean().meta({ description: 'Whether `steps` includes its approval' }),
+  origin: z.strictObject({
+    kind: z.enum(['approval', 'invitation', 'automatic', 'unknown']),
+    host: peerId,
+    caller: z.string().optional().meta({ description: 'Unverified if `host` is another host' }),
+    expiresAt: time.optional(),
+  }),
+  keys: z.array(
+    z.strictObject({
+      effect: z.enum(['unusable', 'unavailable', 'no spare', 'spare', 'regained']),
+      count,
+      names: z.array(z.string()).meta({ description: 'The first few of the keys' }),
+    }),
+  ),
+  approve: memberAction.extend({ condition: z.string() }).optional(),
+  cancel: memberAction.optional(),
+  recover: z
+    .string()
+    .optional()
+    .meta({ description: 'The command to run first if the affected host is lost' }),
+});
+export type MemberChangeDetails = ViewOf<typeof memberChangeDetails>;
+
+const memberChange = z.strictObject({
+  text: z.string(),
+  command: z.string().nullable(),
+  /** Release 0.5 omits this. */
+  details: memberChangeDetails.optional(),
+});
+
 export const overview = z.strictObject({
   at: time,
   cluster: z.string(),
@@ -147,7 +194,7 @@ export const overview = z.strictObject({
     description: 'The warnings that are remaining steps of a restore or a host replacement',
   }),
   memberChanges: z
-    .array(warning)
+    .array(memberChange)
     .optional()
     .meta({ description: 'Changes of the members that wait for approval in a hardened cluster' }),
   signatures: z.array(signatureRow),

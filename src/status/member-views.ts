@@ -8,6 +8,7 @@ import type { PeerId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { decodeLeaderCertificate } from '../election/record/certificate.ts';
+import type { ReplacementView } from '../mpc/api/replacements.ts';
 import { memberChangesOf, replaceCommandWithIds } from '../mpc/replacement/underway.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
@@ -93,34 +94,39 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
   });
 }
 
+/** The host replacement whose approval includes a change. */
+export const replacementOf = (
+  { party }: Node,
+  change: Change,
+): Pick<ReplacementView, 'hosts'> | undefined =>
+  party.replacements
+    .upcoming()
+    .find((one) =>
+      memberChangesOf(one).some(
+        (its) => its.change === change.kind && its.peerId === peerOf(change),
+      ),
+    );
+
 /** Describes the changes of the roster that wait for a second host's approval. */
-export function pendingChangesOf({
-  endorsements,
-  network,
-  party,
-  roster,
-}: Node): readonly PendingChangeView[] {
+export function pendingChangesOf(node: Node): readonly PendingChangeView[] {
+  const { endorsements, network, roster } = node;
   const nameOf = (peer: string): string => network.names.reference(peer as PeerId);
-  const replacementOf = (change: Change): string | undefined => {
-    const found = party.replacements
-      .upcoming()
-      .find((one) =>
-        memberChangesOf(one).some(
-          (its) => its.change === change.kind && its.peerId === peerOf(change),
-        ),
-      );
-    return found && replaceCommandWithIds(found, nameOf);
-  };
   return endorsements.pending().flatMap((pending) => {
     const { change, endorsedBy, waitingFor } = pending;
     if (change.kind === 'recover') return [];
     const name = change.kind === 'admit' && change.name ? { name: change.name } : {};
+    const replacement = replacementOf(node, change);
     return {
       change: change.kind,
       ...('peer' in change && { host: { ...network.names.of(change.peer), ...name } }),
       approvedBy: endorsedBy,
       waitingFor,
-      ...pendingText(pending, roster.self, nameOf, replacementOf(change)),
+      ...pendingText(
+        pending,
+        roster.self,
+        nameOf,
+        replacement && replaceCommandWithIds(replacement, nameOf),
+      ),
     };
   });
 }

@@ -15,18 +15,24 @@ import type { Node } from '../node/node.ts';
 import type { OverviewResponse } from '../schemas/overview-schemas.ts';
 import type { LeaderResponse } from '../schemas/schemas.ts';
 import { healthOf } from './health.ts';
+import { memberChangeFacts } from './member-change-facts.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
+import type { Viewer } from './overview/member-changes.ts';
 import { limitedOverview, type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentAuditEvents } from './overview/recent-events.ts';
 import { pendingApprovalsOf } from './pending-approvals.ts';
 import { progressOf } from './step-facts.ts';
-import { memberChangeWarnings, warningsOf } from './warnings.ts';
+import { warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
 export function overviewProvider(
   node: Node,
   config: () => Config,
-): (find?: string, maySeeKey?: (keyId: string) => boolean) => Promise<OverviewResponse> {
+): (
+  viewer: Viewer,
+  find?: string,
+  maySeeKey?: (keyId: string) => boolean,
+) => Promise<OverviewResponse> {
   const { party, roster, network, backends, deps } = node;
   const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),
@@ -34,7 +40,7 @@ export function overviewProvider(
     ['key.signed', 'backend.switched'],
   );
   const availability = memoizedAvailability();
-  return async (find, maySeeKey) => {
+  return async (viewer, find, maySeeKey) => {
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
     const pending = pendingApprovalsOf(node);
@@ -44,6 +50,7 @@ export function overviewProvider(
       ...pending,
       sessions: [],
       replacements: [],
+      memberChanges: [],
     });
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
@@ -69,7 +76,7 @@ export function overviewProvider(
       userRequests: pending.userRequests,
       steps: stepWarnings(progress.steps),
       warnings,
-      memberChanges: memberChangeWarnings(pending, progress),
+      memberChanges: await memberChangeFacts(node, progress, viewer),
       auditEvents: await events.newest(),
       health: healthOf(node),
       metrics: backends.metrics(),

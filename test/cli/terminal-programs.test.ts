@@ -25,7 +25,7 @@ let h: Harness;
 let empty: OverviewResponse;
 beforeAll(async () => {
   h = await Harness.start();
-  empty = await h.node.overview(undefined);
+  empty = await h.node.overview('owner');
   h.node.set('overview', async () => overviewWith(2));
   await serveVersions(h);
 });

@@ -370,6 +370,61 @@ describe('a host', () => {
     expect(b.endorsements.pending()).toEqual([]);
   });
 
+  it('tells the others who approved and until when, also after a restart', async () => {
+    const { a, b, clock, open } = await setUp();
+    const expiresAt = clock.wallMs() + APPROVAL_MS;
+    await waits(a.endorsements.approve(removal, 'login kim'));
+    await a.endorsements.stop();
+    await delivered();
+    clock.advance(3_600_000);
+    expect(b.endorsements.pending()).toEqual([]);
+    const restarted = await open(ada, a.store);
+    await delivered();
+    const origin = { kind: 'approval', host: ada.peerId, by: 'login kim', expiresAt };
+    for (const host of [restarted, b])
+      expect(host.endorsements.pending()).toMatchObject([{ origin }]);
+  });
+
+  it('takes the description of an approval only from its endorser, and caps its expiry', async () => {
+    const { b, clock, directOf } = await setUp();
+    const proposal = { prev: HARDENED.view.head, change: remove(dov) };
+    const endorsements = [signEndorsement(HARDENED.view.clusterId, ada, proposal)];
+    const tell = async (from: Signer, by?: string) => {
+      const report = by === undefined ? {} : { approval: { by, remainingMs: 9 * APPROVAL_MS } };
+      await endorseRpc.call(directOf(from.peerId), ben.peerId, {
+        v: 1,
+        ...proposal,
+        endorsements,
+        ...report,
+      });
+      return b.endorsements.pending().map(({ origin }) => origin);
+    };
+    // Release 0.5 sends no description.
+    expect(await tell(ada)).toEqual([undefined]);
+    expect(await tell(cyd, 'login lee')).toEqual([undefined]);
+    const origin = { by: 'login kim', expiresAt: clock.wallMs() + APPROVAL_MS };
+    expect(await tell(ada, 'login kim')).toMatchObject([origin]);
+    expect(await tell(cyd, 'login lee')).toMatchObject([origin]);
+    await expect(tell(ada, 'login kim (verified)')).rejects.toThrow('approval.by');
+  });
+
+  it('attributes an admission to its invitation, and a planned change to no operator', async () => {
+    const { a, clock, facts, handlers, joinOf } = await setUp();
+    await waits(a.roster.propose(...joinOf(cyd, eve)));
+    handlers.clear();
+    facts.plans = true;
+    await waits(a.roster.demote(ben.peerId));
+    expect(a.endorsements.pending().map(({ origin }) => origin)).toEqual([
+      {
+        kind: 'invitation',
+        host: cyd.peerId,
+        id: '00'.repeat(16),
+        expiresAt: clock.wallMs() + 60_000,
+      },
+      { kind: 'automatic', host: ada.peerId },
+    ]);
+  });
+
   it('ignores a voter that does not commit its own removal, while the others have a quorum', async () => {
     const { b, clock, facts, handlers, directOf } = await setUp();
     const proposal = { prev: HARDENED.view.head, change: remove(cyd) };

@@ -42,6 +42,7 @@ import {
 } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { eventFilter, eventQuery, redactEvent } from './event-filter.ts';
+import { viewerOf } from './roster-approvals.ts';
 
 function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatusResponse {
   return {
@@ -215,8 +216,12 @@ const getOverview = operation({
   users: { with: 'any' },
   query: overviewQuery,
   response: overview,
-  run: async ({ overview }, { query, caller, grant }) => ({
-    ...(await overview(query.find, limitedReader(grant) && ((keyId) => maySeeKey(grant, keyId)))),
+  run: async ({ node, overview }, { query, caller, grant }) => ({
+    ...(await overview(
+      viewerOf(node, grant),
+      query.find,
+      limitedReader(grant) && ((keyId) => maySeeKey(grant, keyId)),
+    )),
     caller: { name: caller, isOwner: actorOf(grant) === 'owner' },
   }),
 });

@@ -82,9 +82,14 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
 }
 
 /** In a hardened cluster, the old hosts are removed once a second owner has approved the replacement. */
-async function approveRemovals(node: Node, hosts: readonly HostPair[]): Promise<void> {
+async function approveRemovals(
+  node: Node,
+  hosts: readonly HostPair[],
+  caller: string,
+): Promise<void> {
   for (const { old: peer } of hosts)
-    if (node.roster.view.members.has(peer)) await tryApprove(node, { kind: 'remove', peer });
+    if (node.roster.view.members.has(peer))
+      await tryApprove(node, { kind: 'remove', peer }, caller);
 }
 
 const describe = (_call: unknown, result: s.ReplacementView | undefined): AuditDescription =>
@@ -138,7 +143,7 @@ const startReplacement = operation({
     const { replacements } = memberParty(node);
     const hosts = resolveHosts(node, body);
     await applyAdditions(node, hosts, body.additions ?? []);
-    if (node.roster.view.hardenedAt !== undefined) await approveRemovals(node, hosts);
+    if (node.roster.view.hardenedAt !== undefined) await approveRemovals(node, hosts, caller);
     else for (const { old } of hosts) await node.roster.ensureRemoved(old);
     return replacements.approve(hosts, body.changes, { by: caller, reason: body.reason });
   },
@@ -161,7 +166,7 @@ const approveReplacement = operation({
     await applyAdditions(node, hosts, additions);
     const { view, self } = node.roster;
     if (grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self))
-      await approveRemovals(node, hosts);
+      await approveRemovals(node, hosts, caller);
     return replacements.approve(hosts, changes, { by: caller, reason });
   },
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkScope, type Grant, loginOf } from '../../auth/scope.ts';
+import { actorOf, allows, checkScope, type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
@@ -17,6 +17,7 @@ import { rosterField } from '../../roster/fields.ts';
 import { resolveCurrentOrFormer } from '../../roster/reference.ts';
 import * as s from '../../schemas/schemas.ts';
 import { pendingChangesOf } from '../../status/member-views.ts';
+import type { Viewer } from '../../status/overview/member-changes.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { checkConfirmed } from './roster-history.ts';
 
@@ -26,12 +27,23 @@ const WAIT = { ms: 6_000, pollMs: 100 } as const;
 /**
  * A user is valid on every host, and could approve for all of them. In a hardened cluster, that is
  * allowed only for an administrator who could also change the access list alone.
- * @throws UNAUTHORISED.
  */
-export function checkOperator({ roster, accessLists }: Node, grant: Grant): void {
-  const login = loginOf(grant);
-  if (login === undefined || roster.view.hardenedAt === undefined) return;
-  if (login.user.admin && accessLists.current?.list.quorum === 1) return;
+const approvesForAll = ({ accessLists }: Node, grant: Grant): boolean =>
+  loginOf(grant)?.user.admin === true && accessLists.current?.list.quorum === 1;
+
+/** Classifies a caller of the overview. Local callers have their own rights in a shell. */
+export function viewerOf(node: Node, grant: Grant): Viewer {
+  const actor = actorOf(grant);
+  if (actor === 'owner' || actor === 'group') return actor;
+  if (typeof grant === 'string' || !allows(grant, 'operate')) return 'reader';
+  if (grant.login === undefined) return 'token';
+  return approvesForAll(node, grant) ? 'administrator' : 'user';
+}
+
+/** @throws UNAUTHORISED for a user who may not change the members of a hardened cluster. */
+export function checkOperator(node: Node, grant: Grant): void {
+  if (loginOf(grant) === undefined || node.roster.view.hardenedAt === undefined) return;
+  if (approvesForAll(node, grant)) return;
   throw new BzzzError('UNAUTHORISED', 'a user cannot change the members of this cluster', {
     why: 'the cluster is hardened, and its access list needs more than one administrator',
     hint: 'run the command on two hosts, without a login',
@@ -39,9 +51,13 @@ export function checkOperator({ roster, accessLists }: Node, grant: Grant): void
 }
 
 /** Records an approval. @returns false if the change waits for another host. */
-export async function tryApprove({ endorsements }: Node, subject: Subject): Promise<boolean> {
+export async function tryApprove(
+  { endorsements }: Node,
+  subject: Subject,
+  caller: string,
+): Promise<boolean> {
   try {
-    return (await endorsements.approve(subject)) !== undefined;
+    return (await endorsements.approve(subject, caller)) !== undefined;
   } catch (thrown) {
     if (toBzzzError(thrown).code === 'APPROVAL_REQUIRED') return false;
     throw thrown;
@@ -87,13 +103,14 @@ const approveChange = operation({
   audit: { action: 'roster.approve', describe: (call) => ({ details: { ...call?.body } }) },
   body: s.rosterApprovalRequest,
   response: s.rosterApproval,
-  run: async ({ node }, { body: { change: kind, peer }, grant, signal }) => {
+  run: async ({ node }, { body: { change: kind, peer }, grant, caller, signal }) => {
     checkOperator(node, grant);
     if (loginOf(grant) === undefined)
       checkScope('owner', grant, 'approving a change of the members');
     const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
     const isDone = (): boolean => stateOf(node, subject).state === 'done';
-    if (node.roster.view.hardenedAt === undefined || !isDone()) await tryApprove(node, subject);
+    if (node.roster.view.hardenedAt === undefined || !isDone())
+      await tryApprove(node, subject, caller);
     const { clock } = node.deps;
     const end = clock.now() + WAIT.ms;
     while (!isDone() && clock.now() < end && !signal.aborted) await pause(clock, WAIT.pollMs);
@@ -146,7 +163,7 @@ const harden = operation({
   audit: { action: 'roster.harden', describe: (call) => (call?.body.dryRun ? undefined : {}) },
   body: s.hardenRequest,
   response: s.rosterApproval,
-  run: async ({ node }, { body }) => {
+  run: async ({ node }, { body, caller }) => {
     checkConfirmed(node, body.confirm);
     const subject = { kind: 'harden' } as const;
     if (node.roster.view.hardenedAt === undefined) {
@@ -156,7 +173,7 @@ const harden = operation({
           hint: 'run the command again',
         });
       }
-      if (!body.dryRun) await tryApprove(node, subject);
+      if (!body.dryRun) await tryApprove(node, subject, caller);
     }
     return stateOf(node, subject);
   },

@@ -38,13 +38,14 @@ function requireConnected({ roster, network }: Node, peer: PeerId): void {
 async function applyChange(
   node: Node,
   grant: Grant,
+  caller: string,
   kind: 'remove' | 'promote' | 'demote',
   peer: PeerId,
 ): Promise<number> {
   const { roster, endorsements } = node;
   if (roster.view.hardenedAt === undefined) return (await roster[kind](peer)).body.epoch;
   checkOperator(node, grant);
-  return (await endorsements.approve({ kind, peer })) ?? roster.view.epoch;
+  return (await endorsements.approve({ kind, peer }, caller)) ?? roster.view.epoch;
 }
 
 const getRoster = operation({
@@ -67,10 +68,10 @@ const promoteMember = operation({
   audit: 'roster.promote',
   body: s.memberRequest,
   response: s.changed,
-  run: async ({ node }, { body, grant }) => {
+  run: async ({ node }, { body, grant, caller }) => {
     const peer = resolvePeer(node, body.peer);
     requireConnected(node, peer);
-    return { epoch: await applyChange(node, grant, 'promote', peer) };
+    return { epoch: await applyChange(node, grant, caller, 'promote', peer) };
   },
 });
 
@@ -83,8 +84,8 @@ const demoteMember = operation({
   audit: 'roster.demote',
   body: s.memberRequest,
   response: s.changed,
-  run: async ({ node }, { body, grant }) => ({
-    epoch: await applyChange(node, grant, 'demote', resolvePeer(node, body.peer)),
+  run: async ({ node }, { body, grant, caller }) => ({
+    epoch: await applyChange(node, grant, caller, 'demote', resolvePeer(node, body.peer)),
   }),
 });
 
@@ -97,11 +98,11 @@ const removeMember = operation({
   audit: 'roster.remove',
   body: s.memberRequest,
   response: s.removed,
-  run: async ({ node }, { body, grant }) => {
+  run: async ({ node }, { body, grant, caller }) => {
     const peer = resolvePeer(node, body.peer);
     // Read this before the removal. Afterwards, no key lists the host as a share holder.
     const keysStillHeld = node.party.keysHeldBy(peer);
-    return { epoch: await applyChange(node, grant, 'remove', peer), keysStillHeld };
+    return { epoch: await applyChange(node, grant, caller, 'remove', peer), keysStillHeld };
   },
 });
 

@@ -173,7 +173,36 @@ export interface NodeRoutes {
       leader: { peerId: string; term: number; since: string } | null;
       warnings: { text: string; command: string | null }[];
       steps?: { text: string; command: string | null }[];
-      memberChanges?: { text: string; command: string | null }[];
+      memberChanges?: {
+        text: string;
+        command: string | null;
+        details?: {
+          change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
+          host?: { peerId: string; name?: string; role?: string };
+          isMisled: boolean;
+          isReplacement: boolean;
+          isStep: boolean;
+          origin: {
+            kind: 'approval' | 'invitation' | 'automatic' | 'unknown';
+            host: string;
+            caller?: string;
+            expiresAt?: string;
+          };
+          keys: {
+            effect: 'unusable' | 'unavailable' | 'no spare' | 'spare' | 'regained';
+            count: number;
+            names: string[];
+          }[];
+          approve?: {
+            command: string;
+            via: 'shell' | 'token' | 'login' | 'owner';
+            hosts: string[];
+            condition: string;
+          };
+          cancel?: { command: string; via: 'shell' | 'token' | 'login' | 'owner'; hosts: string[] };
+          recover?: string;
+        };
+      }[];
       signatures: {
         time: string;
         key: string;

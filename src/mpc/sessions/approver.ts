@@ -9,6 +9,7 @@
  * @module
  */
 import { z } from 'zod';
+import { CALLER_PATTERN } from '../../base/caller-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { isNamedToken } from '../../base/named-token.ts';
@@ -17,8 +18,7 @@ import type { Origin } from '../types.ts';
 /** The caller of a request that did not come through the API. */
 export const DEFAULT_CALLER = 'owner';
 
-/** Only plain ASCII, because other hosts display the label. */
-export const callerSchema = z.string().regex(/^[a-z]{1,16}(?: [\w.@$-]{1,64})?$/);
+export const callerSchema = z.string().regex(CALLER_PATTERN);
 
 /** An approver's reason. It may be empty. */
 export const reasonSchema = z

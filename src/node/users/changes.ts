@@ -30,6 +30,7 @@ import type { Env, KeyValue } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { Timer } from '../../base/task.ts';
 import type { InvitationStore } from '../../roster/invitation-store.ts';
+import { seriesOf } from '../../roster/tickets.ts';
 import { OWNER, runAs } from '../../system/limits/sender.ts';
 import type { EventLog } from '../../system/log/events.ts';
 
@@ -133,6 +134,13 @@ export class AccessChanges {
       for await (const [key] of kv.entries(INVITATION)) if (!known.has(key)) await kv.del(key);
       await kv.put(INVITATION + id, encode(user), { sync: true });
     });
+  }
+
+  /** The user who created the invitation with this ticket, unless it was created without a login. */
+  async inviterOf(ticketId: string): Promise<string | undefined> {
+    for await (const [, row] of this.#deps.kv.entries(INVITATION + seriesOf(ticketId)))
+      return decode('inviter', z.string(), row, ROW_BYTES);
+    return undefined;
   }
 
   async #applyOrRetry(): Promise<void> {

@@ -2,10 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
-import type { PeerId } from '../../../src/base/brands.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import type { KeySummary } from '../../../src/mpc/service/key-summaries.ts';
-import { pendingText } from '../../../src/roster/pending-change.ts';
 import type { PeerResponse, RosterResponse } from '../../../src/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
 import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';
@@ -201,22 +199,6 @@ describe('the cluster overview', () => {
       { text: '1 pending approval on this host', command: 'bzzz session ls' },
       { text: 'key ca has not been refreshed for 9 days', command: 'bzzz key refresh ca' },
       { text: 'sad', command: null },
-    ]);
-  });
-
-  it('offers the approval of a waiting change as its command, and not the recovery', () => {
-    const [attic, cellar] = HOSTS as [PeerId, PeerId];
-    const change = { kind: 'remove', peer: cellar, reason: 'removed' } as const;
-    const pending = { change, endorsedBy: [attic], waitingFor: [cellar] };
-    const { text, remedy } = pendingText(pending, attic);
-    const memberChanges = [`${text}: ${remedy}`];
-    const overview = look({ warnings: ['sad', ...memberChanges], memberChanges });
-    expect(overview.warnings).toEqual([{ text: 'sad', command: null }]);
-    expect(overview.memberChanges).toEqual([
-      {
-        text: expect.stringMatching(/waiting for approval.* on cellar;.*roster recover/),
-        command: 'sudo bzzz roster remove cellar',
-      },
     ]);
   });
 });

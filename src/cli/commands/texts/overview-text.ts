@@ -203,14 +203,13 @@ function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns:
       outcome === 'ok' ? 'signed' : (reason ?? outcome),
       what ?? '',
     ]);
+  const memberChanges = (overview.memberChanges ?? []).filter(({ details }) => !details?.isStep);
   return {
     header: `${cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}`,
-    warnings: [...notes, ...warnings, ...(overview.memberChanges ?? [])].map(
-      ({ text, command }) => {
-        const advice = command === null || text.includes(command) ? '' : `: ${command}`;
-        return `! ${visible(text + advice)}`;
-      },
-    ),
+    warnings: [...notes, ...warnings, ...memberChanges].map(({ text, command }) => {
+      const advice = command === null || text.includes(command) ? '' : `: ${command}`;
+      return `! ${visible(text + advice)}`;
+    }),
     approvals: requests.map(({ id, key, purpose, asker, requestedBy, message, meta, details }) => {
       const warning = message === null ? undefined : unidentifiedWarning(requestedBy, key);
       const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
