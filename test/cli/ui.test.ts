@@ -69,7 +69,6 @@ describe('the proxy', () => {
     for (const target of [
       'GET /v1/audit/verify',
       'GET /v1/audit/../config',
-      'GET /v1/audit/%2e%2e/config',
       'GET /v1/audit/part?',
       'POST /v1/audit/archived',
       'GET /v1/config?/v1/audit',
@@ -77,6 +76,7 @@ describe('the proxy', () => {
     ]) {
       expect(statuses(await send(target, '\r\n')), target).toEqual([403]);
     }
+    expect(statuses(await send('GET /v1/audit/%2e%2e/config', '\r\n'))).toEqual([400]);
   });
 
   it('lets the owner list tokens, but not change them', async () => {

@@ -3,6 +3,7 @@ import { createPublicKey, randomBytes, verify } from 'node:crypto';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { HDKey } from '@scure/bip32';
+import { pointCompress } from 'tiny-secp256k1';
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { scalarBytes, toHex } from '../../../src/base/bytes.ts';
@@ -121,4 +122,12 @@ describe('a suite has one use (rule 2)', () => {
   it.each(DECRYPTION_SUITES)('%s does not sign', (name) => {
     expect(() => signingSuiteOf(name)).toThrow('keys decrypt');
   });
+});
+
+// In tiny-secp256k1 2.2.4, every call failed after about 3,100 errors in its WebAssembly.
+it('libsecp256k1 still works after it rejects many invalid points', () => {
+  const invalid = hex(`02${'05'.padStart(64, '0')}`);
+  for (let i = 0; i < 5_000; i++) expect(() => pointCompress(invalid)).toThrow('Expected Point');
+  const { BASE } = secp256k1.Point;
+  expect(pointCompress(BASE.toBytes(false), true)).toEqual(BASE.toBytes(true));
 });
