@@ -1,15 +1,24 @@
 /** Installs the npm package locally, globally and without optional dependencies, and runs it. */
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyCheckout } from '../support/checkout.ts';
-import { run, TestNode } from '../support/cluster.ts';
+import { projectRoot, run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
 const MAX_BYTES = 6_500_000;
-const PINNED = /^bzzz \d+\.\d+\.\d+ \(node v24\.21\./;
+const manifest = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8'));
+const PINNED = `(node v${manifest.optionalDependencies[`node-linux-${process.arch}`]})`;
 
 let home: string;
 let tarball: string;
@@ -23,9 +32,21 @@ const env = Object.fromEntries(
     .map((name) => [name, undefined]),
 );
 
+/**
+ * When the lock file last changed. npm ignores that file when it installs a tarball, so this time
+ * keeps later releases of indirect dependencies out of the test.
+ */
+async function lockTime(): Promise<string> {
+  const git = async (...args: string[]): Promise<string> =>
+    (await run('git', [...args, '--', 'package-lock.json'])).stdout.trim();
+  const isCommitted = (await git('status', '--porcelain')) === '';
+  const committed = isCommitted ? await git('log', '-1', '--format=%cI') : '';
+  return committed || statSync(join(projectRoot, 'package-lock.json')).mtime.toISOString();
+}
+
 async function npm(cwd: string, ...args: string[]): Promise<string> {
-  const quick = ['--no-audit', '--no-fund', '--prefer-offline'];
-  const ran = await run('npm', [...args, ...quick], { cwd, env });
+  const options = ['--no-audit', '--no-fund', `--before=${await lockTime()}`];
+  const ran = await run('npm', [...args, ...options], { cwd, env });
   if (ran.code !== 0) throw new Error(`npm ${args.join(' ')}: ${ran.stderr}${ran.stdout}`);
   return ran.stdout;
 }
@@ -87,7 +108,7 @@ it('the package is small', () => {
 
 // In a project, npm installs the runtime next to the package. Otherwise it nests it.
 it.each(['project', 'global'] as const)('the package includes its runtime: %s', async (where) => {
-  expect((await run(programs[where], ['version'])).stdout).toMatch(PINNED);
+  expect((await run(programs[where], ['version'])).stdout).toContain(PINNED);
   await firstCommands(programs[where]);
 });
 
