@@ -4,9 +4,6 @@
 
 x-host: &host
   image: bzzz
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
   environment: &settings
     BZZZ_CLUSTER: lab
     BZZZ_MDNS_ENABLED: "false"
@@ -20,6 +17,10 @@ services:
   # Creates the cluster in the volume of party-1. Does nothing if the cluster already exists.
   founding:
     <<: [*once, *host]
+    # Only one service builds the image, because parallel builds of the same tag can fail.
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     command: ["init"]
     hostname: party-1
     volumes: ["party-1:/var/lib/bzzz"]

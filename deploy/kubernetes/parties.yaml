@@ -50,7 +50,8 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             requests: { cpu: 100m, memory: 128Mi }
-            limits: { memory: 256Mi }
+            # The limit also covers the probes and `kubectl exec`, which each start a process.
+            limits: { memory: 512Mi }
           volumeMounts:
             - { name: data, mountPath: /var/lib/bzzz }
             - { name: invitation, mountPath: /run/bzzz, readOnly: true }

@@ -3,6 +3,7 @@
  * the services.
  */
 import { expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { run } from '../support/cluster.ts';
 import { pages, readPage } from '../support/pages.ts';
 
@@ -14,6 +15,12 @@ it('docker-compose accepts the compose file', async ({ skip }) => {
     skip();
   }
   expect(ran).toMatchObject({ code: 0, stderr: '' });
+});
+
+it('only the first service builds the image', () => {
+  const { services } = parse(readPage('deploy/compose.yaml'), { merge: true });
+  const names = Object.keys(services);
+  expect(names.filter((name) => 'build' in services[name])).toEqual(names.slice(0, 1));
 });
 
 it('every documented image build enables BuildKit, which the Dockerfile needs', () => {
