@@ -6,6 +6,9 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** Whether an npm package contains the Node runtime. */
+export const isRuntime = (name: string): boolean => name.startsWith('node-linux-');
+
 /**
  * @param cpu the npm CPU name.
  * @param scratch a folder for downloads.

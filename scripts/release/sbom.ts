@@ -12,6 +12,7 @@ import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { bundledPackages, type Installed, packageAt, packagesBelow } from '../package/packages.ts';
+import { isRuntime } from '../package/runtime.ts';
 import { root } from '../root.ts';
 
 /** How a component reaches the user: inside `dist`, as files of the package, or through npm. */
@@ -53,15 +54,14 @@ function componentOf({ name, version }: Named, deliveries: readonly Delivery[]):
     throw new Error(`package-lock.json lacks the license or the hash of ${name} ${version}`);
   }
   const purl = npmPurl({ name, version });
-  const isRuntime = name.startsWith('node-linux-');
   return {
-    type: isRuntime ? 'platform' : 'library',
+    type: isRuntime(name) ? 'platform' : 'library',
     'bom-ref': purl,
     name,
     version,
     purl,
     // Advisories for Node.js name its CPE, not the npm package that carries the binary.
-    ...(isRuntime && { cpe: `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*` }),
+    ...(isRuntime(name) && { cpe: `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*` }),
     licenses: [{ expression: locked.license }],
     hashes: [{ alg: 'SHA-512', content: Buffer.from(sha512, 'base64').toString('hex') }],
     properties: deliveries.map((value) => ({ name: 'bzzz:delivery', value })),
