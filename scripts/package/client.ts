@@ -66,7 +66,7 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
     plugins: [
       // The sources load libsecp256k1 from node_modules, but this package has no dependencies.
       replaceModule(
-        'src/mpc/suites/libsecp256k1.ts',
+        'src/threshold/groups/libsecp256k1.ts',
         "import * as library from 'tiny-secp256k1'; export const libsecp256k1 = () => library;",
       ),
       // This package has no native code.

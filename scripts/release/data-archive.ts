@@ -7,7 +7,7 @@
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { DECRYPTION_SUITES, isDecryptionSuite, SUITES } from '../../src/mpc/types.ts';
+import { DECRYPTION_SUITES, isDecryptionSuite, SUITES } from '../../src/threshold/suite-names.ts';
 import {
   ArchivedCluster,
   type Expected,

@@ -25,9 +25,9 @@ export const ALLOWED_SKIPS: readonly AllowedSkips[] = [
     reason: 'the public test vectors are not installed',
     applies: () => !hasVectors,
     tests: {
-      'test/mpc/vectors.test.ts': 'vectors',
+      'test/threshold/vectors.test.ts': 'vectors',
       'test/mpc/keys/key-package.test.ts': "the library's snapshots",
-      'test/mpc/suites/repairing.test.ts': 'matches the test vectors',
+      'test/threshold/sharing/repairing.test.ts': 'matches the test vectors',
     },
   },
   {

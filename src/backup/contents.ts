@@ -11,8 +11,8 @@ import { decode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { CA_LIMITS } from '../ca/types.ts';
-import { Secret } from '../mpc/secret.ts';
 import type { BackupResponse } from '../schemas/schemas.ts';
+import { Secret } from '../threshold/secret.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 

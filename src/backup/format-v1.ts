@@ -15,7 +15,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Random } from '../base/ports.ts';
 import type { KdfParameters } from '../mpc/keys/kdf.ts';
 import { decrypt, encrypt, wipe } from '../mpc/keys/sharefile.ts';
-import { reveal } from '../mpc/secret.ts';
+import { reveal } from '../threshold/secret.ts';
 import {
   type BackupHead,
   type BackupItem,

@@ -18,7 +18,7 @@ import { z } from 'zod';
 import { decode, encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { wipe } from '../mpc/keys/sharefile.ts';
-import { reveal } from '../mpc/secret.ts';
+import { reveal } from '../threshold/secret.ts';
 import { decryptChunks, encryptChunks } from './chunks.ts';
 import {
   type Backup,

@@ -11,7 +11,7 @@ import { CHECK_DISK } from '../base/hints.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Cancel, KeyValue, Logger, Random } from '../base/ports.ts';
 import type { Keyring } from '../mpc/keys/keyring.ts';
-import { SUITE_TABLE } from '../mpc/suites/index.ts';
+import { SUITE_TABLE } from '../threshold/suites/index.ts';
 import { type CollectDeps, collect } from './collect.ts';
 import { type BackupItem, type BackupSummary, summaryOf } from './contents.ts';
 import { type EncryptedBackup, encryptBackup } from './file.ts';

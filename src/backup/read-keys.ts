@@ -18,10 +18,10 @@ import { type KeyEntry, Keyring } from '../mpc/keys/keyring.ts';
 import { matchesLink } from '../mpc/keys/links.ts';
 import { SEALS_TABLE, SETS } from '../mpc/redundancy/seal-rows.ts';
 import type { SealSet } from '../mpc/redundancy/seal-set.ts';
-import { suiteOf } from '../mpc/suites/index.ts';
-import type { Sharing } from '../mpc/suites/types.ts';
-import type { KeyInfo, KeyShare } from '../mpc/types.ts';
+import type { KeyInfo } from '../mpc/types.ts';
 import { loadRoster } from '../roster/store.ts';
+import { suiteOf } from '../threshold/suites/index.ts';
+import type { KeyShare, Sharing } from '../threshold/types.ts';
 import type { BackupShare, DecryptedBackup } from './contents.ts';
 import { scratchStore } from './scratch-store.ts';
 

@@ -6,8 +6,8 @@
 import type { KeyId } from '../base/brands.ts';
 import type { KeyEntry, Keyring } from '../mpc/keys/keyring.ts';
 import { earlierLinks, type LinkRef, linkRef } from '../mpc/keys/links.ts';
-import { suiteOf } from '../mpc/suites/index.ts';
-import type { Suites } from '../mpc/suites/types.ts';
+import { suiteOf } from '../threshold/suites/index.ts';
+import type { Suites } from '../threshold/types.ts';
 import type { BackupItem } from './contents.ts';
 import type { BackupRecord, RecordedKey } from './last-backup.ts';
 import { isShareOf, savedShare } from './read-keys.ts';

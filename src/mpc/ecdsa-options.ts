@@ -4,8 +4,9 @@
  */
 import { z } from 'zod';
 import { ECDSA_HASHES } from '../formats/types.ts';
-import { MAX_PATH_INDEX, MAX_PATH_STEPS } from './suite-sizes.ts';
-import { type EcdsaOptions, isEcdsaSuite, type SuiteName } from './types.ts';
+import { isEcdsaSuite, type SuiteName } from '../threshold/suite-names.ts';
+import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../threshold/suite-sizes.ts';
+import type { EcdsaOptions } from './types.ts';
 
 export const ecdsaOptionsSchema = z.strictObject({
   hash: z.enum(ECDSA_HASHES),

@@ -8,7 +8,7 @@
 import { memoizeLast } from '../base/memoize.ts';
 import { lacksShare } from '../mpc/redundancy/assessment.ts';
 import type { KeyHealth, KeySummary } from '../mpc/service/key-summaries.ts';
-import { isDecryptionSuite } from '../mpc/types.ts';
+import { isDecryptionSuite } from '../threshold/suite-names.ts';
 
 /** Whether a holder can contribute to a signature, or why not. */
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';

@@ -4,10 +4,10 @@
  * @module
  */
 import { Keyring } from '../mpc/keys/keyring.ts';
+import { preloadForKeys } from '../mpc/keys/preload.ts';
 import { Protection } from '../mpc/protection/protection.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
-import { preloadForKeys } from '../mpc/suites/preload.ts';
 import { openShares } from '../storage/shares.ts';
 import type { Keys, LocalCore } from './core.ts';
 

@@ -3,10 +3,10 @@
  * @module
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
-import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import { ownName } from '../net/members/own-name.ts';
 import { Network, type NetworkDeps } from '../net/network.ts';
 import { ownPendingKey } from '../storage/pending-setup.ts';
+import { SUITE_TABLE } from '../threshold/suites/index.ts';
 import { announcedSettings } from './config-reload.ts';
 import type { LocalCore } from './core.ts';
 import { type Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';

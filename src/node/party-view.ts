@@ -7,9 +7,9 @@
 
 import type { AnnouncedParty, AnnouncementView } from '../mpc/pool.ts';
 import type { ReachPort } from '../mpc/runtime/ports.ts';
-import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import type { Network } from '../net/network.ts';
 import type { RosterService } from '../roster/service.ts';
+import { SUITE_TABLE } from '../threshold/suites/index.ts';
 import { isSoftFailure } from './readiness/checks.ts';
 import type { ReadinessMonitor } from './readiness/monitor.ts';
 

@@ -8,8 +8,8 @@ import { durationText } from '../base/duration-text.ts';
 import { escapeText } from '../base/escape.ts';
 import type { KeyView } from '../mpc/api/responses.ts';
 import { type Detail, timeText } from '../mpc/review/detail.ts';
-import { isDecryptionSuite } from '../mpc/types.ts';
 import type { KeyUsageResponse } from '../schemas/key-usage-schemas.ts';
+import { isDecryptionSuite } from '../threshold/suite-names.ts';
 
 type Key = Pick<KeyView, 'name' | 'suite'>;
 

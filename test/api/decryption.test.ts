@@ -12,10 +12,10 @@ import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { ageIdentity } from '../../src/formats/age-key.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { loginKeyOf } from '../access/support.ts';
-import { ageFile } from '../mpc/protocols/decrypt/support.ts';
 import { forever } from '../mpc/service/cluster.ts';
 import { label, SECRET, start } from '../mpc/service/decryption-fixture.ts';
 import { idsOf, key } from '../mpc/service/key-fixture.ts';
+import { ageFile } from '../threshold/decrypt/support.ts';
 import { PEER_B } from './fake-node.ts';
 
 const ROUTES = { ...decryptionRoutes, ...keyRoutes };

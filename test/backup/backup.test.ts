@@ -13,7 +13,6 @@ import { encode } from '../../src/base/codec.ts';
 import type { Logger } from '../../src/base/ports.ts';
 import { keyFile } from '../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { reveal, Secret } from '../../src/mpc/secret.ts';
 import type { Node } from '../../src/node/node.ts';
 import type { RosterService } from '../../src/roster/service.ts';
 import { electionHealth } from '../../src/status/health.ts';
@@ -24,6 +23,7 @@ import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { reveal, Secret } from '../../src/threshold/secret.ts';
 import { equalSecrets } from '../support/secret.ts';
 import { memoryKeyValue, quietLogger } from '../support/world.ts';
 import {

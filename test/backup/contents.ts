@@ -7,9 +7,9 @@ import { encryptBackup } from '../../src/backup/file.ts';
 import type { BackupSource } from '../../src/backup/format-v2.ts';
 import type { ClusterId, KeyId, SessionId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
-import { Secret } from '../../src/mpc/secret.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { Secret } from '../../src/threshold/secret.ts';
 import { testKey } from '../support/world.ts';
 
 export const clusterId = 'ab'.repeat(32) as ClusterId;

@@ -22,10 +22,10 @@ import { SerialQueue } from '../../src/base/serial-queue.ts';
 import type { KeyAge } from '../../src/mpc/keys/key-age.ts';
 import type { KeyEntry } from '../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { Secret } from '../../src/mpc/secret.ts';
-import { suiteOf } from '../../src/mpc/suites/index.ts';
 import type { RosterView } from '../../src/roster/types.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
+import { Secret } from '../../src/threshold/secret.ts';
+import { suiteOf } from '../../src/threshold/suites/index.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 import {
   all,

@@ -16,12 +16,12 @@ import { type KeySource, keyFile, passphraseFile } from '../../src/mpc/keys/keyf
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
 import { rotateKek } from '../../src/mpc/keys/rotate-kek.ts';
 import { StoppedKeys } from '../../src/mpc/keys/stopped-keys.ts';
-import { Secret } from '../../src/mpc/secret.ts';
 import type { RosterView } from '../../src/roster/types.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
+import { Secret } from '../../src/threshold/secret.ts';
 import { equalSecrets } from '../support/secret.ts';
 import { memoryKeyValue, testClock } from '../support/world.ts';
 import {

@@ -21,7 +21,7 @@ async function load(hasAddon: boolean) {
   return {
     ...(await import('../../src/base/native-sodium.ts')).nativeSodium(),
     ...(await import('../../src/base/envelope.ts')),
-    ...(await import('../../src/mpc/suites/encoded-sodium.ts')),
+    ...(await import('../../src/threshold/groups/encoded-sodium.ts')),
   };
 }
 

@@ -17,9 +17,9 @@ import { ageRecipient } from '../../src/formats/age-key.ts';
 import { der, derInteger, derOid, TAG } from '../../src/formats/der.ts';
 import { base64Lines, readArmour } from '../../src/formats/files/armour.ts';
 import { sshKeyBlob } from '../../src/formats/ssh-key.ts';
-import { reveal } from '../../src/mpc/secret.ts';
-import { suiteOf } from '../../src/mpc/suites/index.ts';
-import { privateScalar } from '../../src/mpc/suites/private-scalar.ts';
+import { reveal } from '../../src/threshold/secret.ts';
+import { suiteOf } from '../../src/threshold/suites/index.ts';
+import { privateScalar } from '../../src/threshold/suites/private-scalar.ts';
 import { lacks } from '../support/programs.ts';
 import { inProcess } from './harness.ts';
 

@@ -4,7 +4,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../src/client/key-selection.ts';
 import { type OutgoingRequest, withEvidence } from '../../src/client/node/evidence.ts';
-import { parseCiphertext } from '../../src/mpc/protocols/decrypt/tdh2.ts';
+import { parseCiphertext } from '../../src/threshold/decrypt/tdh2.ts';
 import { CLUSTER, loginKeyOf } from '../access/support.ts';
 
 const via = '12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA' as PeerId;

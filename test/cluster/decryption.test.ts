@@ -12,10 +12,10 @@ import type { AuditPage } from '../../src/audit/schemas.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { ageIdentity } from '../../src/formats/age-key.ts';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
-import { ageFile } from '../mpc/protocols/decrypt/support.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { tapped } from '../support/frames/frames.ts';
 import { freePort } from '../support/free-port.ts';
+import { ageFile } from '../threshold/decrypt/support.ts';
 
 const MARKER = Buffer.from('a marker that only the client may see');
 const DECRYPTIONS = 1_000;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
-import { reveal } from '../../src/mpc/secret.ts';
+import { reveal } from '../../src/threshold/secret.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { collectShares, tapped } from '../support/frames/frames.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';

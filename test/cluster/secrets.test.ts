@@ -9,9 +9,9 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { passphraseFile } from '../../src/mpc/keys/keyfile.ts';
-import { reveal } from '../../src/mpc/secret.ts';
-import type { KeyShare } from '../../src/mpc/types.ts';
 import { openStore } from '../../src/storage/store.ts';
+import { reveal } from '../../src/threshold/secret.ts';
+import type { KeyShare } from '../../src/threshold/types.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { storedShare } from '../support/stored-share.ts';
 

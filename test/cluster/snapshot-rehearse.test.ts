@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemCode } from '../../src/base/errors.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import { SUITES } from '../../src/mpc/types.ts';
+import { SUITES } from '../../src/threshold/suite-names.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { protect } from '../support/recovery.ts';

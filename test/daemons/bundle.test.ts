@@ -4,7 +4,7 @@ import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
-import { reveal } from '../../src/mpc/secret.ts';
+import { reveal } from '../../src/threshold/secret.ts';
 import { untilActive } from '../support/active-key.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';

@@ -11,7 +11,7 @@ import { parseMessage } from '../../src/formats/parse-message.ts';
 import { describeRaw } from '../../src/formats/raw.ts';
 import { HEAD_BYTES, sniffFormats } from '../../src/formats/sniffing.ts';
 import { EXTENSION, ed25519PublicKey, encodeCertificate } from '../../src/formats/x509-cert.ts';
-import { ed25519Suite } from '../../src/mpc/suites/ed25519.ts';
+import { ed25519Suite } from '../../src/threshold/suites/ed25519.ts';
 import { encodeName, encodeRevocationList } from '../support/x509-bytes.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 

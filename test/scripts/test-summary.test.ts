@@ -7,7 +7,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { ALLOWED_SKIPS } from '../../scripts/test/allowed-skips.ts';
 
 const root = resolve(import.meta.dirname, '../..');
-const VECTOR_TESTS = 'test/mpc/vectors.test.ts';
+const VECTOR_TESTS = 'test/threshold/vectors.test.ts';
 let dir: string;
 
 beforeEach(() => {

@@ -12,7 +12,6 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import type { KeySource } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
 import { rotateKek } from '../../src/mpc/keys/rotate-kek.ts';
-import { reveal, Secret } from '../../src/mpc/secret.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
@@ -20,6 +19,7 @@ import { initNode } from '../../src/storage/setup.ts';
 import { keySource, openShares } from '../../src/storage/shares.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { reveal, Secret } from '../../src/threshold/secret.ts';
 import { inProcess } from '../cli/harness.ts';
 import { quietLogger } from '../support/world.ts';
 

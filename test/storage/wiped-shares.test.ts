@@ -7,12 +7,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { keyFile } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { Secret } from '../../src/mpc/secret.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { beginRun, formatFile } from '../../src/storage/format.ts';
 import { openShares } from '../../src/storage/shares.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { Secret } from '../../src/threshold/secret.ts';
 import { equalSecrets } from '../support/secret.ts';
 import { quietLogger } from '../support/world.ts';
 

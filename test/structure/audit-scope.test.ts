@@ -9,6 +9,8 @@ import { isNode, type Node } from './syntax-tree.ts';
 const REVEALERS: Readonly<Record<string, string>> = {
   'src/cli/commands/key-import.ts': 'hands an imported private key to the local daemon',
   'src/cli/commands/recovery-unlock.ts': "hands a pass's one-time key to the local daemon",
+  'src/backup/format-v1.ts': 'encrypts shares for a backup',
+  'src/backup/format-v2.ts': 'encrypts shares for a backup',
   'src/cli/private-key/openssh.ts': 'decrypts an OpenSSH private key',
   'src/cli/private-key/read.ts': 'parses a decrypted age identity file',
   'src/cli/private-key/types.ts': 'checks a private key against its public key',
@@ -18,19 +20,17 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/protection/curve25519.ts': 'imports a recovery key or one-time key into OpenSSL',
   'src/mpc/protection/recovery-key.ts': 'encodes a recovery key as an age identity',
   'src/mpc/protection/seal.ts': 'encrypts a share to a recovery key',
-  'src/mpc/protocols/decrypt/partials.ts': 'multiplies a point by the share',
   'src/mpc/protocols/dkg/machine/messages.ts': 'encodes a subshare for its receiver',
   'src/mpc/protocols/dkg/machine/round2.ts': 'publishes an invalid subshare as evidence',
   'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
-  'src/mpc/protocols/sign/dkls/signer.ts': 'computes ECDSA nonces and fragments',
-  'src/mpc/suites/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
-  'src/mpc/suites/private-scalar.ts': 'converts an imported private key to a scalar',
-  'src/mpc/suites/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
-  'src/mpc/suites/resharing.ts': 'splits a share into subshares, and adds subshares',
-  'src/mpc/suites/share-proof.ts': 'proves knowledge of a share',
-  'src/mpc/suites/signing.ts': 'computes FROST nonces and signature shares',
-  'src/backup/format-v1.ts': 'encrypts shares for a backup',
-  'src/backup/format-v2.ts': 'encrypts shares for a backup',
+  'src/threshold/decrypt/partials.ts': 'multiplies a point by the share',
+  'src/threshold/dkls/signer.ts': 'computes ECDSA nonces and fragments',
+  'src/threshold/frost/signing.ts': 'computes FROST nonces and signature shares',
+  'src/threshold/sharing/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
+  'src/threshold/sharing/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
+  'src/threshold/sharing/resharing.ts': 'splits a share into subshares, and adds subshares',
+  'src/threshold/sharing/share-proof.ts': 'proves knowledge of a share',
+  'src/threshold/suites/private-scalar.ts': 'converts an imported private key to a scalar',
 };
 
 const root = resolve(import.meta.dirname, '../..');
@@ -100,14 +100,14 @@ describe('reveal', () => {
   });
 
   it('is the only export besides the class', async () => {
-    const exported = Object.keys(await import('../../src/mpc/secret.ts'));
+    const exported = Object.keys(await import('../../src/threshold/secret.ts'));
     expect(exported.sort()).toEqual(['Secret', 'reveal']);
   });
 
   it.each([
     ["export { reveal } from './secret.ts';", 'not a static import'],
     ["export * from './secret.ts';", 'not a static import'],
-    ["await import('../mpc/secret.ts');", 'not a static import'],
+    ["await import('../threshold/secret.ts');", 'not a static import'],
     ['createRequire(import.meta.url)(`./secret.ts`);', 'not a static import'],
     ["await import('./sec' + 'ret.ts');", 'computed import'],
     ["import * as all from './secret.ts';", 'namespace or alias'],
@@ -130,7 +130,9 @@ describe('docs/audit-scope.txt', () => {
 
   it('includes every file that creates or reveals a secret', () => {
     const users = usages.filter(({ imports }) => imports.length > 0).map(({ file }) => file);
-    expect(['src/mpc/secret.ts', ...users].filter((file) => !scope.includes(file))).toEqual([]);
+    expect(['src/threshold/secret.ts', ...users].filter((file) => !scope.includes(file))).toEqual(
+      [],
+    );
   });
 
   it('has the size that the page for auditors states, within 5%', () => {

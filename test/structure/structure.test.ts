@@ -9,6 +9,7 @@ const LAYERS = [
   'base',
   'access',
   'formats',
+  'threshold',
   'roster',
   'dht',
   'ucxl',
@@ -89,6 +90,28 @@ describe('the source tree', () => {
     const files = sources(`src/${layer}`);
     expect(files).not.toEqual([]);
     expect(files.filter((file) => /'(?:\.\.\/)+client\//.test(read(file)))).toEqual([]);
+  });
+
+  it('keeps the threshold cryptography away from the roster, policy, network and disk', () => {
+    // The order of the layers alone would allow `access`, and the files of `base` that do I/O.
+    const reached = new Set(sources('src/threshold'));
+    for (const file of reached) {
+      if (!file.startsWith('src/')) continue;
+      for (const [, target = ''] of read(file).matchAll(
+        /\b(?:from |import |import\(\s*)'([^']+)'/g,
+      )) {
+        reached.add(target.startsWith('.') ? join(dirname(file), target) : target);
+      }
+    }
+    const allowed =
+      /^(?:src\/(?:threshold|base|formats)\/|@noble\/|multiformats\b|(?:node:(?:crypto|module|util)|libsodium-wrappers-sumo|tiny-secp256k1)$)/;
+    expect(reached).toContain('src/base/errors.ts');
+    expect([...reached].filter((name) => !allowed.test(name) || isShell(name))).toEqual([]);
+
+    const ports = sources('src/threshold').flatMap(
+      (file) => read(file).match(/(?<=\{ )[^{}]*(?= \} from '[./]+base\/ports\.ts')/g) ?? [],
+    );
+    expect(new Set(ports)).toEqual(new Set(['Random']));
   });
 
   it('has no import cycles between folders', () => {

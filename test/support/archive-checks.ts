@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
-import { isDecryptionSuite } from '../../src/mpc/types.ts';
+import { isDecryptionSuite } from '../../src/threshold/suite-names.ts';
 import { ArchivedCluster, expectedOf, SCRIPT_PROGRAMS } from './archived-cluster.ts';
 import { until } from './cluster.ts';
 import { isMissing } from './signing-tools.ts';

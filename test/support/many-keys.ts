@@ -5,10 +5,9 @@ import type { Random, Signer } from '../../src/base/ports.ts';
 import { encodeCertificate, keyIdOf } from '../../src/mpc/certificate/certificate.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
 import { signMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
-import { suiteOf } from '../../src/mpc/suites/index.ts';
-import type { DkgPublic } from '../../src/mpc/suites/types.ts';
-import type { KeyShare } from '../../src/mpc/types.ts';
-import { makeKey } from '../mpc/suites/keys.ts';
+import { suiteOf } from '../../src/threshold/suites/index.ts';
+import type { DkgPublic, KeyShare } from '../../src/threshold/types.ts';
+import { makeKey } from '../threshold/keys.ts';
 
 const THRESHOLD = 2;
 

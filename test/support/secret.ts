@@ -1,6 +1,6 @@
 /** Helpers for assertions about secrets, whose contents `toEqual` cannot see. */
 import { BzzzError } from '../../src/base/errors.ts';
-import { reveal, Secret } from '../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../src/threshold/secret.ts';
 
 export function isWiped(secret: Secret): boolean {
   try {

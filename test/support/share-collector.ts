@@ -16,9 +16,9 @@ import {
 } from '../../src/mpc/protocols/sign/machine/messages.ts';
 import { packageId } from '../../src/mpc/protocols/sign/machine/package.ts';
 import { TOPICS, wire } from '../../src/mpc/runtime/wire.ts';
-import { frostSuiteOf } from '../../src/mpc/suites/index.ts';
-import type { NonceCommitment } from '../../src/mpc/suites/types.ts';
 import type { KeyInfo, SignProposal } from '../../src/mpc/types.ts';
+import { frostSuiteOf } from '../../src/threshold/suites/index.ts';
+import type { NonceCommitment } from '../../src/threshold/types.ts';
 import type { SeenFrame } from './memory-net.ts';
 
 interface Package {

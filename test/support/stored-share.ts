@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import type { ClusterId, KeyId, PeerId } from '../../src/base/brands.ts';
 import { type KeySource, keyFile } from '../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
-import type { KeyShare } from '../../src/mpc/types.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import type { KeyShare } from '../../src/threshold/types.ts';
 import type { TestNode } from './cluster.ts';
 
 /**

@@ -6,8 +6,8 @@
 import { equalBytes, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
-import { reveal, Secret } from '../../src/mpc/secret.ts';
-import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/mpc/suites/types.ts';
+import { reveal, Secret } from '../../src/threshold/secret.ts';
+import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/threshold/types.ts';
 import { inverse, scalarBytes, toyShareProofs } from './toy-suite.ts';
 
 /** 2^127 - 1. */

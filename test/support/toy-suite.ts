@@ -10,15 +10,15 @@ import { sha256, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
-import { reveal, Secret } from '../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../src/threshold/secret.ts';
 import type {
   FrostSuite,
   IncrementalHash,
+  KeyShare,
   Message,
   NonceCommitment,
   SigningNonces,
-} from '../../src/mpc/suites/types.ts';
-import type { KeyShare } from '../../src/mpc/types.ts';
+} from '../../src/threshold/types.ts';
 
 /** 2^127 - 1. */
 const Q = (1n << 127n) - 1n;

@@ -9,8 +9,8 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { expiryOf } from '../../mpc/protection/pass.ts';
 import { sealSetCodec } from '../../mpc/redundancy/seal-set.ts';
-import { Secret } from '../../mpc/secret.ts';
 import * as s from '../../schemas/recovery-schemas.ts';
+import { Secret } from '../../threshold/secret.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** How long `unlock` waits for receipts, which reveal a share that was damaged unnoticed. */

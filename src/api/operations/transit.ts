@@ -16,7 +16,7 @@ import { tokenOfGrant } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { isDecryptionSuite } from '../../mpc/types.ts';
+import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import type { NodeContext } from '../core/context.ts';
 import { type Call, type Operation, operation } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';

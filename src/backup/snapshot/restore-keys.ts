@@ -23,7 +23,7 @@ import { ageSealer, type Sealer } from '../../mpc/protection/seal.ts';
 import { restoreSealSets, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { openOwnSeal, type VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
 import { putConsent, putRestore, RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
-import { SUITE_TABLE, suiteOf } from '../../mpc/suites/index.ts';
+import { SUITE_TABLE, suiteOf } from '../../threshold/suites/index.ts';
 import type { FillDeps } from '../restore.ts';
 import type { SnapshotKey } from './contents.ts';
 

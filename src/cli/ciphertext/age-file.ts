@@ -12,7 +12,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { fileText, utf16Of } from '../../base/file-text.ts';
 import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
 import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
-import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
+import type { Stanza } from '../../threshold/decrypt/age.ts';
 import { MAGIC, parseAgeHeader } from './age-header.ts';
 import { decryptPayload, encryptPayload } from './age-payload.ts';
 

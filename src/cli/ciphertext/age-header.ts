@@ -4,7 +4,7 @@
  * @module
  */
 import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
-import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
+import type { Stanza } from '../../threshold/decrypt/age.ts';
 
 export const MAGIC = 'age-encryption.org/';
 

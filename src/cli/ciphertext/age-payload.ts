@@ -10,7 +10,7 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import type { ChunkReader } from '../../base/chunk-reader.ts';
 import { type NativeSodium, nativeSodium } from '../../base/native-sodium.ts';
-import { TAG_BYTES } from '../../mpc/protocols/decrypt/aead.ts';
+import { TAG_BYTES } from '../../threshold/decrypt/aead.ts';
 
 const CHUNK_BYTES = 65_536;
 const SEALED_BYTES = CHUNK_BYTES + TAG_BYTES;

@@ -10,7 +10,7 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { isStdin } from '../../base/secret-file-shell.ts';
-import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
+import type { Stanza } from '../../threshold/decrypt/age.ts';
 import type { Context } from '../terminal/context.ts';
 import { inputName, type Output, readParts, tryStat } from '../terminal/stream-files.ts';
 import { type AgeFile, isBinaryAgeFile, readAgeFile } from './age-file.ts';

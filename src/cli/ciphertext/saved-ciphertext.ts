@@ -13,7 +13,7 @@ import {
   isValidHeader,
   keyHintOf,
   parseCiphertext,
-} from '../../mpc/protocols/decrypt/tdh2.ts';
+} from '../../threshold/decrypt/tdh2.ts';
 
 /** Holds the largest ciphertext and its associated data, even as base64 in UTF-16. */
 export const MAX_SAVED_BYTES = 1_048_576;

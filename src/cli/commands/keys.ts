@@ -6,7 +6,7 @@
 
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { isDecryptionSuite, SUITES } from '../../mpc/types.ts';
+import { isDecryptionSuite, SUITES } from '../../threshold/suite-names.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

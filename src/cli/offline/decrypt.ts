@@ -4,10 +4,10 @@
  */
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { pointOf, unwrapStanza } from '../../mpc/protocols/decrypt/age.ts';
-import { EDWARDS, RISTRETTO } from '../../mpc/protocols/decrypt/groups.ts';
-import { openCiphertext } from '../../mpc/protocols/decrypt/tdh2.ts';
-import { suiteOf } from '../../mpc/suites/index.ts';
+import { pointOf, unwrapStanza } from '../../threshold/decrypt/age.ts';
+import { EDWARDS, RISTRETTO } from '../../threshold/decrypt/groups.ts';
+import { openCiphertext } from '../../threshold/decrypt/tdh2.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
 import {
   checkJsonOutput,
   type DecryptionKey,

@@ -7,21 +7,21 @@ import type { RequestId } from '../../base/brands.ts';
 import { assert } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import type { EcdsaRequest } from '../../mpc/policy/ecdsa-request.ts';
-import type { DhGroup } from '../../mpc/protocols/decrypt/groups.ts';
-import { combinePartials, createOwnPartials } from '../../mpc/protocols/decrypt/partials.ts';
-import { BaseOt } from '../../mpc/protocols/sign/dkls/base-ot.ts';
-import { CURVES } from '../../mpc/protocols/sign/dkls/curves.ts';
-import type { OtSetup } from '../../mpc/protocols/sign/dkls/ot-setup.ts';
+import type { DhGroup } from '../../threshold/decrypt/groups.ts';
+import { combinePartials, createOwnPartials } from '../../threshold/decrypt/partials.ts';
+import { BaseOt } from '../../threshold/dkls/base-ot.ts';
+import { CURVES } from '../../threshold/dkls/curves.ts';
+import type { OtSetup } from '../../threshold/dkls/ot-setup.ts';
 import {
   aggregateFragments,
   EcdsaSigner,
   type Messages,
   type SigningParameters,
-} from '../../mpc/protocols/sign/dkls/signer.ts';
-import type { Work } from '../../mpc/protocols/sign/dkls/work.ts';
-import { verifyEcdsa } from '../../mpc/suites/ecdsa.ts';
-import { encodeSignature } from '../../mpc/suites/ecdsa-encoding.ts';
-import { frostSuiteOf } from '../../mpc/suites/index.ts';
+} from '../../threshold/dkls/signer.ts';
+import type { Work } from '../../threshold/dkls/work.ts';
+import { verifyEcdsa } from '../../threshold/suites/ecdsa.ts';
+import { encodeSignature } from '../../threshold/suites/ecdsa-encoding.ts';
+import { frostSuiteOf } from '../../threshold/suites/index.ts';
 import type { Quorum } from './quorum.ts';
 
 /** Returns a FROST signature, after the suite's independent verifier has accepted it. */

@@ -5,10 +5,10 @@
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { copyShare } from '../../mpc/keys/sharefile.ts';
-import type { Secret } from '../../mpc/secret.ts';
-import { suiteOf } from '../../mpc/suites/index.ts';
-import type { Deal } from '../../mpc/suites/types.ts';
-import type { KeyInfo, KeyShare } from '../../mpc/types.ts';
+import type { KeyInfo } from '../../mpc/types.ts';
+import type { Secret } from '../../threshold/secret.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
+import type { Deal, KeyShare } from '../../threshold/types.ts';
 import {
   distinctShares,
   type FoundShare,

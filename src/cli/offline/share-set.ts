@@ -12,8 +12,8 @@ import { compareText } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { advance } from '../../mpc/certificate/history.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
-import { suiteOf } from '../../mpc/suites/index.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
 import { cutMiddle } from '../terminal/text.ts';
 
 /** The saved keys and shares of one host. */

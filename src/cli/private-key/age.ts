@@ -5,7 +5,7 @@
 import { Decrypter } from 'age-encryption';
 import { errorText } from '../../base/errors.ts';
 import { decodeKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
-import { Secret } from '../../mpc/secret.ts';
+import { Secret } from '../../threshold/secret.ts';
 import { parseAgeHeader } from '../ciphertext/age-header.ts';
 import {
   damaged,

@@ -8,7 +8,7 @@ import bcrypt from 'bcrypt-pbkdf';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
 import { SSH_ED25519, SSH_P256 } from '../../formats/ssh-key.ts';
-import { reveal, Secret } from '../../mpc/secret.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
 import {
   checkedKey,
   damaged,

@@ -7,7 +7,7 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { type BzzzError, systemCode } from '../../base/errors.ts';
 import { type DerValue, oidText, readSequence, TAG } from '../../formats/der.ts';
 import { base64Lines } from '../../formats/files/armour.ts';
-import { Secret } from '../../mpc/secret.ts';
+import { Secret } from '../../threshold/secret.ts';
 import {
   type Curve,
   checkedKey,

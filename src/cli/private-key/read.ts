@@ -8,7 +8,7 @@ import { fileText } from '../../base/file-text.ts';
 import { readSequence, TAG } from '../../formats/der.ts';
 import { type Block, readArmour } from '../../formats/files/armour.ts';
 import { foreignKind } from '../../formats/files/file-kind.ts';
-import { reveal } from '../../mpc/secret.ts';
+import { reveal } from '../../threshold/secret.ts';
 import { isBinaryAgeFile } from '../ciphertext/age-file.ts';
 import { ageIdentitiesIn, decryptAgeFile, readAgeIdentity } from './age.ts';
 import { readOpenSshKey } from './openssh.ts';

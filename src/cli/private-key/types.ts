@@ -7,7 +7,7 @@ import { createECDH } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { publicKeyOf } from '../../mpc/protection/curve25519.ts';
-import { reveal, Secret } from '../../mpc/secret.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
 
 /** Curves have their names in a JSON Web Key. */
 export type Curve = 'Ed25519' | 'X25519' | 'P-256' | 'secp256k1';

@@ -11,9 +11,10 @@ import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
 import type { Party } from '../../mpc/service/party.ts';
-import { suiteOf } from '../../mpc/suites/index.ts';
-import { isDecryptionSuite, type KeyInfo } from '../../mpc/types.ts';
+import type { KeyInfo } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
+import { isDecryptionSuite } from '../../threshold/suite-names.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
 import { failure, ruleAgainstTest, TEST_MESSAGE, type Verdict } from './plan.ts';
 
 /** The rehearsal gives up on the remaining keys if none was recovered for this long. */

@@ -10,7 +10,7 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
-import type { SuiteName } from '../../mpc/types.ts';
+import type { SuiteName } from '../../threshold/suite-names.ts';
 
 export interface Member {
   readonly peerId: string;

@@ -5,7 +5,7 @@
 import { validate } from '../../base/api-input.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
-import { encryptTo } from '../../mpc/protocols/decrypt/tdh2.ts';
+import { encryptTo } from '../../threshold/decrypt/tdh2.ts';
 import { checkEncryptable, confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostRandom } from '../host-clock.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { createPublicKey, diffieHellman, generateKeyPairSync } from 'node:crypto';
-import { sealBody } from '../../mpc/protocols/decrypt/aead.ts';
+import { sealBody } from '../../threshold/decrypt/aead.ts';
 
 /**
  * @returns the ephemeral public key, which age calls the share, and the encrypted file key.

@@ -8,8 +8,8 @@ import { toBase64 } from '../../base/base64.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { publicPem } from '../../mpc/keys/public-formats.ts';
-import { signatureToDer } from '../../mpc/suites/ecdsa-encoding.ts';
-import { isDecryptionSuite, isEcdsaSuite } from '../../mpc/types.ts';
+import { isDecryptionSuite, isEcdsaSuite } from '../../threshold/suite-names.ts';
+import { signatureToDer } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { Backend, CallName, Results } from './backend.ts';
 import { BODIES, type Fields, fromBase64, fromPrefixed, parseFields } from './fields.ts';
 

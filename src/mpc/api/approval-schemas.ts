@@ -10,8 +10,8 @@ import { count, type ViewOf } from '../../base/api-schemas.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { SUITES } from '../../threshold/suite-names.ts';
 import { callerSchema, reasonSchema } from '../sessions/approver.ts';
-import { SUITES } from '../types.ts';
 
 export const PENDING_LIMITS = {
   perUser: 16,

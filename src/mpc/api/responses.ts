@@ -12,6 +12,7 @@ import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
+import { SUITES } from '../../threshold/suite-names.ts';
 import { CA_BYTES, nameConstraints } from '../key-config.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
@@ -22,7 +23,7 @@ import {
   PROTECTION_STATES,
   REMEDY_ACTIONS,
 } from '../redundancy/assessment.ts';
-import { KEY_EXPORT_FORMATS, POLICIES, SUITES } from '../types.ts';
+import { KEY_EXPORT_FORMATS, POLICIES } from '../types.ts';
 
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
 

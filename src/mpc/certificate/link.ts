@@ -15,10 +15,10 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { SUITE_TABLE, suiteOf } from '../../threshold/suites/index.ts';
+import type { Suites } from '../../threshold/types.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
 import { dkgPeers, hasFlag, importsKey, isDkg, openProposal } from '../proposal.ts';
-import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
-import type { Suites } from '../suites/types.ts';
 import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
 import { keygenDomain, openStatement, type Statement } from './statement.ts';
 

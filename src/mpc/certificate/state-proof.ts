@@ -14,8 +14,8 @@ import { field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import { messageCodec } from '../../base/rpc.ts';
-import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
-import type { KeyShare } from '../types.ts';
+import { SUITE_TABLE, suiteOf } from '../../threshold/suites/index.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import { CLOCK_TOLERANCE_MS } from './consents.ts';
 import {
   configHash,

@@ -17,8 +17,8 @@ import { decode, field } from '../../base/codec.ts';
 import type { OpenedEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ELEMENT_BYTES } from '../suite-sizes.ts';
-import type { DkgPublic } from '../suites/types.ts';
+import { ELEMENT_BYTES } from '../../threshold/suite-sizes.ts';
+import type { DkgPublic } from '../../threshold/types.ts';
 
 /** A participant's declaration that it has stored its share of this key. */
 export interface Statement extends DkgPublic {

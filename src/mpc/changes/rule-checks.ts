@@ -11,11 +11,12 @@ import { LIMITS } from '../../base/limits.ts';
 import { hasWrongChecksum } from '../../formats/ethereum/address.ts';
 import { isSshSuite, isStandardSuite } from '../../formats/types.ts';
 import type { RosterView } from '../../roster/types.ts';
+import type { SuiteName } from '../../threshold/suite-names.ts';
 import { allow } from '../key-config.ts';
 import { parseRules } from '../policy/formats/rule-text.ts';
 import { badRequest, membership } from '../runtime/plan.ts';
 import { checkMember } from '../selection.ts';
-import type { FormatRule, Party, SigningLimits, SuiteName } from '../types.ts';
+import type { FormatRule, Party, SigningLimits } from '../types.ts';
 
 const isEthereumRule = ({ form }: FormatRule): boolean => form.startsWith('eth-');
 

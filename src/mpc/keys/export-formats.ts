@@ -3,12 +3,8 @@
  * @module
  */
 import { STANDARD_SUITES } from '../../formats/types.ts';
-import {
-  FROST_SUITES,
-  KEY_EXPORT_FORMATS,
-  type KeyExportFormat,
-  type SuiteName,
-} from '../types.ts';
+import { FROST_SUITES, type SuiteName } from '../../threshold/suite-names.ts';
+import { KEY_EXPORT_FORMATS, type KeyExportFormat } from '../types.ts';
 
 /** The suites whose keys each format can hold. */
 export const FORMAT_SUITES: Readonly<Record<KeyExportFormat, readonly SuiteName[]>> = {

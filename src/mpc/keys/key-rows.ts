@@ -32,6 +32,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
+import { isFrostSuite } from '../../threshold/suite-names.ts';
 import { isPortable } from '../certificate/certificate.ts';
 import { openChain } from '../certificate/chain.ts';
 import {
@@ -44,7 +45,6 @@ import {
 import { compactLinks, epochOf, rejectCertificate } from '../certificate/link.ts';
 import { MAX_RETIREMENT_BYTES, openRetirement } from '../certificate/retirement.ts';
 import { keyConfigSchema } from '../key-config.ts';
-import { isFrostSuite } from '../types.ts';
 import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
 
 const STATE = 'h/';

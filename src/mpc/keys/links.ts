@@ -6,9 +6,9 @@
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
+import type { KeyShare, Sharing } from '../../threshold/types.ts';
 import { threshold } from '../key-config.ts';
-import type { Sharing } from '../suites/types.ts';
-import type { KeyInfo, KeyShare } from '../types.ts';
+import type { KeyInfo } from '../types.ts';
 import type { KeyEntry, Keyring } from './keyring.ts';
 
 /** Identifies a link. A `KeyInfo` has these fields. */

@@ -31,7 +31,7 @@ import type { KeyId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
-import type { KeyShare } from '../types.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import { copyShare } from './sharefile.ts';
 
 interface ActiveShare {

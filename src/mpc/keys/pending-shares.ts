@@ -17,8 +17,8 @@ import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { ELEMENT_BYTES } from '../../threshold/suite-sizes.ts';
 import { isImportTranscript } from '../certificate/statement.ts';
-import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import { type Keystore, unlessCorrupt } from './keystore.ts';
 
 /**

@@ -12,8 +12,8 @@ import { checksumAddress } from '../../formats/ethereum/address.ts';
 import { publicJwk } from '../../formats/jwks.ts';
 import { sshKeyBlob, sshKeyType } from '../../formats/ssh-key.ts';
 import type { StandardSuite } from '../../formats/types.ts';
-import { deriveKey } from '../suites/bip32.ts';
-import { type DerivationPath, messageDigest } from '../suites/ecdsa-encoding.ts';
+import { deriveKey } from '../../threshold/suites/bip32.ts';
+import { type DerivationPath, messageDigest } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Encodes a SubjectPublicKeyInfo (RFC 8410 §4, RFC 5480 §2). */

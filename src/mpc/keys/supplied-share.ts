@@ -6,10 +6,11 @@
 import { z } from 'zod';
 import { decode, encode, field } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
+import { ELEMENT_BYTES } from '../../threshold/suite-sizes.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import { index, keyConfigSchema } from '../key-config.ts';
-import { reveal, Secret } from '../secret.ts';
-import { ELEMENT_BYTES } from '../suite-sizes.ts';
-import type { KeyConfig, KeyShare } from '../types.ts';
+import type { KeyConfig } from '../types.ts';
 
 /** A share with the state of its key at the share's link. Its owner must wipe the share. */
 export interface SuppliedShare {

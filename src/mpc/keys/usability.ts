@@ -37,8 +37,8 @@
 import { BzzzError } from '../../base/errors.ts';
 import { UNLOCK_COMMAND } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import type { Protection } from '../protection/protection.ts';
-import { isDecryptionSuite } from '../types.ts';
 import type { KeyEntry } from './key-entry.ts';
 import type { StoppedKeys } from './stopped-keys.ts';
 

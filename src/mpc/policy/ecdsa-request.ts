@@ -6,19 +6,20 @@
 import { assert, BzzzError } from '../../base/errors.ts';
 import { findNearMiss } from '../../formats/ethereum/near-miss.ts';
 import type { EcdsaHash, ParsedMessage } from '../../formats/types.ts';
-import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
-import { ethereumAddress } from '../keys/public-formats.ts';
-import { deriveKey } from '../suites/bip32.ts';
-import { verifyDigest, verifyEcdsa } from '../suites/ecdsa.ts';
+import type { EcdsaSuiteName } from '../../threshold/suite-names.ts';
+import { isEcdsaSuite } from '../../threshold/suite-names.ts';
+import { deriveKey } from '../../threshold/suites/bip32.ts';
+import { verifyDigest, verifyEcdsa } from '../../threshold/suites/ecdsa.ts';
 import {
   formatPath,
   messageDigest,
   parsePath,
   signatureFromDer,
-} from '../suites/ecdsa-encoding.ts';
-import type { Message } from '../suites/types.ts';
-import type { EcdsaOptions, EcdsaSuiteName, KeyInfo } from '../types.ts';
-import { isEcdsaSuite } from '../types.ts';
+} from '../../threshold/suites/ecdsa-encoding.ts';
+import type { Message } from '../../threshold/types.ts';
+import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
+import { ethereumAddress } from '../keys/public-formats.ts';
+import type { EcdsaOptions, KeyInfo } from '../types.ts';
 
 /** The options as clients send them. */
 export interface EcdsaFields {

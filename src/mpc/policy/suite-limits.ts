@@ -5,7 +5,8 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Role } from '../../roster/types.ts';
-import { isDecryptionSuite, isFrostSuite, type SigningLimits, type SuiteName } from '../types.ts';
+import { isDecryptionSuite, isFrostSuite, type SuiteName } from '../../threshold/suite-names.ts';
+import type { SigningLimits } from '../types.ts';
 
 /**
  * The default rate limit of a decryption key. Without a limit, one compromised requester could open

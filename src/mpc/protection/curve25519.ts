@@ -12,7 +12,7 @@ import {
   sign,
   verify,
 } from 'node:crypto';
-import { reveal, Secret } from '../secret.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
 
 export const KEY_BYTES = 32;
 export const SIGNATURE_BYTES = 64;

@@ -7,7 +7,7 @@
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { taggedHash } from '../../base/bytes.ts';
 import type { Random } from '../../base/ports.ts';
-import { Secret } from '../secret.ts';
+import { Secret } from '../../threshold/secret.ts';
 import { KEY_BYTES, publicKeyOf, SIGNATURE_BYTES, signDigest, verifyDigest } from './curve25519.ts';
 import { decodeKey, PASS_KEY_PREFIX, type RecoveryKey } from './recovery-key.ts';
 

@@ -15,7 +15,7 @@ import { UNLOCK_COMMAND } from '../../base/hints.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, KeyValueRow, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import type { Secret } from '../secret.ts';
+import type { Secret } from '../../threshold/secret.ts';
 import { expiryOf, type IssuedPass, PASS_BYTES, passProof, passProofProblem } from './pass.ts';
 import { MAX_RECOVERY_LIST_BYTES, type RecoveryEntry } from './recovery-list.ts';
 import type { Sealer } from './seal.ts';

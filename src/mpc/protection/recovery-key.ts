@@ -9,7 +9,7 @@ import { bech32 } from '@scure/base';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
-import { reveal, Secret } from '../secret.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
 import { KEY_BYTES, publicKeyOf, signDigest } from './curve25519.ts';
 
 const IDENTITY_PREFIX = 'age-secret-key-';

@@ -9,8 +9,8 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { reveal, Secret } from '../secret.ts';
-import type { KeyShare } from '../types.ts';
+import { reveal, Secret } from '../../threshold/secret.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import type { RecoveryKey } from './recovery-key.ts';
 
 /** The maximum size of a share's seal. */

@@ -11,11 +11,11 @@ import { TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { taggedHash } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
+import type { Suites } from '../../threshold/types.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { linkRefSchema } from '../keys/links.ts';
 import { SEAL_BYTES } from '../protection/seal.ts';
-import { suiteOf } from '../suites/index.ts';
-import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 
 export const KEYS_PER_REQUEST = 64;

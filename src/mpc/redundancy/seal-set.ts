@@ -11,6 +11,8 @@ import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { messageCodec } from '../../base/rpc.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import { isPortable } from '../certificate/certificate.ts';
 import { type HistoryDeps, reopenHistory } from '../certificate/history.ts';
 import { keyConfigSchema, sameHolders } from '../key-config.ts';
@@ -19,8 +21,7 @@ import { matchesLink } from '../keys/links.ts';
 import { copyShare } from '../keys/sharefile.ts';
 import type { RecoveryKey } from '../protection/recovery-key.ts';
 import { ageSealer, openSeal, type Sealer } from '../protection/seal.ts';
-import { suiteOf } from '../suites/index.ts';
-import type { KeyConfig, KeyShare } from '../types.ts';
+import type { KeyConfig } from '../types.ts';
 import {
   type ClaimedSeal,
   claimCodec,

@@ -6,13 +6,13 @@
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import type { Direct, Env, KeyValue } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
+import type { Suites } from '../../threshold/types.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import type { Keystore } from '../keys/keystore.ts';
 import type { LinkRef } from '../keys/links.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import type { Protection } from '../protection/protection.ts';
 import type { Sealer } from '../protection/seal.ts';
-import type { Suites } from '../suites/types.ts';
 
 /** The contents of a host's newest backup, for one key. */
 export interface BackupFacts {

@@ -11,10 +11,10 @@ import {
   type MessageInput,
   type ParsedMessage,
 } from '../../formats/types.ts';
+import { formatPath } from '../../threshold/suites/ecdsa-encoding.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';
-import { formatPath } from '../suites/ecdsa-encoding.ts';
 import { contentRows, type Detail, listRow, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
 import { jwsDetails } from './jws.ts';

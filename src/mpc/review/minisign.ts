@@ -7,7 +7,7 @@ import { toHex } from '../../base/bytes.ts';
 import { escapeText } from '../../base/escape.ts';
 import { minisignHash, SIGNATURE_BYTES } from '../../formats/minisign.ts';
 import type { MessageInput, ParsedMessage } from '../../formats/types.ts';
-import { ed25519Suite } from '../suites/ed25519.ts';
+import { ed25519Suite } from '../../threshold/suites/ed25519.ts';
 import { type Detail, preimageRows, row } from './detail.ts';
 
 export function minisignDetails(

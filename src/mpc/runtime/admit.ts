@@ -9,10 +9,11 @@
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
+import type { KeyShare } from '../../threshold/types.ts';
 import { grantOf } from '../join-token.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { shareHint } from '../request-errors.ts';
-import type { KeyInfo, KeyShare, Party, SignedProposal } from '../types.ts';
+import type { KeyInfo, Party, SignedProposal } from '../types.ts';
 import type { Services } from './services.ts';
 import type { SessionContext } from './session.ts';
 import type { ProposeBody } from './wire.ts';

@@ -20,11 +20,11 @@ import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { taggedHash, utf8Bytes } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
+import { Secret } from '../../threshold/secret.ts';
+import { suiteOf } from '../../threshold/suites/index.ts';
 import { decrypt, encrypt } from '../keys/sharefile.ts';
 import { KEY_BYTES, publicKeyOf, sharedKey } from '../protection/curve25519.ts';
 import { notAuthenticated, passRequired } from '../protection/protection.ts';
-import { Secret } from '../secret.ts';
-import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
 import {
   decodeFrame,

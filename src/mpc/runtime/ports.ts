@@ -10,6 +10,7 @@ import type { StatementVerifier } from '../../access/verifier.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
+import type { Suites } from '../../threshold/types.ts';
 import type { RoundTrip } from '../distance.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import type { Keystore } from '../keys/keystore.ts';
@@ -22,7 +23,6 @@ import type { Sealer } from '../protection/seal.ts';
 import type { BackupFacts } from '../redundancy/types.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { PartySettings } from '../settings.ts';
-import type { Suites } from '../suites/types.ts';
 
 /** Public records in the DHT. */
 export interface RecordsPort {

@@ -15,7 +15,7 @@ import {
   type VerifiedSet,
   verifySealSet,
 } from '../../../src/mpc/redundancy/seal-set.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { clusterId, type TestNode } from '../../mpc/service/cluster.ts';
 import { protect } from '../../mpc/service/protect.ts';
 import { start } from '../../mpc/service/recovery-fixture.ts';

@@ -17,11 +17,11 @@ import {
 } from '../../../src/cli/ciphertext/age-file.ts';
 import { readSavedCiphertext } from '../../../src/cli/ciphertext/saved-ciphertext.ts';
 import { decodeKey } from '../../../src/mpc/protection/recovery-key.ts';
-import { encrypt, isValidHeader } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { systemRandom } from '../../../src/system/system.ts';
+import { encrypt, isValidHeader } from '../../../src/threshold/decrypt/tdh2.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { all, sourceOf, stream } from '../../backup/contents.ts';
-import { makeKey } from '../../mpc/suites/keys.ts';
+import { makeKey } from '../../threshold/keys.ts';
 
 const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
   unchanged: (text) => Buffer.from(text),

@@ -30,9 +30,6 @@ import {
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { inventoryRpc, keyRecoveryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
-import { OFFER, OFFER_BYTES } from '../../../src/mpc/protocols/sign/dkls/base-ot.ts';
-import type { Layout } from '../../../src/mpc/protocols/sign/dkls/bytes.ts';
-import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../src/mpc/protocols/sign/dkls/signer.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
@@ -58,7 +55,6 @@ import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { decodeFrame, encodeFrame } from '../../../src/mpc/runtime/channel-wire.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
 import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { openOrigin, signOrigin } from '../../../src/mpc/sessions/origin.ts';
@@ -70,6 +66,10 @@ import type {
   ReshareProposal,
   SignProposal,
 } from '../../../src/mpc/types.ts';
+import { OFFER, OFFER_BYTES } from '../../../src/threshold/dkls/base-ot.ts';
+import type { Layout } from '../../../src/threshold/dkls/bytes.ts';
+import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../src/threshold/dkls/signer.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
 import { signRetirement } from '../../mpc/retirement-statement.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';

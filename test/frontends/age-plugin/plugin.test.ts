@@ -150,6 +150,6 @@ it('imports no package but the Bech32 codec, and nothing of the daemon', () => {
   const names = [...files].map((file) => relative(projectRoot, file));
   expect(names.filter((name) => !/^src\/(?:base|frontends\/age-plugin)\//.test(name))).toEqual([
     'src/formats/age-key.ts',
-    'src/mpc/protocols/decrypt/aead.ts',
+    'src/threshold/decrypt/aead.ts',
   ]);
 });

@@ -14,9 +14,9 @@ import {
   unpack,
 } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { checkReshare } from '../../../src/mpc/protocols/dkg/machine/reshare-rules.ts';
-import { reveal, Secret } from '../../../src/mpc/secret.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
+import { reveal, Secret } from '../../../src/threshold/secret.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { extendCertificate } from '../../support/certificates.ts';
 import {
   alterMessages,

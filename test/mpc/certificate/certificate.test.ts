@@ -19,7 +19,7 @@ import {
   type Payloads,
   signMessage,
 } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { keyAgent } from '../../../src/ucxl/agents.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
 import { CLUSTER, keyInfoOf, Network, SIGNERS, TTL_MS, toyOpen } from '../protocols/dkg/network.ts';

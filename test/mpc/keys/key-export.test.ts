@@ -14,9 +14,10 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { parseAgeIdentity } from '../../../src/formats/age-key.ts';
 import { exportKey } from '../../../src/mpc/keys/key-export.ts';
-import { deriveKey } from '../../../src/mpc/suites/bip32.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
-import type { KeyExportFormat, KeyInfo, SuiteName } from '../../../src/mpc/types.ts';
+import type { KeyExportFormat, KeyInfo } from '../../../src/mpc/types.ts';
+import type { SuiteName } from '../../../src/threshold/suite-names.ts';
+import { deriveKey } from '../../../src/threshold/suites/bip32.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { lacks } from '../../support/programs.ts';
 
 const key = {

@@ -18,12 +18,12 @@ import {
   publicToBytes,
   publicToJson,
 } from '../../../src/mpc/keys/key-package.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
-import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
-import { FROST_SUITES, type FrostSuiteName } from '../../../src/mpc/types.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
+import { FROST_SUITES, type FrostSuiteName } from '../../../src/threshold/suite-names.ts';
+import { frostSuiteOf } from '../../../src/threshold/suites/index.ts';
 import { equalSecrets } from '../../support/secret.ts';
 import { lacksVectors, VECTORS } from '../../support/vectors.ts';
-import { makeKey } from '../suites/keys.ts';
+import { makeKey } from '../../threshold/keys.ts';
 
 expect.addEqualityTesters([equalSecrets]);
 

@@ -11,7 +11,7 @@ import { deriveKek } from '../../../src/mpc/keys/kdf.ts';
 import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { encryptShare, openShare, type ShareHeader } from '../../../src/mpc/keys/sharefile.ts';
-import { reveal, Secret } from '../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../src/threshold/secret.ts';
 import { equalSecrets } from '../../support/secret.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
 

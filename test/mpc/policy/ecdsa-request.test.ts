@@ -18,9 +18,9 @@ import {
   verifyResult,
 } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
-import { encodeSignature, signatureToDer } from '../../../src/mpc/suites/ecdsa-encoding.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { EcdsaOptions, KeyInfo, SignProposal } from '../../../src/mpc/types.ts';
+import { encodeSignature, signatureToDer } from '../../../src/threshold/suites/ecdsa-encoding.ts';
+import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { peer, toyOpen, toySigner } from '../protocols/sign/net.ts';
 
 const suite = 'ecdsa-secp256k1';

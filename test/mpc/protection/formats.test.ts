@@ -22,7 +22,7 @@ import {
   parseRecoveryList,
 } from '../../../src/mpc/protection/recovery-list.ts';
 import { ageSealer, openSeal, SEAL_BYTES, sealShare } from '../../../src/mpc/protection/seal.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal } from '../../../src/threshold/secret.ts';
 import { lacks } from '../../support/programs.ts';
 import { testRandom } from '../../support/world.ts';
 

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { issuePass, PASS_MS } from '../../../src/mpc/protection/pass.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal } from '../../../src/threshold/secret.ts';
 import { isWiped } from '../../support/secret.ts';
 import { clusterId, until } from '../service/cluster.ts';
 import { entryAt, KeyFixture } from '../service/key-fixture.ts';

@@ -15,7 +15,7 @@ import { keyFields, proposalHeader } from '../../../src/mpc/runtime/plan.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { testSettings } from '../../support/settings.ts';
 import { memoryKeyValue } from '../../support/world.ts';
-import { ageFile, NOT_POINTS, WRONG_ORDER } from '../protocols/decrypt/support.ts';
+import { ageFile, NOT_POINTS, WRONG_ORDER } from '../../threshold/decrypt/support.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import {
   ask,

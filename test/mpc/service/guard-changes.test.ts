@@ -5,7 +5,7 @@ import { sha256 } from '../../../src/base/bytes.ts';
 import { configToJson } from '../../../src/mpc/ca-json.ts';
 import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { refusedBy } from './decryption-fixture.ts';
 import { converged, entryAt, idsOf, key } from './key-fixture.ts';

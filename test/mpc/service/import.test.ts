@@ -22,11 +22,12 @@ import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { ImportManager } from '../../../src/mpc/protocols/dkg/imports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { reveal, Secret } from '../../../src/mpc/secret.ts';
-import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
-import type { FrostSuiteName, KeygenProposal } from '../../../src/mpc/types.ts';
+import type { KeygenProposal } from '../../../src/mpc/types.ts';
+import { reveal, Secret } from '../../../src/threshold/secret.ts';
+import type { FrostSuiteName } from '../../../src/threshold/suite-names.ts';
+import { frostSuiteOf } from '../../../src/threshold/suites/index.ts';
 import { testClock, testRandom } from '../../support/world.ts';
-import { makeKey } from '../suites/keys.ts';
+import { makeKey } from '../../threshold/keys.ts';
 import { clusterId, forever, restoreDisk, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;

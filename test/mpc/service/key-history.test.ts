@@ -11,7 +11,7 @@ import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { pack, signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { testSettings } from '../../support/settings.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';

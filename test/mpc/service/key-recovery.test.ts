@@ -1,7 +1,7 @@
 /** `key recover` with honest hosts: lost disks, old backups and unfinished sessions. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { isDecryptionSuite, SUITES } from '../../../src/mpc/types.ts';
+import { isDecryptionSuite, SUITES } from '../../../src/threshold/suite-names.ts';
 import { forever, until } from './cluster.ts';
 import { decrypt, encrypt, refusedBy, SECRET } from './decryption-fixture.ts';
 import { consented, converged, entryAt, idsOf, key, send, sign } from './key-fixture.ts';

@@ -8,7 +8,7 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import { LargeMessages } from '../../../src/mpc/protocols/sign/large-messages.ts';
-import { frostSuiteOf, SUITE_TABLE } from '../../../src/mpc/suites/index.ts';
+import { frostSuiteOf, SUITE_TABLE } from '../../../src/threshold/suites/index.ts';
 import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { steadyClock } from '../../support/steady-clock.ts';

@@ -11,9 +11,9 @@ import {
   signMessage,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { frostSuiteOf, SUITE_TABLE } from '../../../src/mpc/suites/index.ts';
-import type { FrostSuite } from '../../../src/mpc/suites/types.ts';
-import type { FrostSuiteName } from '../../../src/mpc/types.ts';
+import type { FrostSuiteName } from '../../../src/threshold/suite-names.ts';
+import { frostSuiteOf, SUITE_TABLE } from '../../../src/threshold/suites/index.ts';
+import type { FrostSuite } from '../../../src/threshold/types.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { type Collected, ShareCollector } from '../../support/share-collector.ts';
 import { testRandom } from '../../support/world.ts';

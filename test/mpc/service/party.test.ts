@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal } from '../../../src/threshold/secret.ts';
 import { opensslAccepts } from '../../support/ed25519.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { keyFromJson } from '../../../src/mpc/keys/key-package.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal } from '../../../src/threshold/secret.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;

@@ -5,7 +5,7 @@ import { toHex } from '../../../src/base/bytes.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal } from '../../../src/threshold/secret.ts';
 import { testRandom } from '../../support/world.ts';
 import { forever, restoreDisk, type TestCluster, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';

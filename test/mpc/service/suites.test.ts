@@ -9,9 +9,10 @@ import { openProposal } from '../../../src/mpc/proposal.ts';
 import { encodeNonceRequest } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { signPlan } from '../../../src/mpc/runtime/plan.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { SUITE_TABLE, suiteOf } from '../../../src/mpc/suites/index.ts';
-import type { Suite } from '../../../src/mpc/suites/types.ts';
-import { DECRYPTION_SUITES, ECDSA_SUITES, type KeygenProposal } from '../../../src/mpc/types.ts';
+import type { KeygenProposal } from '../../../src/mpc/types.ts';
+import { DECRYPTION_SUITES, ECDSA_SUITES } from '../../../src/threshold/suite-names.ts';
+import { SUITE_TABLE, suiteOf } from '../../../src/threshold/suites/index.ts';
+import type { Suite } from '../../../src/threshold/types.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
 let cluster: TestCluster;

@@ -34,7 +34,7 @@ import type {
   SessionInput,
   SignedProposal,
 } from '../../../src/mpc/types.ts';
-import { SUITES } from '../../../src/mpc/types.ts';
+import { SUITES } from '../../../src/threshold/suite-names.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 interface SumProposal extends Proposal {

@@ -7,12 +7,12 @@ import { TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
 import { sha256 } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
-import { toMontgomery } from '../../../src/mpc/protocols/decrypt/age.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
 import { signMessage, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { isOwnRequest } from '../../../src/mpc/sessions/approver.ts';
 import { signMeta } from '../../../src/mpc/sessions/meta.ts';
+import { toMontgomery } from '../../../src/threshold/decrypt/age.ts';
 import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
 import {
   ask,

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, type MockInstance, vi } from 'vitest
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
 import { isWiped } from '../../support/secret.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 

@@ -10,7 +10,7 @@ import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
 import { encodeAttestation } from '../../../src/mpc/protocols/dkg/attestation.ts';
-import { reveal, Secret } from '../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../src/threshold/secret.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
 import { type Config, configOf, type Ledger, type Link, peerOf, specOf } from './ledger.ts';

@@ -1,9 +1,9 @@
 /** Runs commands on a host in virtual time, while the other operators approve them. */
 import { equalBytes, sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
-import { parseCiphertext } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
 import type { Party } from '../../../src/mpc/service/party.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { parseCiphertext } from '../../../src/threshold/decrypt/tdh2.ts';
 import type { Host } from '../sessions/host.ts';
 import { ids, names, type World } from './world.ts';
 

@@ -7,9 +7,8 @@
  * the toy field serves for every suite. Public commitments and signatures count as hiding.
  */
 import { toHex } from '../../../src/base/bytes.ts';
-import { reveal, type Secret } from '../../../src/mpc/secret.ts';
-import type { DkgRound1, DkgSecret, Suite } from '../../../src/mpc/suites/types.ts';
-import type { KeyShare } from '../../../src/mpc/types.ts';
+import { reveal, type Secret } from '../../../src/threshold/secret.ts';
+import type { DkgRound1, DkgSecret, KeyShare, Suite } from '../../../src/threshold/types.ts';
 import { mod, weight } from '../../support/toy-dkg.ts';
 import { inverse } from '../../support/toy-suite.ts';
 

@@ -7,9 +7,9 @@
  */
 
 import { PASS_MS, passProof } from '../../../src/mpc/protection/pass.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
-import type { FrostSuite } from '../../../src/mpc/suites/types.ts';
-import type { KeyInfo, KeyShare } from '../../../src/mpc/types.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
+import type { FrostSuite, KeyShare } from '../../../src/threshold/types.ts';
 import { scalarBytes } from '../../support/toy-suite.ts';
 import { Disk } from '../disk.ts';
 import type { Rng } from '../random.ts';

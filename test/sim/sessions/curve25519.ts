@@ -4,7 +4,7 @@
  */
 import { createSecretKey, type KeyObject } from 'node:crypto';
 import { equalBytes, taggedHash } from '../../../src/base/bytes.ts';
-import { reveal, type Secret } from '../../../src/mpc/secret.ts';
+import { reveal, type Secret } from '../../../src/threshold/secret.ts';
 
 export const KEY_BYTES = 32;
 export const SIGNATURE_BYTES = 32;

@@ -15,7 +15,7 @@ const replacements = new Map([
   [source('mpc/protection/curve25519.ts'), own('curve25519.ts')],
 ]);
 if (IS_ECDSA) {
-  const dkls = (name: string): string => source(`mpc/protocols/sign/dkls/${name}.ts`);
+  const dkls = (name: string): string => source(`threshold/dkls/${name}.ts`);
   replacements.set(dkls('curves'), own('ecdsa/curves.ts'));
   for (const name of ['base-ot', 'extension', 'vole'])
     replacements.set(dkls(name), own('ecdsa/ot.ts'));
@@ -25,7 +25,7 @@ registerHooks({
   resolve(specifier, context, next) {
     const found = next(specifier, context);
     const isVerifier =
-      found.url === source('mpc/suites/ecdsa.ts') &&
+      found.url === source('threshold/suites/ecdsa.ts') &&
       context.parentURL === source('mpc/protocols/sign/machine/result.ts');
     const url = IS_ECDSA && isVerifier ? own('ecdsa/curves.ts') : replacements.get(found.url);
     return url === undefined ? found : { ...found, url };

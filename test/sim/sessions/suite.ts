@@ -5,14 +5,14 @@
  */
 
 import { toHex } from '../../../src/base/bytes.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
+import { Secret } from '../../../src/threshold/secret.ts';
 import type {
   FrostSuite,
   NonceCommitment,
   SigningNonces,
   Suite,
   Suites,
-} from '../../../src/mpc/suites/types.ts';
+} from '../../../src/threshold/types.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
 import { toySuite } from '../../support/toy-suite.ts';
 import { IS_ECDSA } from './mode.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { Epoch, PeerId, Term } from '../../../src/base/brands.ts';
-import type { Suites } from '../../../src/mpc/suites/types.ts';
 import type { Member, RosterView } from '../../../src/roster/types.ts';
+import type { Suites } from '../../../src/threshold/types.ts';
 import { Disk } from '../disk.ts';
 import { createRng } from '../random.ts';
 import { Checker } from './checker.ts';

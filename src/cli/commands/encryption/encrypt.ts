@@ -88,7 +88,7 @@ async function transitCiphertext(
       hint,
     });
   }
-  const { encryptTo } = await import('../../../mpc/protocols/decrypt/tdh2.ts');
+  const { encryptTo } = await import('../../../threshold/decrypt/tdh2.ts');
   const ciphertext = encryptTo(
     { ...key, groupKey: Buffer.from(key.publicKey, 'hex') },
     { label, plaintext, associatedData: data },

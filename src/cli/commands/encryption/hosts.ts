@@ -6,7 +6,7 @@
 import { errorLine } from '../../../base/error-line.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { isDecryptionSuite } from '../../../mpc/types.ts';
+import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 

@@ -5,9 +5,9 @@
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ecdsaFields, parseEcdsaOptions, prepareEcdsa } from '../../../mpc/policy/ecdsa-request.ts';
-import { signatureToDer } from '../../../mpc/suites/ecdsa-encoding.ts';
-import { suiteOf } from '../../../mpc/suites/index.ts';
 import { systemRandom } from '../../../system/system.ts';
+import { signatureToDer } from '../../../threshold/suites/ecdsa-encoding.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import { openKey } from '../../offline/open-key.ts';
 import { prepareOfflineOutput } from '../../offline/output.ts';
 import { signEcdsa, signFrost } from '../../offline/protocols.ts';

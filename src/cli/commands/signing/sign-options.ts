@@ -6,7 +6,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { FileFormat } from '../../../formats/files/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
-import { isEcdsaSuite } from '../../../mpc/types.ts';
+import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 
 /**
  * `der` is the raw signature of an ECDSA key in the encoding that OpenSSL reads. `jws` is a token,

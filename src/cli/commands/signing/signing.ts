@@ -11,8 +11,8 @@ import { FILE_FORMATS } from '../../../formats/files/types.ts';
 import { ECDSA_HASHES } from '../../../formats/types.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import type { KeyView, VerifyResponse } from '../../../mpc/api/responses.ts';
-import { SIGNATURE_BYTES } from '../../../mpc/suite-sizes.ts';
-import { isDecryptionSuite, isEcdsaSuite } from '../../../mpc/types.ts';
+import { isDecryptionSuite, isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { SIGNATURE_BYTES } from '../../../threshold/suite-sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -141,7 +141,7 @@ async function derEncoder(client: ControlClient, key: string): Promise<(raw: str
   const { suite } = await client.unchecked('GET /v1/keys/{name}', { path: { name: key } });
   checkDerSuite(key, suite);
   // Import lazily, so that other commands start faster.
-  const { signatureToDer } = await import('../../../mpc/suites/ecdsa-encoding.ts');
+  const { signatureToDer } = await import('../../../threshold/suites/ecdsa-encoding.ts');
   return (raw) => Buffer.from(signatureToDer(Buffer.from(raw, 'hex'))).toString('hex');
 }
 

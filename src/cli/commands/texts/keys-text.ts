@@ -14,8 +14,8 @@ import {
 } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
-import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { Named } from '../../../roster/reference.ts';
+import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { membersToShow, type NameLookup, nameLookup } from '../../terminal/host-names.ts';

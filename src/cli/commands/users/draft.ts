@@ -24,7 +24,7 @@ import {
 } from '../../../client/admin/hosts.ts';
 import { checkRules } from '../../../mpc/changes/rule-checks.ts';
 import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
-import { isDecryptionSuite } from '../../../mpc/types.ts';
+import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
 
 /** `keys` may lack names that the users' permissions have. */
 export type Draft = Pick<AccessList, 'quorum' | 'keys' | 'users'>;

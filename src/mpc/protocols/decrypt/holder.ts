@@ -10,6 +10,12 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
+import {
+  createOwnPartials,
+  createPartials,
+  type OwnPartials,
+} from '../../../threshold/decrypt/partials.ts';
+import type { KeyShare } from '../../../threshold/types.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import { needsList, reportedUser } from '../../policy/guard.ts';
 import { wantsApproval } from '../../policy/host-approval.ts';
@@ -18,9 +24,8 @@ import { checkRate } from '../../policy/rate.ts';
 import { ensureKey, openOwnShare, ownParticipant } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import { checkServing, verifyEvidence } from '../../runtime/users.ts';
-import type { KeyInfo, KeyShare } from '../../types.ts';
+import type { KeyInfo } from '../../types.ts';
 import type { DecryptionApprovals } from './approvals.ts';
-import { createOwnPartials, createPartials, type OwnPartials } from './partials.ts';
 import {
   checkDecryptingUser,
   checkInput,

@@ -8,6 +8,10 @@ import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes
 import { encode } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { RequestSummary } from '../../../formats/types.ts';
+import { toMontgomery } from '../../../threshold/decrypt/age.ts';
+import { EDWARDS, RISTRETTO } from '../../../threshold/decrypt/groups.ts';
+import type { Multiplication } from '../../../threshold/decrypt/partials.ts';
+import { type Header, isValidHeader } from '../../../threshold/decrypt/tdh2.ts';
 import { checkInUse } from '../../keys/usability.ts';
 import {
   type Attribution,
@@ -24,10 +28,6 @@ import { decryptionSummary } from '../../review/decryption.ts';
 import type { Services } from '../../runtime/services.ts';
 import { checkUser } from '../../runtime/users.ts';
 import type { KeyInfo } from '../../types.ts';
-import { toMontgomery } from './age.ts';
-import { EDWARDS, RISTRETTO } from './groups.ts';
-import type { Multiplication } from './partials.ts';
-import { type Header, isValidHeader } from './tdh2.ts';
 
 /** The ciphertext's header for a `tdh2` key, or Edwards points for an `x25519` key. */
 export type Input = { readonly header: Header } | { readonly points: readonly Uint8Array[] };

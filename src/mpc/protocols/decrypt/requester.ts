@@ -7,6 +7,7 @@
 import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause, Wakeup } from '../../../base/pause.ts';
+import type { OwnPartials } from '../../../threshold/decrypt/partials.ts';
 import type { DecisionView } from '../../api/responses.ts';
 import type { VerifiedEvidence } from '../../policy/guard.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
@@ -17,7 +18,6 @@ import { callerOfRequest } from '../../sessions/origin.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
-import type { OwnPartials } from './partials.ts';
 import {
   checkDecryptingUser,
   checkMayDecrypt,

@@ -12,6 +12,22 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import {
+  equalUpToSign,
+  pointOf,
+  type Stanza,
+  toEdwards,
+  unwrapStanza,
+} from '../../../threshold/decrypt/age.ts';
+import {
+  checkLabel,
+  encryptTo,
+  isValidHeader,
+  keyHintOf,
+  type Message,
+  openCiphertext,
+  parseCiphertext,
+} from '../../../threshold/decrypt/tdh2.ts';
 import { checkInUse } from '../../keys/usability.ts';
 import type { Decisions } from '../../runtime/decisions.ts';
 import { timeoutOf } from '../../runtime/plan.ts';
@@ -24,21 +40,11 @@ import {
 } from '../../runtime/users.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { KeyInfo } from '../../types.ts';
-import { equalUpToSign, pointOf, type Stanza, toEdwards, unwrapStanza } from './age.ts';
 import { DecryptionApprovals } from './approvals.ts';
 import { Holder } from './holder.ts';
 import type { Input } from './request.ts';
 import { checkMayDecrypt, keyRequestOf } from './request.ts';
 import { type Job, Requester, type SharedSecrets } from './requester.ts';
-import {
-  checkLabel,
-  encryptTo,
-  isValidHeader,
-  keyHintOf,
-  type Message,
-  openCiphertext,
-  parseCiphertext,
-} from './tdh2.ts';
 import { decryptRpc } from './wire.ts';
 
 /** The client's permissions, name and timeout for one decryption. */

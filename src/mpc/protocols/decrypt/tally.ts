@@ -18,15 +18,15 @@
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../../base/errors.ts';
-import { rateError } from '../../policy/rate.ts';
-import { refusalHint, tooFewHolders } from '../../request-errors.ts';
 import {
   combinePartials,
   type OwnPartials,
   type PartialResult,
   verifyOwnPartials,
   verifyPartials,
-} from './partials.ts';
+} from '../../../threshold/decrypt/partials.ts';
+import { rateError } from '../../policy/rate.ts';
+import { refusalHint, tooFewHolders } from '../../request-errors.ts';
 import type { DecryptionRequest } from './request.ts';
 import type { ResponseMessage } from './wire.ts';
 

@@ -14,13 +14,13 @@ import { TOPIC_BUDGETS } from '../../../base/budgets.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
+import { PROOF_BYTES } from '../../../threshold/decrypt/dleq.ts';
+import { HASH_BYTES, POINT_BYTES } from '../../../threshold/decrypt/groups.ts';
+import type { PartialResult } from '../../../threshold/decrypt/partials.ts';
 import type { Evidence } from '../../policy/guard.ts';
 import { evidenceSchema } from '../../runtime/users.ts';
 import { operationIdSchema, originFields } from '../../sessions/origin.ts';
 import type { Origin } from '../../types.ts';
-import { PROOF_BYTES } from './dleq.ts';
-import { HASH_BYTES, POINT_BYTES } from './groups.ts';
-import type { PartialResult } from './partials.ts';
 import type { Input } from './request.ts';
 
 export interface DecryptMessage {

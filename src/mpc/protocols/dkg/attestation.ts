@@ -9,7 +9,7 @@ import { z } from 'zod';
 import type { KeyId } from '../../../base/brands.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { ELEMENT_BYTES } from '../../suite-sizes.ts';
+import { ELEMENT_BYTES } from '../../../threshold/suite-sizes.ts';
 import type { Attestation } from './machine/index.ts';
 
 const attestationSchema = z.strictObject({

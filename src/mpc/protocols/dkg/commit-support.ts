@@ -4,8 +4,9 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
 import { hasFlag, importsPrivateKey, withFlag } from '../../proposal.ts';
-import { isDecryptionSuite, type KeygenProposal } from '../../types.ts';
+import type { KeygenProposal } from '../../types.ts';
 
 const omitsRound = (proposal: KeygenProposal): boolean =>
   isDecryptionSuite(proposal.suite) && !hasFlag(proposal, 'commit') && !importsPrivateKey(proposal);

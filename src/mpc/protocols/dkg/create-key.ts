@@ -5,6 +5,7 @@
  * @module
  */
 import type { KeyId } from '../../../base/brands.ts';
+import type { Secret } from '../../../threshold/secret.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
 import {
   hasInheritedList,
@@ -16,7 +17,6 @@ import type { Plan } from '../../runtime/plan.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
 import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
-import type { Secret } from '../../secret.ts';
 import type { KeygenProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
 import { enrollmentRequest, hasMembersFor } from './enrollments.ts';

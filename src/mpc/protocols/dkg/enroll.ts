@@ -6,12 +6,12 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import type { JoinEnrollmentResponse } from '../../api/responses.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
-import { suiteOf } from '../../suites/index.ts';
 import { openEnrollmentToken } from './enrollment-token.ts';
 
 /** Timeout for connecting to the proposer. A running host responds much sooner. */

@@ -13,6 +13,8 @@ import { toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import type { Role } from '../../../roster/types.ts';
+import type { SuiteName } from '../../../threshold/suite-names.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
 import type { EnrollmentView } from '../../api/responses.ts';
 import { type Composition, checkComposition } from '../../composition.ts';
@@ -22,8 +24,6 @@ import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { isShortage } from '../../runtime/presence.ts';
 import { JTI_BYTES, TOPICS, wire } from '../../runtime/wire.ts';
 import { selectParties } from '../../selection.ts';
-import { suiteOf } from '../../suites/index.ts';
-import type { SuiteName } from '../../types.ts';
 import {
   countEnrolled,
   type Eligible,

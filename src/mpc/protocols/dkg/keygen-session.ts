@@ -7,9 +7,9 @@
 import type { SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { Secret } from '../../../threshold/secret.ts';
 import { dkgPeers, importsKey, importsPrivateKey } from '../../proposal.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import type { Secret } from '../../secret.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
 import { importDealing, privateKeyDealing } from './machine/index.ts';

@@ -10,6 +10,7 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { KeyShare } from '../../../threshold/types.ts';
 import { type AgreedChange, selectQuorum, signConsent } from '../../certificate/consents.ts';
 import { encodeParts } from '../../certificate/encoding.ts';
 import { advance, configHash, currentLink, keyOf } from '../../certificate/history.ts';
@@ -17,7 +18,7 @@ import { openLink, rejectCertificate } from '../../certificate/link.ts';
 import { sameHolders } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { Plan } from '../../runtime/plan.ts';
-import type { KeyShare, ReshareProposal, SignedProposal } from '../../types.ts';
+import type { ReshareProposal, SignedProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import { reshareDealing } from './machine/reshare-dealing.ts';
 import { changedSinceReview, type Survey } from './recovery-survey.ts';

@@ -8,6 +8,8 @@
  */
 import type { KeyId } from '../../../base/brands.ts';
 import type { Cancel } from '../../../base/ports.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
+import type { KeyShare } from '../../../threshold/types.ts';
 import { currentLink, type KeyHistory, keyOf, reopenHistory } from '../../certificate/history.ts';
 import { earlierStates } from '../../certificate/recovery.ts';
 import { sameHolders } from '../../key-config.ts';
@@ -17,8 +19,7 @@ import type { SuppliedShare } from '../../keys/supplied-share.ts';
 import type { Challenge } from '../../redundancy/receipt.ts';
 import { badRequest } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
-import { suiteOf } from '../../suites/index.ts';
-import type { KeyInfo, KeyShare } from '../../types.ts';
+import type { KeyInfo } from '../../types.ts';
 import { inventoryDigest } from './recovery-wire.ts';
 
 /** How long a consent to a recovery, and a share from a backup file, are kept. */

@@ -11,6 +11,7 @@
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import { checkRecoveryFits } from '../../certificate/certificate.ts';
 import { persistentHolders } from '../../certificate/consents.ts';
 import { encodeParts } from '../../certificate/encoding.ts';
@@ -22,7 +23,6 @@ import { type LinkRef, linkId } from '../../keys/links.ts';
 import { hasFlag } from '../../proposal.ts';
 import { newestQuorum } from '../../redundancy/assessment.ts';
 import { NONCE_BYTES } from '../../redundancy/receipt.ts';
-import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import {

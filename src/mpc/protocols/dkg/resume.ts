@@ -12,11 +12,11 @@
 import type { SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import { firstLink } from '../../certificate/history.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { hasFlag, isDkg, isKeygen, isReshare } from '../../proposal.ts';
 import { isTerminal } from '../../sessions/fold.ts';
-import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, SignedProposal } from '../../types.ts';
 import { decodeAttestation } from './attestation.ts';
 import type { DkgContext } from './context.ts';

@@ -10,6 +10,8 @@
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { assert, type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
+import type { KeyShare } from '../../../threshold/types.ts';
 import { isImportTranscript, keygenDomain } from '../../certificate/statement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
@@ -19,8 +21,7 @@ import type { ChannelRules } from '../../runtime/channel.ts';
 import { sendCancel } from '../../runtime/propose.ts';
 import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import { suiteOf } from '../../suites/index.ts';
-import type { DkgProposal, KeyInfo, KeyShare, SignedProposal } from '../../types.ts';
+import type { DkgProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import { encodeAttestation } from './attestation.ts';
 import {

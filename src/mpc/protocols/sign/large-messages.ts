@@ -18,14 +18,14 @@ import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import { decodeMessageList } from '../../../dht/blocks/list.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
 import { HEAD_BYTES } from '../../../formats/sniffing.ts';
-import { checkSize } from '../../policy/policy.ts';
-import { frostSuiteOf, signingSuiteOf } from '../../suites/index.ts';
+import { frostSuiteOf, signingSuiteOf } from '../../../threshold/suites/index.ts';
 import type {
   HashedMessage,
   IncrementalHash,
   StreamingHashes,
   Suites,
-} from '../../suites/types.ts';
+} from '../../../threshold/types.ts';
+import { checkSize } from '../../policy/policy.ts';
 import type { KeyInfo } from '../../types.ts';
 
 /** How long an unused message is kept after the last request for it. */

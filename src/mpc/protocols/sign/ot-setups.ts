@@ -1,6 +1,6 @@
 /**
  * Keeps one OT setup with each host that holds an ECDSA key together with this host. A setup is the
- * result of the base oblivious transfers that DKLs23 signing extends (dkls/README.md, which also
+ * result of the base oblivious transfers that DKLs23 signing extends (threshold/dkls, which also
  * has the numbered security rules). It serves all keys and exists only in memory.
  *
  * A setup is created in the background by an exchange of offers: one host sends its offer as a
@@ -36,15 +36,16 @@ import { Listeners } from '../../../base/listeners.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type Rate, TokenBuckets } from '../../../base/token-buckets.ts';
+import { Abort } from '../../../threshold/dkls/abort.ts';
+import { BaseOt, OFFER_BYTES } from '../../../threshold/dkls/base-ot.ts';
+import type { OtSetup, SetupFault } from '../../../threshold/dkls/ot-setup.ts';
+import type { Work } from '../../../threshold/dkls/work.ts';
+import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { nearestFirst, penalizedDistances, ringAfter } from '../../distance.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
-import { isEcdsaSuite, type KeyInfo } from '../../types.ts';
-import { Abort } from './dkls/abort.ts';
-import { BaseOt, OFFER_BYTES } from './dkls/base-ot.ts';
-import type { OtSetup, SetupFault } from './dkls/ot-setup.ts';
-import type { Work } from './dkls/work.ts';
+import type { KeyInfo } from '../../types.ts';
 import type { OtPort, SetupLoan } from './machine/ecdsa-rounds.ts';
 
 const offerCodec = messageCodec<{ readonly v: 1; readonly offer: Uint8Array }>(

@@ -9,6 +9,7 @@
 import { loginNameOf } from '../../../access/types.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
+import type { KeyShare } from '../../../threshold/types.ts';
 import { sameHolders } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { readReturnedShare } from '../../keys/returned-share.ts';
@@ -21,7 +22,7 @@ import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
-import type { KeyShare, SignatureResult } from '../../types.ts';
+import type { SignatureResult } from '../../types.ts';
 import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';

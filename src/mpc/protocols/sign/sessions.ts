@@ -8,6 +8,7 @@
 
 import type { KeyId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { suiteOf } from '../../../threshold/suites/index.ts';
 import { checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
@@ -18,7 +19,6 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import { openMeta } from '../../sessions/meta.ts';
 import { type ClientClaim, clientClaim, openOrigin } from '../../sessions/origin.ts';
-import { suiteOf } from '../../suites/index.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import { checkSessionUser, checkStart } from './admit.ts';
 import { Arbitration } from './arbiter.ts';

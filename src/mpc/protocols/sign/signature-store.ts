@@ -18,7 +18,7 @@ import { CHECK_DISK } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
 import { hasOtherVersion } from '../../../base/row-version.ts';
-import { LONGEST_SIGNATURE_BYTES } from '../../suite-sizes.ts';
+import { LONGEST_SIGNATURE_BYTES } from '../../../threshold/suite-sizes.ts';
 import type { ResultRecord } from './machine/result.ts';
 
 const VERSION = 1;

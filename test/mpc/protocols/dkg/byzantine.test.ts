@@ -13,9 +13,9 @@ import {
   type SignedKind,
   unpack,
 } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { reveal, Secret } from '../../../../src/mpc/secret.ts';
-import { suiteOf } from '../../../../src/mpc/suites/index.ts';
-import type { Suite } from '../../../../src/mpc/suites/types.ts';
+import { reveal, Secret } from '../../../../src/threshold/secret.ts';
+import { suiteOf } from '../../../../src/threshold/suites/index.ts';
+import type { Suite } from '../../../../src/threshold/types.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
 import { testRandom } from '../../../support/world.ts';
 import {

@@ -8,8 +8,8 @@ import { scalarBytes, sha256, toHex, utf8Bytes } from '../../../../src/base/byte
 import type { Random } from '../../../../src/base/ports.ts';
 import { keygenDealing } from '../../../../src/mpc/protocols/dkg/machine/dealing.ts';
 import { type Payloads, unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import type { KeygenProposal, SignedProposal } from '../../../../src/mpc/types.ts';
+import { suiteOf } from '../../../../src/threshold/suites/index.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
 import { testRandom } from '../../../support/world.ts';
 import { alterMessages, openPacket, signPacket } from './alter-messages.ts';

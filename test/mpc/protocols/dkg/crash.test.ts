@@ -10,8 +10,8 @@ import {
   stepKeygen,
 } from '../../../../src/mpc/protocols/dkg/machine/index.ts';
 import { openMessage, unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { reveal, Secret } from '../../../../src/mpc/secret.ts';
-import type { Suite } from '../../../../src/mpc/suites/types.ts';
+import { reveal, Secret } from '../../../../src/threshold/secret.ts';
+import type { Suite } from '../../../../src/threshold/types.ts';
 import { createRng } from '../../../sim/random.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
 import { CLUSTER, expectNoKey, keyInfoOf, Network, type Node, TTL_MS } from './network.ts';

@@ -9,10 +9,10 @@ import {
   verifyCertificate,
 } from '../../../../src/mpc/certificate/certificate.ts';
 import { unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { reveal } from '../../../../src/mpc/secret.ts';
-import { frostSuiteOf } from '../../../../src/mpc/suites/index.ts';
+import { reveal } from '../../../../src/threshold/secret.ts';
+import { frostSuiteOf } from '../../../../src/threshold/suites/index.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
-import { sign } from '../../suites/keys.ts';
+import { sign } from '../../../threshold/keys.ts';
 import { CLUSTER, expectNoKey, keyInfoOf, Network, TTL_MS } from './network.ts';
 
 const kindsOf = (net: Network): Map<string, number> => {

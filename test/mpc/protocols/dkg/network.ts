@@ -27,14 +27,13 @@ import {
   stepKeygen,
 } from '../../../../src/mpc/protocols/dkg/machine/index.ts';
 import { openMessage } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import type { Suite } from '../../../../src/mpc/suites/types.ts';
 import type {
   DkgProposal,
   KeygenProposal,
   KeyInfo,
-  KeyShare,
   SignedProposal,
 } from '../../../../src/mpc/types.ts';
+import type { KeyShare, Suite } from '../../../../src/threshold/types.ts';
 import { LinkModel } from '../../../sim/link-model.ts';
 import { createRng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';

@@ -1,11 +1,11 @@
 /**
  * Tests a DKG in which the dealers' commitments sum to the identity, so that no key results.
- * test/mpc/suites/cancelling.test.ts shows how a dealer can cause that.
+ * test/threshold/sharing/cancelling.test.ts shows how a dealer can cause that.
  */
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import { unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import type { Suite } from '../../../../src/mpc/suites/types.ts';
+import type { Suite } from '../../../../src/threshold/types.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
 import { signPacket } from './alter-messages.ts';
 import { expectNoKey, Network } from './network.ts';

@@ -8,9 +8,9 @@ import {
   privateKeyDealing,
 } from '../../../../src/mpc/protocols/dkg/machine/index.ts';
 import { possessionDigest } from '../../../../src/mpc/protocols/dkg/machine/private-key-dealing.ts';
-import { Secret } from '../../../../src/mpc/secret.ts';
-import { ed25519Suite as suite } from '../../../../src/mpc/suites/ed25519.ts';
 import type { KeygenProposal } from '../../../../src/mpc/types.ts';
+import { Secret } from '../../../../src/threshold/secret.ts';
+import { ed25519Suite as suite } from '../../../../src/threshold/suites/ed25519.ts';
 import { isWiped } from '../../../support/secret.ts';
 import { expectNoKey, keyInfoOf, Network } from './network.ts';
 

@@ -21,9 +21,10 @@ import type {
   RepairStart,
   RepairState,
 } from '../../../../src/mpc/protocols/repair/machine/types.ts';
-import { reveal, Secret } from '../../../../src/mpc/secret.ts';
-import { suiteOf } from '../../../../src/mpc/suites/index.ts';
-import type { KeyInfo, KeyShare, RepairProposal, SessionInput } from '../../../../src/mpc/types.ts';
+import type { KeyInfo, RepairProposal, SessionInput } from '../../../../src/mpc/types.ts';
+import { reveal, Secret } from '../../../../src/threshold/secret.ts';
+import { suiteOf } from '../../../../src/threshold/suites/index.ts';
+import type { KeyShare } from '../../../../src/threshold/types.ts';
 import { testRandom, testSigner } from '../../../support/world.ts';
 
 const clusterId = toHex(sha256(utf8Bytes('a cluster'))) as ClusterId;

@@ -5,7 +5,7 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { SigningNonces } from '../../../../src/mpc/suites/types.ts';
+import type { SigningNonces } from '../../../../src/threshold/types.ts';
 import { toySuite } from '../../../support/toy-suite.ts';
 import { Net, peer } from './net.ts';
 

@@ -47,8 +47,8 @@ import type {
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
-import type { FrostSuite, HashedMessage } from '../../../../src/mpc/suites/types.ts';
-import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { KeyInfo, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { FrostSuite, HashedMessage, KeyShare } from '../../../../src/threshold/types.ts';
 import { LinkModel, type NetworkConditions } from '../../../sim/link-model.ts';
 import type { Rng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';

@@ -7,10 +7,9 @@ import type { PeerId } from '../../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { createSigner, openEnvelope } from '../../../../src/base/envelope.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
-import type { Secret } from '../../../../src/mpc/secret.ts';
-import { frostSuiteOf } from '../../../../src/mpc/suites/index.ts';
-import type { DkgRound1, FrostSuite } from '../../../../src/mpc/suites/types.ts';
-import type { KeyShare } from '../../../../src/mpc/types.ts';
+import type { Secret } from '../../../../src/threshold/secret.ts';
+import { frostSuiteOf } from '../../../../src/threshold/suites/index.ts';
+import type { DkgRound1, FrostSuite, KeyShare } from '../../../../src/threshold/types.ts';
 import { testRandom } from '../../../support/world.ts';
 import { type DealtKey, keyInfo, Net, type NetOptions, peer } from './net.ts';
 

@@ -5,7 +5,7 @@
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { FrostSuite } from '../../../../src/mpc/suites/types.ts';
+import type { FrostSuite } from '../../../../src/threshold/types.ts';
 import { opensslAccepts } from '../../../support/ed25519.ts';
 import { peer } from './net.ts';
 import { realNet as net } from './real-net.ts';

@@ -4,7 +4,7 @@
  */
 import { Field } from '@noble/curves/abstract/modular.js';
 import { scalarBytes, sha256 } from '../../../../src/base/bytes.ts';
-import { toBigInt } from '../../../../src/mpc/protocols/sign/dkls/bytes.ts';
+import { toBigInt } from '../../../../src/threshold/dkls/bytes.ts';
 import { bigintField } from '../../../support/bigint-field.ts';
 
 export const Fn = Field((1n << 127n) - 1n);

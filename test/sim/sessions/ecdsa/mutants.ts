@@ -1,7 +1,8 @@
 /** Mutation tests for the ECDSA scenarios of the session simulator. */
 import type { SessionMutant } from '../mutants.ts';
 
-const SIGN = 'src/mpc/protocols/sign';
+const folderOf = (file: string): string =>
+  file.startsWith('dkls/') ? 'src/threshold' : 'src/mpc/protocols/sign';
 
 const mutant = (
   name: string,
@@ -10,7 +11,7 @@ const mutant = (
   [file, snippet, replacement]: readonly [string, string, string],
 ): SessionMutant => ({
   name: `ECDSA: ${name}`,
-  edits: [{ file: `${SIGN}/${file}`, snippet, replacement }],
+  edits: [{ file: `${folderOf(file)}/${file}`, snippet, replacement }],
   expects,
   seed,
   flags: ['--ecdsa'],

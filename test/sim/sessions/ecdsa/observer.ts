@@ -11,14 +11,14 @@
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { toHex } from '../../../../src/base/bytes.ts';
 import { isSigning } from '../../../../src/mpc/proposal.ts';
-import { type Layout, pack, unpack } from '../../../../src/mpc/protocols/sign/dkls/bytes.ts';
-import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import {
   type MessageOf,
   openMessage,
   signMessage,
 } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../../src/mpc/runtime/wire.ts';
+import { type Layout, pack, unpack } from '../../../../src/threshold/dkls/bytes.ts';
+import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../../src/threshold/dkls/signer.ts';
 import { Violation } from '../../violation.ts';
 import { openEnvelope } from '../envelope.ts';
 import type { Host } from '../host.ts';

@@ -6,16 +6,16 @@
  */
 import { compareBytes, equalBytes, scalarBytes } from '../../../../src/base/bytes.ts';
 import type { Random } from '../../../../src/base/ports.ts';
-import { type Fields, toBigInt } from '../../../../src/mpc/protocols/sign/dkls/bytes.ts';
+import { type Fields, toBigInt } from '../../../../src/threshold/dkls/bytes.ts';
 import type {
   ExtensionMessage,
   ReceiverOts,
   SenderOts,
-} from '../../../../src/mpc/protocols/sign/dkls/extension.ts';
-import { digest } from '../../../../src/mpc/protocols/sign/dkls/hash.ts';
-import { OtSetup } from '../../../../src/mpc/protocols/sign/dkls/ot-setup.ts';
-import type { ScalarPair } from '../../../../src/mpc/protocols/sign/dkls/vole.ts';
-import type { Work } from '../../../../src/mpc/protocols/sign/dkls/work.ts';
+} from '../../../../src/threshold/dkls/extension.ts';
+import { digest } from '../../../../src/threshold/dkls/hash.ts';
+import { OtSetup } from '../../../../src/threshold/dkls/ot-setup.ts';
+import type { ScalarPair } from '../../../../src/threshold/dkls/vole.ts';
+import type { Work } from '../../../../src/threshold/dkls/work.ts';
 import { Fn } from './curves.ts';
 
 const NONE = new Uint8Array();

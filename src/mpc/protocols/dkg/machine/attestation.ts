@@ -12,9 +12,8 @@
 import { equalBytes } from '../../../../base/bytes.ts';
 import { encode } from '../../../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import type { DkgPublic, KeyShare, Suite } from '../../../../threshold/types.ts';
 import { transcriptOf } from '../../../certificate/statement.ts';
-import type { DkgPublic, Suite } from '../../../suites/types.ts';
-import type { KeyShare } from '../../../types.ts';
 import { dealersOf, type StepContext } from './step-context.ts';
 import type { Attestation, Round1Entry } from './types.ts';
 

@@ -12,18 +12,18 @@
  */
 import type { KeyId, PeerId, SessionId } from '../../../../base/brands.ts';
 import type { Random } from '../../../../base/ports.ts';
+import type { Secret } from '../../../../threshold/secret.ts';
+import { isDecryptionSuite } from '../../../../threshold/suite-names.ts';
+import type {
+  DkgPublic,
+  DkgRound1,
+  DkgSecret,
+  KeyShare,
+  Suite,
+} from '../../../../threshold/types.ts';
 import { keyIdOf, verifyCertificate } from '../../../certificate/certificate.ts';
 import { hasFlag } from '../../../proposal.ts';
-import type { Secret } from '../../../secret.ts';
-import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
-import type {
-  KeygenProposal,
-  KeyInfo,
-  KeyShare,
-  MachineDeps,
-  SignedProposal,
-} from '../../../types.ts';
-import { isDecryptionSuite } from '../../../types.ts';
+import type { KeygenProposal, KeyInfo, MachineDeps, SignedProposal } from '../../../types.ts';
 
 /** Round 1 messages keyed by the dealer's index. */
 export type Rounds = ReadonlyMap<number, DkgRound1>;

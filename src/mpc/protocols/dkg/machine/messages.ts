@@ -15,6 +15,8 @@ import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
+import { reveal, Secret } from '../../../../threshold/secret.ts';
+import type { DkgRound1 } from '../../../../threshold/types.ts';
 import {
   element,
   elements,
@@ -25,8 +27,6 @@ import {
   type Statement,
   statementSchema,
 } from '../../../certificate/statement.ts';
-import { reveal, Secret } from '../../../secret.ts';
-import type { DkgRound1 } from '../../../suites/types.ts';
 
 interface Header {
   readonly v: 1;

@@ -13,8 +13,8 @@ import type { SessionId } from '../../../../base/brands.ts';
 import { taggedHash } from '../../../../base/bytes.ts';
 import { encode } from '../../../../base/codec.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
-import type { Secret } from '../../../secret.ts';
-import type { DkgPublic } from '../../../suites/types.ts';
+import type { Secret } from '../../../../threshold/secret.ts';
+import type { DkgPublic } from '../../../../threshold/types.ts';
 import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, inOrder, keygenDealing } from './dealing.ts';
 

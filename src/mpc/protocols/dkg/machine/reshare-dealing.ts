@@ -2,8 +2,8 @@
  * The {@link Dealing} (the DKG state machine's strategy) for proactive refresh and resharing. Both
  * replace a key's shares and start its next epoch. A threshold of the old share holders each deal
  * their existing share to the parties of the new epoch. Every participant then signs a statement of
- * the outcome, and all statements together form the epoch's certificate. suites/resharing.ts has
- * the arithmetic.
+ * the outcome, and all statements together form the epoch's certificate.
+ * src/threshold/sharing/resharing.ts has the arithmetic.
  *
  * | key generation                           | refresh and reshare                       |
  * | ---------------------------------------- | ----------------------------------------- |
@@ -18,10 +18,10 @@
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
+import type { Deal, DkgSecret, KeyShare } from '../../../../threshold/types.ts';
 import { keyOfLink, openLink } from '../../../certificate/link.ts';
 import { dkgPeers } from '../../../proposal.ts';
-import type { Deal, DkgSecret } from '../../../suites/types.ts';
-import type { KeyInfo, KeyShare, ReshareProposal, SignedProposal } from '../../../types.ts';
+import type { KeyInfo, ReshareProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, inOrder } from './dealing.ts';
 
 /** The key in the epoch whose shares are being replaced. */

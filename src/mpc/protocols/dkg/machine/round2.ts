@@ -7,7 +7,7 @@
  * @module
  */
 
-import { reveal, Secret } from '../../../secret.ts';
+import { reveal, Secret } from '../../../../threshold/secret.ts';
 import { complain } from './complaint.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 import {

@@ -39,14 +39,19 @@
 
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { ErrorShape } from '../../../../base/errors.ts';
-import type { Secret } from '../../../secret.ts';
-import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
+import type { Secret } from '../../../../threshold/secret.ts';
+import type {
+  DkgPublic,
+  DkgRound1,
+  DkgSecret,
+  KeyShare,
+  Suite,
+} from '../../../../threshold/types.ts';
 import type {
   CommonEffect,
   DkgProposal,
   Failure,
   KeyInfo,
-  KeyShare,
   MachineDeps,
   SessionInput,
   SignedProposal,

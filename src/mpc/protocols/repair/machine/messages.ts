@@ -13,8 +13,8 @@ import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
-import { reveal, Secret } from '../../../secret.ts';
-import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
+import { reveal, Secret } from '../../../../threshold/secret.ts';
+import { ELEMENT_BYTES } from '../../../../threshold/suite-sizes.ts';
 
 interface Header {
   readonly v: 1;

@@ -15,7 +15,7 @@
 import type { PeerId } from '../../../../base/brands.ts';
 import { toHex } from '../../../../base/bytes.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
-import type { FrostSuite, NonceCommitment, Suite } from '../../../suites/types.ts';
+import type { FrostSuite, NonceCommitment, Suite } from '../../../../threshold/types.ts';
 import type { SigningInput, SigningStart, SigningState, SigningStep } from './types.ts';
 
 /** Limit on the hashes that one peer can trigger per session. An honest coordinator needs fewer. */

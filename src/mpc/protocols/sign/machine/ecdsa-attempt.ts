@@ -5,10 +5,10 @@
  */
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
-import { encodeSignature } from '../../../suites/ecdsa-encoding.ts';
-import { Abort } from '../dkls/abort.ts';
-import { CURVES } from '../dkls/curves.ts';
-import { aggregateFragments, type SigningParameters } from '../dkls/signer.ts';
+import { Abort } from '../../../../threshold/dkls/abort.ts';
+import { CURVES } from '../../../../threshold/dkls/curves.ts';
+import { aggregateFragments, type SigningParameters } from '../../../../threshold/dkls/signer.ts';
+import { encodeSignature } from '../../../../threshold/suites/ecdsa-encoding.ts';
 import type { OtPort } from './ecdsa-rounds.ts';
 import { attemptIdBytes } from './package.ts';
 import type { EcdsaAttempt, Member, Session, SigningDeps } from './types.ts';

@@ -5,9 +5,9 @@
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
-import type { OtSetup } from '../dkls/ot-setup.ts';
-import type { EcdsaSigner, Messages } from '../dkls/signer.ts';
-import type { Work } from '../dkls/work.ts';
+import type { OtSetup } from '../../../../threshold/dkls/ot-setup.ts';
+import type { EcdsaSigner, Messages } from '../../../../threshold/dkls/signer.ts';
+import type { Work } from '../../../../threshold/dkls/work.ts';
 import { compareSlots, type Slot } from './session-nonces.ts';
 
 /** The OT setups of one attempt. The borrower must call `release` exactly once. */

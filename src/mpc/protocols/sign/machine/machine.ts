@@ -13,8 +13,8 @@
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert, BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import type { KeyShare } from '../../../../threshold/types.ts';
 import { checkMessageHash, checkProposalMatchesKey } from '../../../policy/request.ts';
-import type { KeyShare } from '../../../types.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
 import { onCommitRequest, sendCommitment } from './commit.ts';

@@ -19,6 +19,10 @@ import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts'
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
+import { SUITES } from '../../../../threshold/suite-names.ts';
+import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../../threshold/suite-sizes.ts';
+import { verifyEcdsa } from '../../../../threshold/suites/ecdsa.ts';
+import type { Suite } from '../../../../threshold/types.ts';
 import { series } from '../../../../ucxl/address.ts';
 import type { RecordKind } from '../../../../ucxl/kinds.ts';
 import {
@@ -29,11 +33,7 @@ import {
 } from '../../../ecdsa-options.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import { requestIdOf } from '../../../request-id.ts';
-import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../suite-sizes.ts';
-import { verifyEcdsa } from '../../../suites/ecdsa.ts';
-import type { Suite } from '../../../suites/types.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
-import { SUITES } from '../../../types.ts';
 
 const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
 

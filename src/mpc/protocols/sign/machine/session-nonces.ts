@@ -9,7 +9,7 @@
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
-import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
+import type { NonceCommitment, SigningNonces } from '../../../../threshold/types.ts';
 
 /**
  * Identifies one signing attempt: the coordinator, the number of its daemon's starts (`boot`), and

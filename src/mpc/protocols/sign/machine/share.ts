@@ -19,8 +19,8 @@
 import type { PeerId } from '../../../../base/brands.ts';
 import { equalBytes, toHex } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
-import type { NonceCommitment } from '../../../suites/types.ts';
-import { Abort } from '../dkls/abort.ts';
+import { Abort } from '../../../../threshold/dkls/abort.ts';
+import type { NonceCommitment } from '../../../../threshold/types.ts';
 import type { TakenPair } from '../nonces/types.ts';
 import { requireChallenge } from './challenge.ts';
 import { noteProgress } from './commit.ts';

@@ -7,7 +7,7 @@
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert } from '../../../../base/errors.ts';
-import type { FrostSuite } from '../../../suites/types.ts';
+import type { FrostSuite } from '../../../../threshold/types.ts';
 import { type MessageBody, signMessage } from './messages.ts';
 import type { Slot } from './session-nonces.ts';
 import type {

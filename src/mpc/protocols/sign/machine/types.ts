@@ -29,14 +29,18 @@
 
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
+import type {
+  EcdsaSuite,
+  FrostSuite,
+  KeyShare,
+  NonceCommitment,
+} from '../../../../threshold/types.ts';
 import type { VerifiedEvidence } from '../../../policy/guard.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
-import type { EcdsaSuite, FrostSuite, NonceCommitment } from '../../../suites/types.ts';
 import type {
   CommonEffect,
   Failure,
   KeyInfo,
-  KeyShare,
   MachineDeps,
   SessionInput,
   SignatureResult,

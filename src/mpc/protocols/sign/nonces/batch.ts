@@ -20,7 +20,7 @@ import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { Signer } from '../../../../base/ports.ts';
-import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
+import { ELEMENT_BYTES } from '../../../../threshold/suite-sizes.ts';
 import { NONCE_LIMITS } from './types.ts';
 
 const nonceDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/nonces/1`;

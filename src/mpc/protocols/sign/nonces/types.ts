@@ -22,7 +22,7 @@
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
-import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
+import type { NonceCommitment, SigningNonces } from '../../../../threshold/types.ts';
 
 /**
  * One epoch (generation of shares) of one key. A nonce pair is valid only for the epoch that it was

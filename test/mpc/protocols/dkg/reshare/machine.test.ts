@@ -8,8 +8,8 @@ import {
   signMessage,
   unpack,
 } from '../../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { reveal, Secret } from '../../../../../src/mpc/secret.ts';
 import type { ReshareProposal } from '../../../../../src/mpc/types.ts';
+import { reveal, Secret } from '../../../../../src/threshold/secret.ts';
 import { extendCertificate } from '../../../../support/certificates.ts';
 import {
   alterMessages,

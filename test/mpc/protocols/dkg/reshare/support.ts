@@ -8,7 +8,8 @@ import {
 import { signProposal } from '../../../../../src/mpc/proposal.ts';
 import { reshareDealing } from '../../../../../src/mpc/protocols/dkg/machine/reshare-dealing.ts';
 import { planReshare } from '../../../../../src/mpc/protocols/dkg/machine/reshare-plan.ts';
-import type { KeyShare, ReshareProposal } from '../../../../../src/mpc/types.ts';
+import type { ReshareProposal } from '../../../../../src/mpc/types.ts';
+import type { KeyShare } from '../../../../../src/threshold/types.ts';
 import { extendCertificate } from '../../../../support/certificates.ts';
 import { toyDkg } from '../../../../support/toy-dkg.ts';
 import { CLUSTER, Network, type Options, TTL_MS, toyOpen } from '../network.ts';

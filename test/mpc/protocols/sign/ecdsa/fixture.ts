@@ -13,7 +13,7 @@ import {
   signingDomain,
 } from '../../../../../src/mpc/protocols/sign/machine/messages.ts';
 import type { PartyServiceDeps } from '../../../../../src/mpc/service/kinds.ts';
-import type { EcdsaSuiteName } from '../../../../../src/mpc/types.ts';
+import type { EcdsaSuiteName } from '../../../../../src/threshold/suite-names.ts';
 import {
   type ClusterOptions,
   clusterId,

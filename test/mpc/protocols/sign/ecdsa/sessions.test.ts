@@ -5,8 +5,8 @@ import {
   type MessageBody,
   signMessage,
 } from '../../../../../src/mpc/protocols/sign/machine/messages.ts';
+import { must } from '../../../../threshold/dkls/parties.ts';
 import { clusterId, forever, type TestNode, until } from '../../../service/cluster.ts';
-import { must } from '../dkls/parties.ts';
 import {
   allSetUp,
   corruptRound,

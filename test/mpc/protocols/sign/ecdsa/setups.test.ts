@@ -1,16 +1,16 @@
 /** The life cycle of OT setups between party services, with the real cryptography. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { toHex } from '../../../../../src/base/bytes.ts';
-import { BaseOt, OFFER_BYTES } from '../../../../../src/mpc/protocols/sign/dkls/base-ot.ts';
-import { unpack } from '../../../../../src/mpc/protocols/sign/dkls/bytes.ts';
-import { ROUND_1 } from '../../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import {
   ATTEMPTS_PER_COORDINATOR,
   offerRpc,
   RENEWAL_RATE,
 } from '../../../../../src/mpc/protocols/sign/ot-setups.ts';
+import { BaseOt, OFFER_BYTES } from '../../../../../src/threshold/dkls/base-ot.ts';
+import { unpack } from '../../../../../src/threshold/dkls/bytes.ts';
+import { ROUND_1 } from '../../../../../src/threshold/dkls/signer.ts';
+import { complete, must, random } from '../../../../threshold/dkls/parties.ts';
 import { forever, type TestNode, until } from '../../../service/cluster.ts';
-import { complete, must, random } from '../dkls/parties.ts';
 import { allSetUp, EcdsaCluster, KEY, keyAt, setupId, setupsOf, sign } from './fixture.ts';
 
 const MINUTE = 60_000;

@@ -10,7 +10,7 @@ import {
   withFailure,
 } from '../../../../../src/mpc/protocols/sign/machine/signer-choice.ts';
 import type { StepContext } from '../../../../../src/mpc/protocols/sign/machine/step-context.ts';
-import { must } from '../dkls/parties.ts';
+import { must } from '../../../../threshold/dkls/parties.ts';
 
 const holdersOf = (count: number) => Array.from({ length: count }, (_, i) => `${i}` as PeerId);
 const always = () => true;

@@ -1,0 +1,75 @@
+/**
+ * The `ed25519` suite: FROST(Ed25519, SHA-512), RFC 9591 §6.1. It produces standard Ed25519
+ * signatures (RFC 8032) that OpenSSL, OpenSSH and `node:crypto` can verify.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { createFROST } from '@noble/curves/abstract/frost.js';
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { sha512 } from '../../base/bytes.ts';
+import { verifyDigest, verifyWithOpenssl } from '../../formats/ed25519-verifier.ts';
+import { H4_TAG, rfcChallenge } from '../frost/package-values.ts';
+import { encodedEd25519 } from '../groups/encoded-sodium.ts';
+import { decodePoint, type Group, taggedSha512 } from '../groups/group.ts';
+import { memoiseDecoding } from '../groups/memo.ts';
+import { sodiumField } from '../groups/sodium-field.ts';
+import type { FrostSuite } from '../types.ts';
+import { createSuite } from './create-suite.ts';
+
+const CONTEXT = 'FROST-ED25519-SHA512-v1';
+
+const decodeOnce = memoiseDecoding(
+  (bytes) => ed25519.Point.fromBytes(bytes),
+  (point, bytes) => point.is0() || encodedEd25519.isElement(bytes),
+);
+
+/** The library's point class with memoized decoding. */
+class Point extends ed25519.Point {
+  static override fromBytes(bytes: Uint8Array): InstanceType<typeof ed25519.Point> {
+    return decodeOnce(bytes);
+  }
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof ed25519.Point;
+  }
+}
+
+const toScalar = (digest: Uint8Array): bigint =>
+  Point.Fn.create(BigInt(`0x${Buffer.from(digest).reverse().toString('hex')}`));
+
+type EdwardsPoint = InstanceType<typeof ed25519.Point>;
+
+const group: Group<EdwardsPoint> = {
+  context: CONTEXT,
+  Point,
+  pointBytes: 32,
+  hash: sha512,
+  wideHash: taggedSha512,
+  scalars: sodiumField,
+  multiplyBase: encodedEd25519.multiplyBase,
+  proofPointBytes: 32,
+  decodeProofPoint: (bytes) => decodePoint(group, 'proof', bytes),
+  encoded: encodedEd25519,
+  normalise: (groupKey) => groupKey,
+  isNormal: () => true,
+};
+
+export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
+  name: 'ed25519',
+  group,
+  // The library's `ed25519_FROST` would run the subgroup check twice on every point.
+  frost: createFROST({ name: CONTEXT, Point, hash: sha512, H2: '' }),
+  // RFC 8032 hashes the challenge without a domain separation tag.
+  challenge: rfcChallenge(group, ''),
+  hashed: {
+    h4: () => createHash('sha512').update(CONTEXT + H4_TAG),
+    challenge: (nonce, groupKey) => createHash('sha512').update(nonce).update(groupKey),
+    toScalar,
+    verify: verifyDigest,
+  },
+  adjustOutcome: (commitments) => commitments,
+  encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
+  // libsodium would be faster, but the signers use it, and docs/security/auditors.md promises a
+  // second implementation.
+  verify: verifyWithOpenssl,
+  publicKeyBytes: (groupKey) => new Uint8Array(groupKey),
+});
