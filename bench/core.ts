@@ -34,7 +34,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
+import { commitOf, openOldRelease } from '../test/support/old-release.ts';
 import { lacks } from '../test/support/programs.ts';
 import { anonymousMb, childrenCpuMs, cpuMs, residentMb } from './cpu.ts';
 import { ETCD_DEFAULTS, EtcdCluster } from './etcd.ts';
@@ -102,7 +102,7 @@ const selected = values.only.split(',').filter((row): row is Row => {
 const wants = (...rows: readonly Row[]): boolean => rows.some((row) => selected.includes(row));
 
 function releaseProgram(): string {
-  if (values.old === undefined) return openOldRelease().program;
+  if (values.old === undefined) return openOldRelease(commitOf('0.4.0')).program;
   return resolve(values.old, statSync(values.old).isDirectory() ? 'bin/bzzz' : '');
 }
 

@@ -2,7 +2,7 @@
  * Measures large files on three hosts. Name the scenarios to run; the default is both.
  *
  * - `cpu`: CPU time per MB of `put`, summed over the daemons and the command, against an earlier
- *   version. `--old CHECKOUT` names a built checkout, and defaults to the previous release.
+ *   version. `--old CHECKOUT` names a built checkout, and defaults to 0.3, the target's baseline.
  *   `--mib N` is the size of each file (60), and `--rounds N` their number (4).
  * - `memory`: writes one file, kills the writer and reads the file on another host. It reports each
  *   process's peak memory. `--memory-mib N` is the size (1024), and `--encrypt` encrypts the file.
@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bzzzPath, Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { MIB, watchMemory, writeNoise } from '../test/support/large-file.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
+import { commitOf, openOldRelease } from '../test/support/old-release.ts';
 import { childrenCpuMs, cpuMs, statusMb } from './cpu.ts';
 import { report, round } from './stats.ts';
 
@@ -62,7 +62,7 @@ const addressOf = (name: number): string => `ucxl://shared:bench@lab:large/${nam
 async function cpu(): Promise<void> {
   const size = Number(values.mib) * MIB;
   const rounds = Number(values.rounds);
-  const release = values.old === undefined ? openOldRelease() : undefined;
+  const release = values.old === undefined ? openOldRelease(commitOf('0.3.0')) : undefined;
   const clusters: Cluster[] = [];
   try {
     for (const program of [bzzzPath, release?.program ?? join(values.old ?? '', 'bin/bzzz')]) {

@@ -30,9 +30,9 @@ const OWNER_CLAIMS: ReadonlySet<string> = new Set([
 export const namesOwner = (claim: string): boolean => OWNER_CLAIMS.has(claim);
 
 /**
- * A list is valid only if every person has the claim `sub` or `email`, and release 0.4 would stop
- * following a list that breaks this rule. A person with only `oid` therefore has this placeholder as
- * `sub`. That claim is ASCII (OpenID Connect Core, section 2), so 0.4 matches no token with it.
+ * A list is valid only if every person has the claim `sub` or `email`, and all releases must agree
+ * on which lists are valid. A person with only `oid` therefore has this placeholder as `sub`. That
+ * claim is ASCII (OpenID Connect Core, section 2), so no token matches the placeholder.
  */
 const SUBJECT_BY_OID = '‹see oid›';
 

@@ -30,7 +30,7 @@ export interface ProgramFailoverDeps extends Pick<Env, 'clock' | 'log'> {
   /** Whether this host is a voter that is ready for work. */
   readonly canLead: () => boolean;
   readonly connected: () => readonly PeerId[];
-  /** Returns undefined for a host of release 0.4, which may be running any program. */
+  /** Returns undefined for a host that has not announced its programs, and so may be running any. */
   readonly announced: (peer: PeerId) => Programs | undefined;
   readonly announce: (programs: Programs) => void;
   readonly nameOf: (peer: PeerId) => string;

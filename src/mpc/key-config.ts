@@ -27,7 +27,6 @@ const party = z.strictObject({ peerId: field.peerId, index, role: z.enum(ROLES) 
 
 const messageBytes = (max: number) => z.int().min(1).max(max).exactOptional();
 const perMinute = z.int().min(1).max(LIMITS.requestsPerMinute).exactOptional();
-/** Requires the tag `policy/1`. */
 const namedTokens = z.literal(true).exactOptional();
 
 /** Signing limits in a key configuration and in version 2 key generation proposals. */
@@ -64,7 +63,6 @@ export const allow = z
   )
   .readonly();
 
-/** Requires the tag `access/1`. */
 export const guard = z.strictObject({ approvals: z.int().min(0).max(ACCESS_LIMITS.approvals) });
 
 export const CA_BYTES = {
@@ -74,13 +72,11 @@ export const CA_BYTES = {
   nameConstraints: 2_048,
 } as const;
 
-/** Requires the tag `harden/1` of every member. */
 export const nameConstraints = z
   .array(field.text(CA_BYTES.nameConstraints).min(1))
   .min(1)
   .refine((all) => all.join().length <= CA_BYTES.nameConstraints, 'too many name constraints');
 
-/** Requires the tag `ca/1`. */
 export const ca = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('ssh') }),
   z.strictObject({

@@ -79,14 +79,11 @@ export interface Announcement {
   readonly notify?: NotifyState;
   /** Set if the host has an access list. It changes with the list and with the API address. */
   readonly access?: string;
-  /** The programs of `bzzz leader run` on the host. Release 0.4 does not announce them. */
+  /** The programs of `bzzz leader run` on the host. */
   readonly programs?: Programs;
 }
 
-/**
- * The most suites, and the most protocols and tags, in a received announcement. Release 0.4 rejects
- * more than 32, so a host must not announce more while that release can be its peer.
- */
+/** The most suites, and the most protocols and tags, in an announcement. */
 const MAX_NAMES = 128;
 const names = z.array(z.string().min(1).max(64)).max(MAX_NAMES);
 

@@ -224,8 +224,8 @@ function services(options: HostOptions, deps: HostDeps): Factories {
     },
     pubsub: (components) => {
       const pubsub = gossipsub(gossipOptions(names, deps))(gate.components(components));
-      // In order of preference. The library declares an option `protocols`, but ignores it.
-      pubsub.protocols = [...names.gossip];
+      // The library declares an option `protocols`, but ignores it.
+      pubsub.protocols = [names.gossip];
       return pubsub;
     },
   };

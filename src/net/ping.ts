@@ -89,8 +89,8 @@ export class PingService {
       throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
     }
     const signal = options.signal ?? AbortSignal.timeout(PING_MS);
-    const [, own] = this.#protocols;
-    const stream = await connection.newStream(own, { signal });
+    const [standard] = this.#protocols;
+    const stream = await connection.newStream(standard, { signal });
     const started = performance.now();
     try {
       const sent = new Uint8Array(randomBytes(PING_BYTES));

@@ -38,7 +38,7 @@ import type { Backends } from './records/backends.ts';
 
 /**
  * The settings that this host announces to other members, so that they can detect configuration
- * drift. `configHash` covers three of them, and release 0.4 requires the field.
+ * drift. `configHash` covers three of them, and the previous release requires the field.
  */
 export const announcedSettings = (
   effective: EffectiveConfig,

@@ -21,7 +21,6 @@ export async function openLeadership(
     roster,
     invitations,
     direct: network.direct,
-    tags: network.tags,
     signer,
     store: store.root.sub('endorsements'),
     clock,

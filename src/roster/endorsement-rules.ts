@@ -87,7 +87,7 @@ export interface EndorserFacts {
   readonly tokenStatus?: TokenStatus | undefined;
   /** Whether this host would promote or demote that peer if it were the leader. */
   readonly wouldPlan: (change: Change) => boolean;
-  /** Whether every member is known to support hardening. */
+  /** Whether every member is online. */
   readonly canHarden: () => boolean;
   /** Whether the access list with this hash is this host's, or a predecessor of it. */
   readonly hasAccessList: (hash: string) => boolean;

@@ -112,7 +112,6 @@ export function checkEndorsements(
   endorsements: readonly Uint8Array[] | undefined,
 ): void {
   if (!needsEndorsements(roster, proposal.change)) {
-    // Release 0.4 could not read such an entry.
     if (endorsements === undefined) return;
     throw new BzzzError('BAD_MESSAGE', 'the change must not have endorsements');
   }

@@ -18,7 +18,6 @@ import { CHECK_DISK } from '../base/hints.ts';
 import type { Cancel, Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import { messageCodec, rpc } from '../base/rpc.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { TagSupport } from '../base/tags.ts';
 import { Task, Timer } from '../base/task.ts';
 import {
   needsEndorsements,
@@ -128,7 +127,6 @@ export interface EndorsementsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
   readonly invitations: Pick<InvitationStore, 'statusOf'>;
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
-  readonly tags: TagSupport;
   readonly signer: Signer;
   /** A namespace dedicated to approvals. */
   readonly store: KeyValue;
@@ -213,12 +211,11 @@ export class Endorsements {
     );
   }
 
-  /** The members that are not known to support hardening, because they are offline or too old. */
-  unreadyToHarden(): readonly PeerId[] {
-    const { roster, tags } = this.#deps;
-    return [...roster.view.members.keys()].filter(
-      (peer) => tags.support(peer, 'harden/1') !== 'yes',
-    );
+  /** The other members that are not connected. Hardening waits for them, so that none misses it. */
+  offlineMembers(): readonly PeerId[] {
+    const { roster, direct } = this.#deps;
+    const online = new Set([roster.self, ...direct.connected()]);
+    return [...roster.view.members.keys()].filter((peer) => !online.has(peer));
   }
 
   /**
@@ -339,7 +336,7 @@ export class Endorsements {
 
   /** @throws APPROVAL_REQUIRED. */
   async #collect(proposal: Proposal, evidence: Evidence): Promise<readonly Uint8Array[]> {
-    const { roster, direct, tags, log } = this.#deps;
+    const { roster, direct, log } = this.#deps;
     const { membership, view } = roster.chain;
     const { prev, change, invitationId } = proposal;
     const { endorsers, need } = quorumFor(membership, change);
@@ -367,9 +364,7 @@ export class Endorsements {
         );
     add(evidence.endorsement);
     add(await this.#serve(roster.self, request));
-    const peers = direct
-      .connected()
-      .filter((peer) => view.hardenedAt !== undefined || tags.supports(peer, 'harden/1'));
+    const peers = direct.connected();
     const asked = signed.size >= need ? [] : peers.filter((peer) => endorsers.includes(peer));
     await Promise.race([enough.promise, Promise.all(asked.map((peer) => ask(peer, request)))]);
     const [endorsedBy, endorsements] = [[...signed.keys()], [...signed.values()]];
@@ -400,7 +395,7 @@ export class Endorsements {
     const nowMs = clock.wallMs();
     if (request.change.kind !== 'admit' || isRequested(request, { chain, join, nowMs }))
       this.#note(from, request, join);
-    const canHarden = (): boolean => this.unreadyToHarden().length === 0;
+    const canHarden = (): boolean => this.offlineMembers().length === 0;
     const facts = {
       self,
       chain,

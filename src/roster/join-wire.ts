@@ -63,7 +63,7 @@ export interface JoinRequest extends OpenedToken {
    * the later entries.
    */
   readonly have: Epoch;
-  /** Whether the invitation says that the cluster is hardened. Release 0.4 refuses such invitations. */
+  /** Whether the invitation says that the cluster is hardened. */
   readonly hardened?: boolean;
   /** The peer's line of the recovery list, for an owner who approves a host replacement. */
   readonly recovery?: RecoveryKeyText;

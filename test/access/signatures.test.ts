@@ -51,7 +51,7 @@ describe('an SSH signature', () => {
     },
   );
 
-  it('by an RSA key may lack its leading zero, which is restored for release 0.4', () => {
+  it('by an RSA key may lack its leading zero, which is restored for clients of 0.4', () => {
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
     const { e = '', n = '' } = privateKey.export({ format: 'jwk' });
     const key = new SshWriter()

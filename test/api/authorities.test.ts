@@ -106,11 +106,6 @@ it('confines a root to its names, also after a change of the rules', async () =>
   const change = 'cert adopt fenced --names *.lab,*.example';
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
   expect(changed.stderr).toContain("allow *.example, but the root's name constraints do not");
-  const { tags } = world.target.node.network;
-  const supports = vi.spyOn(tags, 'support').mockReturnValue('unknown');
-  const mixed = await cli('cert init mixed --names *.lab --name-constraints --out -');
-  supports.mockRestore();
-  expect(mixed.stderr).toContain('require bzzz 0.5 or later on every member');
 });
 
 it("adopts an SSH CA, and saves only over that CA's own file", async () => {

@@ -1,6 +1,6 @@
 /** Users' permissions on every route, against three real nodes in this process. */
 import { once } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
 import type { User } from '../../src/access/types.ts';
@@ -22,8 +22,6 @@ const DECISION = { id: 'why', kind: 'design', status: 'accepted', reasons: [], r
 const world = new World();
 let host: ApiHost;
 let list: SignedList;
-/** The result of `access/init` while a member was refused for its release. */
-let initWithOldMember: unknown;
 
 const at = (path: string) => `${FILE_ROOT}/${path}`;
 const as = (name: string) => logIn(host, name);
@@ -70,10 +68,6 @@ beforeAll(async () => {
     user('labeled', { may: ['decrypt:vault/db'] }),
   ];
   list = firstList(users, { clusterId, keys });
-  const isRefused = vi.spyOn(node.network.versions, 'isRefused');
-  isRefused.mockImplementation((peer) => peer === world.honest.peerId);
-  initWithOldMember = await call('POST', '/v1/access/init', listBody(list)).catch(String);
-  isRefused.mockRestore();
   for (const one of [world.target, world.honest, world.mallory])
     await one.call('POST', '/v1/access/init', listBody(list));
   await put(file('docs/a'));
@@ -82,10 +76,6 @@ beforeAll(async () => {
 afterAll(() => world.stop());
 
 describe('access/init', () => {
-  it('refuses the first list while a member runs a release without users', () => {
-    expect(initWithOldMember).toContain('the release on honest does not support users');
-  });
-
   it("refuses the cluster's own key as a credential", async () => {
     const { publicKey } = world.target.node.party.key('release');
     const fingerprint = sshFingerprint(sshKeyBlob(Buffer.from(publicKey, 'hex')));

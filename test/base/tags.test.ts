@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BASELINE_TAGS, TAGS, tagSupport } from '../../src/base/tags.ts';
-import { PROTOCOLS } from '../../src/node/leader-tasks/leadership.ts';
 
 const [ada, bob, cyd] = ['ada', 'bob', 'cyd'] as PeerId[] as [PeerId, PeerId, PeerId];
 
@@ -41,8 +40,6 @@ it('knows whether a peer supports a tag only from a current announcement', () =>
   expect(answers()).toEqual(['yes', 'yes', 'unknown']);
 });
 
-it('announces the tags that released clients and daemons of 0.4 check, within their limit', () => {
-  const checked = ['versions', 'commit', 'recovery', 'policy', 'mesh', 'access', 'ca'];
-  expect(BASELINE_TAGS).toEqual(expect.arrayContaining(checked.map((name) => `${name}/1`)));
-  expect([...PROTOCOLS, ...BASELINE_TAGS, ...TAGS].length).toBeLessThanOrEqual(32);
+it('announces the tags that clients of 0.3 and daemons of 0.5 check', () => {
+  expect(BASELINE_TAGS).toEqual(expect.arrayContaining(['versions/1', 'harden/1']));
 });

@@ -343,7 +343,6 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
       const stored = await writer.json<{ holders: string[] }>(['put', path, '-'], text);
       expect(stored.holders).toHaveLength(3);
       expect((await reader.cli(['get', path])).stdout === text, path).toBe(true);
-      // Holders of 0.4 download a large message with the request `want`.
       const { signature } = await writer.json<{ signature: string }>(
         ['sign', 'large', '--file', '-'],
         text,

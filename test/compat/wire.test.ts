@@ -15,6 +15,15 @@ expect.addEqualityTesters([equalSecrets]);
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */
 const LIBP2P_PROTOCOLS = ['gossip', 'ping'];
 
+/** The recorded messages that neither this version nor the previous release needs. */
+const RETIRED = [
+  'identifier: gossip',
+  'protocol blocks: data',
+  'protocol blocks: prove',
+  'protocol blocks: want',
+];
+const IN_USE = RECORDED.filter(({ name }) => !RETIRED.includes(name));
+
 describe('the wire samples', () => {
   it('cover every topic; add a sample of a new one in test/compat/wire', () => {
     expect(Object.keys(TOPICS).sort()).toEqual(Object.keys(TOPIC_BUDGETS).sort());
@@ -41,15 +50,16 @@ describe('the wire samples', () => {
     expect(unrecorded()).toEqual([]);
   });
 
-  it('still include every recording of the releases', () => {
+  it('still include every recording of the releases that is not retired', () => {
     for (const { commit, samples } of recordedReleases()) {
       expect(RECORDED.filter(({ file }) => file === `${commit}.txt`)).toHaveLength(samples);
     }
-    expect(RECORDED.filter(({ name }) => !SAMPLES.has(name))).toEqual([]);
+    const withoutSample = RECORDED.map(({ name }) => name).filter((name) => !SAMPLES.has(name));
+    expect(withoutSample.sort()).toEqual(RETIRED);
   });
 });
 
-it.each(RECORDED)('reads and writes the recording of $name', ({ name, hex }) => {
+it.each(IN_USE)('reads and writes the recording of $name', ({ name, hex }) => {
   const { value, read, write } = SAMPLES.get(name)!;
   expect({ value: read(new Uint8Array(fromHex(hex)!)) }).toMatchObject({ value });
   expect(toHex(write())).toBe(hex);

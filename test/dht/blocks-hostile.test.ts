@@ -7,19 +7,18 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { LIMITS } from '../../src/base/limits.ts';
 import type { BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
 import { decodeBlockList, encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { Retention } from '../../src/dht/blocks/retention.ts';
 import {
-  type BlockRequest,
   type BlockResponse,
   type BlockStream,
   DATA_BYTES,
   decodeBlockRequest,
   decodeBlockResponse,
   encodeBlockFrame,
+  PULL_BLOCKS,
 } from '../../src/dht/blocks/wire.ts';
 import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { steadyClock } from '../support/steady-clock.ts';
@@ -161,23 +160,6 @@ describe('a block provider', () => {
   });
 });
 
-describe('a request that only release 0.4 sends', () => {
-  it('gets a block with `want`, and a proof of storage with `prove`', async () => {
-    const { reader, good, list, bytes } = await setup({}, 40_000);
-    const ask = async (request: BlockRequest): Promise<BlockResponse> => {
-      const stream = await reader.streams.open(good.id, AbortSignal.timeout(60_000));
-      await stream.write(encodeBlockFrame(request));
-      return decodeBlockResponse(await stream.read());
-    };
-    const data = await ask({ t: 'want', blocks: [{ cid: cidAt(list, 0), from: 100 }] });
-    expect(data).toEqual({ t: 'data', i: 0, from: 100, bytes: bytes.subarray(100) });
-    const nonce = new Uint8Array(16).fill(1);
-    const proof = await ask({ t: 'hold', list, nonce });
-    expect(proof.t).toBe('proof');
-    expect(await ask({ t: 'prove', list, nonce })).toEqual(proof);
-  });
-});
-
 describe('a request for blocks', () => {
   it.each([
     ['garbage', encodeFrame(Uint8Array.of(9, 9, 9))],
@@ -186,8 +168,8 @@ describe('a request for blocks', () => {
       'too many blocks',
       encodeFrame(
         encodeBlockFrame({
-          t: 'want',
-          blocks: Array.from({ length: LIMITS.blockWants + 1 }, () => ({ cid: CID_X, from: 0 })),
+          t: 'pull',
+          blocks: Array.from({ length: PULL_BLOCKS + 1 }, () => ({ cid: CID_X, from: 0 })),
         }),
       ),
     ],
@@ -224,7 +206,7 @@ describe('a request for blocks', () => {
     const slow = await Promise.all([1, 2, 3, 4].map(() => rawStream(reader, server)));
     for (const stream of slow) {
       stream.pause();
-      stream.send(encodeFrame(encodeBlockFrame({ t: 'want', blocks })));
+      stream.send(encodeFrame(encodeBlockFrame({ t: 'pull', blocks })));
     }
     const before = steadyClock.now();
     await reads(at);

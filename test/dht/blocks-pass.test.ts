@@ -6,11 +6,7 @@ import { BlockClient } from '../../src/dht/blocks/client.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
 import { Holders } from '../../src/dht/blocks/holders.ts';
 import { rootOf } from '../../src/dht/blocks/list.ts';
-import {
-  decodeBlockRequest,
-  decodeBlockResponse,
-  encodeBlockFrame,
-} from '../../src/dht/blocks/wire.ts';
+import { decodeBlockRequest, encodeBlockFrame } from '../../src/dht/blocks/wire.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { steadyClock as clock } from '../support/steady-clock.ts';
 import {
@@ -79,12 +75,10 @@ describe('a check of the ends of blocks', () => {
     const check = await setup(5_000);
     const faulty = nodes[1]!;
     faulty.serve = (peer, stream) => {
-      const write = (frame: Uint8Array): Promise<void> => {
-        const response = decodeBlockResponse(frame);
-        if (response.t !== 'data') return stream.write(frame);
-        const bytes = Uint8Array.from(response.bytes, (byte, i) => (i === 0 ? byte ^ 1 : byte));
-        return stream.write(encodeBlockFrame({ ...response, bytes }));
-      };
+      // The first frame announces the raw data.
+      let frames = 0;
+      const write = (frame: Uint8Array): Promise<void> =>
+        stream.write(frames++ === 0 ? frame : frame.map((byte) => byte ^ 1));
       return faulty.blocks.accept(peer, { ...stream, write });
     };
     expect(await check()).toMatchObject({ held: 2 });

@@ -214,7 +214,7 @@ describe('three voters', () => {
     expect(announced.get(a.peerId)).toEqual(own);
   });
 
-  it('leave a leader of release 0.4 alone', async () => {
+  it('leave a leader alone whose programs are unknown', async () => {
     const { a, b } = await start();
     announced.delete(a.peerId);
     commands.set(b, 'waiting');

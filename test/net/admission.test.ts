@@ -49,7 +49,7 @@ describe('a non-member', () => {
     const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
     const kad = `/${names.prefix}/kad/1.0.0`;
-    for (const protocol of [names.direct, ...names.gossip, kad]) {
+    for (const protocol of [names.direct, names.gossip, kad]) {
       const stream = await rawStream(host, ada, protocol);
       expect(await ended(stream), protocol).toBe('reset');
     }

@@ -39,17 +39,12 @@ interface Rpc {
 }
 
 /** Starts a node that subscribes to the test topic and rejects messages that start with `bad`. */
-async function listener(
-  name: string,
-  to: Node | undefined,
-  protocols?: string[],
-): Promise<[Node, Received[]]> {
+async function listener(name: string, to: Node | undefined): Promise<[Node, Received[]]> {
   const node = await lab.make(
     name,
     chain,
     to === undefined ? {} : { bootstrapPeers: [bootstrapPeerOf(to)] },
   );
-  if (protocols !== undefined) node.network.host.services.pubsub.protocols = protocols;
   const received: Received[] = [];
   node.network.gossip.subscribe(
     GOSSIP,
@@ -218,20 +213,6 @@ describe('gossip', () => {
       '/ipfs/ping/1.0.0',
       '/meshsub/1.2.0',
     ]);
-  });
-
-  it("uses the standard id between members, and the cluster's id if a member lacks it", async () => {
-    const [ada, heardByAda] = await listener('ada', undefined);
-    const [standard, own] = protocolNames(ada.roster.view.tag).gossip;
-    const [ben] = await listener('ben', ada);
-    const [cyd, heardByCyd] = await listener('cyd', ada, [own]);
-    const nodes = [ada, ben, cyd];
-    await until('mesh', () => meshed(nodes) && nodes.every((n) => subscribersOf(n, GOSSIP) === 2));
-    const protocolsTo = (peer: Node) => new Set(streamsOf(ada, peer).map((s) => s.protocol));
-    expect([protocolsTo(ben), protocolsTo(cyd)]).toEqual([new Set([standard]), new Set([own])]);
-    await ada.network.gossip.publish(GOSSIP, text('from ada'));
-    await cyd.network.gossip.publish(GOSSIP, text('from cyd'));
-    await until('heard', () => heardByAda.length > 0 && heardByCyd.length > 0);
   });
 
   it('neither sends nor stores IDONTWANT, with which a member could amplify a flood', async () => {

@@ -100,13 +100,12 @@ describe('ping', () => {
     const { ping } = ben.network.host.services;
     const nonMember = peerIdFromString(await peerIdOf('cyd'));
     await expect(ping.ping(nonMember)).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
-    const { prefix } = protocolNames(ada.roster.view.tag);
-    await ada.network.host.unhandle(`/${prefix}/ping/1.0.0`);
-    await ada.network.host.handle(`/${prefix}/ping/1.0.0`, () => {});
+    await ada.network.host.unhandle('/ipfs/ping/1.0.0');
+    await ada.network.host.handle('/ipfs/ping/1.0.0', () => {});
     const signal = AbortSignal.timeout(200);
     await expect(ping.ping(adaId, { signal })).rejects.toMatchObject({ code: 'TIMEOUT' });
-    await ada.network.host.unhandle(`/${prefix}/ping/1.0.0`);
-    await ada.network.host.handle(`/${prefix}/ping/1.0.0`, (stream) => {
+    await ada.network.host.unhandle('/ipfs/ping/1.0.0');
+    await ada.network.host.handle('/ipfs/ping/1.0.0', (stream) => {
       stream.send(new Uint8Array(32));
     });
     await expect(ping.ping(adaId)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });

@@ -107,10 +107,13 @@ it('names the later of two namesakes by its peer ID, until the earlier is remove
 async function setUp(chain = HARDENED) {
   const clock = testClock();
   const handlers = new Map<PeerId, DirectHandler>();
-  const facts = { plans: false, old: [] as PeerId[], revoked: false, wakes: 0 };
+  const facts = { plans: false, offline: [] as PeerId[], revoked: false, wakes: 0 };
   const directOf = (self: PeerId) => ({
     handle: (_: string, handler: DirectHandler) => void handlers.set(self, handler),
-    connected: () => [...handlers.keys()].filter((peer) => peer !== self),
+    connected: () =>
+      [...chain.view.members.keys()].filter(
+        (peer) => peer !== self && !facts.offline.includes(peer),
+      ),
     async request(to: PeerId, _: string, body: Uint8Array) {
       const response = await handlers.get(to)?.(self, body);
       if (response === undefined) throw new BzzzError('PEER_UNREACHABLE', 'offline');
@@ -144,7 +147,6 @@ async function setUp(chain = HARDENED) {
       store,
       direct: directOf(signer.peerId),
       invitations: { statusOf: async () => (facts.revoked ? 'revoked' : 'issued') },
-      tags: { supports: () => true, support: (peer) => (facts.old.includes(peer) ? 'no' : 'yes') },
       wouldPlan: () => facts.plans,
       hasAccessList: (hash) => hash === LIST,
       wakeElection: () => void facts.wakes++,
@@ -171,7 +173,7 @@ async function setUp(chain = HARDENED) {
     const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
     return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
   }
-  return { a, b, c, clock, facts, handlers, open, joinOf, directOf };
+  return { a, b, c, clock, facts, open, joinOf, directOf };
 }
 
 const removal = { kind: 'remove', peer: cyd.peerId } as const;
@@ -298,12 +300,12 @@ describe('a host', () => {
     expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
   });
 
-  it('does not harden the cluster while a member could not read the entry', async () => {
+  it('does not harden the cluster while a member is offline', async () => {
     const { a, b, facts } = await setUp(ORDINARY);
     await waits(a.endorsements.approve(HARDEN));
-    facts.old = [dov.peerId];
+    facts.offline = [dov.peerId];
     await waits(b.endorsements.approve(HARDEN));
-    facts.old = [];
+    facts.offline = [];
     expect(await b.endorsements.approve(HARDEN)).toBe(HARDENED.view.epoch);
   });
 
@@ -426,7 +428,7 @@ describe('a host', () => {
   });
 
   it('ignores a voter that does not commit its own removal, while the others have a quorum', async () => {
-    const { b, clock, facts, handlers, directOf } = await setUp();
+    const { b, clock, facts, directOf } = await setUp();
     const proposal = { prev: HARDENED.view.head, change: remove(cyd) };
     const tell = async (...by: Signer[]) => {
       const endorsements = by.map((one) => signEndorsement(HARDENED.view.clusterId, one, proposal));
@@ -435,7 +437,7 @@ describe('a host', () => {
       return b.endorsements.isOusted(cyd.peerId);
     };
     expect([await tell(ada), await tell(ada, ben), facts.wakes]).toEqual([false, true, 1]);
-    handlers.delete(ada.peerId);
+    facts.offline = [ada.peerId];
     expect(b.endorsements.isOusted(cyd.peerId)).toBe(false);
   });
 });

@@ -32,7 +32,7 @@ import type { Node } from '../../node/node.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
-import { checkConstraintSupport, resolvePeers } from './keys.ts';
+import { resolvePeers } from './keys.ts';
 
 const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
 const SIGN_TIMEOUT_MS = 30_000;
@@ -235,7 +235,6 @@ const init = operation({
     const { names, principals, max, acme, challenges, wildcards, subject, url, ...rest } = body;
     const { nameConstraints, ...fields } = rest;
     const request = resolvePeers(node, { ...fields, ...planCa(body) });
-    checkConstraintSupport(node, request);
     const existing = party.keys().find(({ name, shadowed }) => name === body.name && !shadowed);
     if (existing !== undefined) checkRepeat(node, existing, request);
     const { keyId } = existing ?? (await party.createKey(withHolders(node, request), signal));

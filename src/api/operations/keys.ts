@@ -104,27 +104,6 @@ export function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' |
   };
 }
 
-/**
- * Every member stores a managed CA, and release 0.4 cannot read one with name constraints.
- * @throws NOT_SUPPORTED.
- */
-export function checkConstraintSupport(
-  { roster, endorsements }: Node,
-  { ca }: Pick<r.CreateKeyRequest, 'ca'>,
-): void {
-  if (ca?.kind !== 'x509' || !ca.nameConstraints || roster.view.hardenedAt !== undefined) return;
-  const outdated = endorsements.unreadyToHarden();
-  if (outdated.length === 0) return;
-  throw new BzzzError(
-    'NOT_SUPPORTED',
-    'name constraints require bzzz 0.5 or later on every member',
-    {
-      why: `not known to run it: ${outdated.join(', ')}`,
-      hint: 'upgrade or start these hosts, and run the command again',
-    },
-  );
-}
-
 const createKey = operation({
   summary: 'Create a key with distributed key generation',
   scope: 'operate',
@@ -135,11 +114,8 @@ const createKey = operation({
   body: r.createKeyRequest,
   response: s.key,
   isExpensive: true,
-  run: ({ node }, { body, signal }) => {
-    const request = resolvePeers(node, body);
-    checkConstraintSupport(node, request);
-    return memberParty(node).createKey(request, signal);
-  },
+  run: ({ node }, { body, signal }) =>
+    memberParty(node).createKey(resolvePeers(node, body), signal),
 });
 
 const listKeys = operation({
@@ -287,7 +263,6 @@ const importPrivateKey = operation({
   response: s.key,
   run: ({ node }, { body: { privateKey, ...fields }, signal }) => {
     const [party, request] = [memberParty(node), resolvePeers(node, fields)];
-    checkConstraintSupport(node, request);
     return party.importPrivateKey(request, new Secret(Buffer.from(privateKey, 'hex')), signal);
   },
 });

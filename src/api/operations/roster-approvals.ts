@@ -146,11 +146,11 @@ function checkCanHarden({ accessLists, endorsements, network }: Node): void {
       hint: 'run `bzzz access init` first',
     });
   }
-  const unready = endorsements.unreadyToHarden().map((peer) => network.names.reference(peer));
-  if (unready.length === 0) return;
-  throw new BzzzError('CONFLICT', `cannot harden the cluster without ${unready.join(', ')}`, {
-    why: 'every member must be online and run release 0.5 or later',
-    hint: 'start and upgrade these hosts, or remove them with `bzzz roster remove HOST`',
+  const offline = endorsements.offlineMembers().map((peer) => network.names.reference(peer));
+  if (offline.length === 0) return;
+  throw new BzzzError('CONFLICT', `cannot harden the cluster without ${offline.join(', ')}`, {
+    why: 'every member must be online',
+    hint: 'start these hosts, or remove them with `bzzz roster remove HOST`',
   });
 }
 

@@ -45,7 +45,7 @@ export type ChallengeId = Pick<Result, 'index' | 'type'>;
 
 const reportSchema = wireObject({
   results: z.array(resultSchema).max(MAX_CHALLENGES),
-  /** The probes that are running. Release 0.4 omits it. */
+  /** The probes that are running. Absent if there are none. */
   probing: z.array(wireObject(challengeFields)).max(MAX_CHALLENGES).optional(),
   certificate: certificateField.optional(),
 });

@@ -27,7 +27,7 @@ export interface Order {
   readonly createdAt: number;
   /**
    * The start of the inventory id of the certificate that the order replaces (RFC 9773, section 5),
-   * or else random. It is part of the salt, because holders of 0.4 accept no further field.
+   * or else random. It is part of the salt, because the previous release accepts no further field.
    */
   readonly replacedPrefix: string;
 }

@@ -1,6 +1,5 @@
 /**
- * The requests with which a host sends a peer the records that the peer lacks. They need the tag
- * `mesh/1`.
+ * The requests with which a host sends a peer the records that the peer lacks.
  *
  * | topic | request | response |
  * | --- | --- | --- |

@@ -144,24 +144,15 @@ export class BlockServer {
     return this.#hold(peer, { t: 'hold', ...fields }, { list, blocks: [{ cid, bytes }] }, signal);
   }
 
-  async #serve(
-    peer: PeerId,
-    stream: BlockStream,
-    limit: { readonly signal: AbortSignal; end(): void },
-  ): Promise<void> {
+  async #serve(peer: PeerId, stream: BlockStream, limit: { end(): void }): Promise<void> {
     const request = decodeBlockRequest(await stream.read());
     this.#deps.counters.add('served');
     switch (request.t) {
-      case 'want':
       case 'pull':
         return this.#sendBlocks(peer, request, stream);
       case 'wish': {
         const isHere = await this.#deps.onStatement(peer, request.word);
         return send(stream, isHere ? { t: 'held' } : { t: 'gone', words: [] });
-      }
-      case 'prove': {
-        const list = decodeBlockList(request.list);
-        return send(stream, await this.#prove(request.nonce, list, limit.signal));
       }
       case 'hold': {
         const list = decodeBlockList(request.list);
@@ -233,29 +224,23 @@ export class BlockServer {
 
   async #sendBlocks(
     peer: PeerId,
-    { t, blocks }: Extract<BlockRequest, { t: 'want' | 'pull' }>,
+    { blocks }: Extract<BlockRequest, { t: 'pull' }>,
     stream: BlockStream,
   ): Promise<void> {
     const { load, loadFor, counters } = this.#deps;
-    if (t === 'pull') await send(stream, { t: 'raw' });
+    await send(stream, { t: 'raw' });
     let loaded = 0;
-    for (const [i, { cid, from }] of blocks.entries()) {
+    for (const { cid, from } of blocks) {
       if (loaded >= REQUEST_BYTES) {
         throw new BzzzError('TOO_LARGE', `the requested blocks exceed ${REQUEST_BYTES} bytes`);
       }
       const name = cid.toString();
       const bytes = (await load(name)) ?? (await loadFor(peer, name));
       loaded += bytes?.length ?? 0;
-      if (bytes === undefined || from >= bytes.length) {
-        if (t === 'pull') return stream.write(new Uint8Array());
-        await send(stream, { t: 'missing', i });
-        continue;
-      }
+      if (bytes === undefined || from >= bytes.length) return stream.write(new Uint8Array());
       for (let at = from; at < bytes.length; at += DATA_BYTES) {
         const part = bytes.subarray(at, at + DATA_BYTES);
-        await (t === 'pull'
-          ? stream.write(part)
-          : send(stream, { t: 'data', i, from: at, bytes: part }));
+        await stream.write(part);
         counters.add('sentBytes', part.length);
       }
     }

@@ -11,6 +11,7 @@
  * <- {t: "progress", have}                      the number of blocks that it has so far
  * <- {t: "held"}  or  {t: "refused", code}
  * <- {t: "proof", hash}                         in place of `held`, for a nonce (storage-proof.ts)
+ * <- {t: "missing", i: 0}                       in place of `proof`, if a block cannot be read
  * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
  * -> {t: "wish", word}                          delivers one keep statement
@@ -24,19 +25,6 @@
  *
  * Content of a single block is *pushed* instead: one direct request carries the block along with
  * the fields of `hold`, and gets the same final response. That avoids opening any stream.
- *
- * Two more requests are served but never sent. Release 0.4 sends `want` to sample blocks and to
- * fetch a large message for signing, and both to a peer whose announcement it lacks. They can be
- * removed in the release after 0.5.
- *
- * ```
- * -> {t: "want", blocks: [{cid, from}]}         like `pull`, for up to 4 blocks
- * <- {t: "data", i, from, bytes}                part of the i-th block, in order, without gaps
- * <- {t: "missing", i}                          the sender lacks this block; the next one follows
- *
- * -> {t: "prove", list, nonce}                  requests a proof of storage
- * <- {t: "proof", hash}  or  {t: "missing", i: 0}
- * ```
  *
  * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
  * `word` and `words` are the wire names for *keep statements*, in which members sign whether they
@@ -54,7 +42,7 @@ import { messageCodec, rpc } from '../../base/rpc.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
 
-/** Maximum block data per frame. The rest of the frame is reserved for CBOR overhead. */
+/** Maximum block data per frame. */
 export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
 
 /** The most blocks in a `pull` request, and the most bytes that any request for blocks can read. */
@@ -69,10 +57,6 @@ export type Lane = 'short' | 'long';
 export const laneOf = (contentBytes: number): Lane =>
   contentBytes > 4 * REQUEST_BYTES ? 'long' : 'short';
 
-const index = z
-  .int()
-  .min(0)
-  .max(LIMITS.blockWants - 1);
 const offset = z
   .int()
   .min(0)
@@ -83,7 +67,6 @@ const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(statement).max(LIMITS.statementsPerContent);
 
 const requestSchema = z.discriminatedUnion('t', [
-  wireObject({ t: z.literal('want'), blocks: wanted.max(LIMITS.blockWants) }),
   wireObject({ t: z.literal('pull'), blocks: wanted.max(PULL_BLOCKS) }),
   wireObject({
     t: z.literal('hold'),
@@ -92,17 +75,12 @@ const requestSchema = z.discriminatedUnion('t', [
     nonce: field.bytes(NONCE_BYTES).exactOptional(),
   }),
   wireObject({ t: z.literal('wish'), word: statement }),
-  wireObject({
-    t: z.literal('prove'),
-    list: field.bytesUpTo(LIMITS.contentBytes),
-    nonce: field.bytes(NONCE_BYTES),
-  }),
 ]);
 
 const responseSchema = z.discriminatedUnion('t', [
-  wireObject({ t: z.literal('data'), i: index, from: offset, bytes: dataBytes() }),
   wireObject({ t: z.literal('raw') }),
-  wireObject({ t: z.literal('missing'), i: index }),
+  // `i` is unused, but release 0.5 requires it.
+  wireObject({ t: z.literal('missing'), i: field.uint }),
   wireObject({ t: z.literal('progress'), have: z.int().min(0) }),
   wireObject({ t: z.literal('held') }),
   wireObject({ t: z.literal('refused'), code: field.text(64) }),
@@ -113,7 +91,7 @@ const responseSchema = z.discriminatedUnion('t', [
 
 export type BlockRequest =
   | {
-      readonly t: 'want' | 'pull';
+      readonly t: 'pull';
       readonly blocks: readonly { readonly cid: CID; readonly from: number }[];
     }
   | {
@@ -123,16 +101,9 @@ export type BlockRequest =
       readonly words?: readonly Uint8Array[];
       readonly nonce?: Uint8Array;
     }
-  | { readonly t: 'wish'; readonly word: Uint8Array }
-  | { readonly t: 'prove'; readonly list: Uint8Array; readonly nonce: Uint8Array };
+  | { readonly t: 'wish'; readonly word: Uint8Array };
 
 export type BlockResponse =
-  | {
-      readonly t: 'data';
-      readonly i: number;
-      readonly from: number;
-      readonly bytes: Uint8Array;
-    }
   | { readonly t: 'raw' }
   | { readonly t: 'missing'; readonly i: number }
   | { readonly t: 'progress'; readonly have: number }
@@ -209,11 +180,4 @@ export async function readRaw(stream: BlockStream, block: Uint8Array, at: number
 export interface BlockNet {
   /** Uses an existing connection, and never dials. @throws PEER_UNREACHABLE, TIMEOUT. */
   open(peer: PeerId, signal: AbortSignal): Promise<BlockStream>;
-}
-
-/** Data frames must not be empty, or a peer could keep a request open without making progress. */
-function dataBytes() {
-  return field.bytesUpTo(DATA_BYTES).refine((bytes) => bytes.length > 0, {
-    message: 'expected at least 1 byte',
-  });
 }

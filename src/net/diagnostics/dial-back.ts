@@ -25,7 +25,7 @@ import { type DialResult, HOST_GAPS, type HostGap, type MemberFacts, REACHES } f
 export const requestSchema = wireObject({ v: z.literal(1) });
 export const responseSchema = wireObject({
   dialled: wireObject({ address: field.text(256), reach: z.enum(REACHES) }).nullable(),
-  /** A later release may know more gaps. Release 0.4 sends none. */
+  /** A later release may know more gaps. */
   gaps: z.array(field.text(32)).max(16).exactOptional(),
 });
 

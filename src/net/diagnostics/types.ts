@@ -140,7 +140,7 @@ export interface MemberFacts {
   readonly there: DialResult | null;
   /** The result of the member's attempt to dial this host; null if unavailable. */
   readonly back: DialResult | null;
-  /** Absent if the member did not respond, or runs release 0.4. */
+  /** Absent if the member did not respond. */
   readonly gaps?: readonly HostGap[];
 }
 

@@ -24,14 +24,11 @@ export interface ProtocolNames {
   readonly blocks: string;
   /** Members only: circuit relay. */
   readonly relay: string;
+  /** Members only: gossipsub. The library enables its 1.1 and 1.2 features only for the standard id. */
+  readonly gossip: string;
   /**
-   * Members only: gossipsub, in order of preference. The library enables its 1.1 and 1.2 features
-   * only for the standard id. Release 0.4 knows only the cluster's id.
-   */
-  readonly gossip: readonly [standard: string, own: string];
-  /**
-   * Open to any peer: ping. Standard tools use the standard id. Members send with the cluster's id,
-   * which every release serves.
+   * Open to any peer: ping. Release 0.5 sends with the cluster's id, which can be removed in the
+   * release after 0.6.
    */
   readonly ping: readonly [standard: string, own: string];
   /**
@@ -41,7 +38,7 @@ export interface ProtocolNames {
   readonly prefix: string;
   /**
    * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. The name
-   * cannot change, because release 0.4 queries for it.
+   * cannot change, because the previous release queries for it.
    */
   readonly mdns: string;
   topic(name: string): string;
@@ -57,7 +54,7 @@ export function protocolNames(tag: string): ProtocolNames {
     direct: `/${prefix}/direct/1.0.0`,
     blocks: `/${prefix}/blocks/1`,
     relay: `/${prefix}/relay/1`,
-    gossip: ['/meshsub/1.2.0', `/${prefix}/meshsub/1.2.0`],
+    gossip: '/meshsub/1.2.0',
     ping: ['/ipfs/ping/1.0.0', `/${prefix}/ping/1.0.0`],
     mdns: `_bzzz-${tag}._udp.local`,
     topic: (name) => `/${prefix}/${name}/1`,

@@ -56,7 +56,7 @@ export class UnreadStreams {
     if (stream.protocol === `/${names.prefix}/id/1.0.0`) {
       return now - since > TIMEOUT_MS ? 'identify stream was not closed' : undefined;
     }
-    if (!names.gossip.includes(stream.protocol)) return undefined;
+    if (stream.protocol !== names.gossip) return undefined;
     // Gossipsub closes its side of a stream that it has replaced, or whose peer it has dropped.
     if (stream.writeStatus !== 'writable') {
       return now > since ? 'stream is no longer in use' : undefined;

@@ -23,7 +23,7 @@ export interface ChecklistKey {
 interface ChecklistHost {
   readonly peerId: string;
   readonly name: string;
-  /** Undefined if the host is offline or runs release 0.4. */
+  /** Undefined if the host is offline. */
   readonly gaps: readonly HostGap[] | undefined;
 }
 

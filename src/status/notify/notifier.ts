@@ -55,7 +55,7 @@ import {
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
 const CHECK_MS = 2_000;
-/** The `sinceMs` of a host whose deliveries fail. Release 0.4 sorts it last too. */
+/** The `sinceMs` of a host whose deliveries fail. */
 const LAST_CHOICE = Number.MAX_SAFE_INTEGER;
 /** Old shares are reported only if a holder takes this long to confirm its new share. */
 const RETAINED_MS = 3_600_000;

@@ -80,7 +80,7 @@ it("tells a stranger only the token's own values", () => {
   );
 });
 
-it('gives a person with only oid a subject that release 0.4 accepts, and does not show it', () => {
+it('gives a person with only oid a placeholder as subject, and does not show it', () => {
   const credential = oidcCredential(issuer, 'bzzz', [['oid', '5f']]);
   expect(new Map(credential.claims).get('sub')).toMatch(/[^ -~]/);
   expect(credentialText(credential)).toBe(`${issuer} (bzzz) oid=5f`);

@@ -148,11 +148,9 @@ const facts = { type: '', time: null, expires: null, pin };
 export const protocols: Record<string, Samples> = {
   blocks: {
     ...variants('t', encodeBlockFrame, decodeBlockRequest, [
-      { t: 'want', blocks: [{ cid, from: 3 }] },
       { t: 'hold', list: bytes(9), words: [bytes(8)] },
       { t: 'pull', blocks: [{ cid, from: 3 }] },
       { t: 'wish', word: bytes(8) },
-      { t: 'prove', list: bytes(9), nonce: bytes(16) },
     ]),
     'hold with a proof': sample<BlockRequest>(
       { t: 'hold', list: bytes(9), words: [bytes(8)], nonce: bytes(16) },
@@ -161,7 +159,6 @@ export const protocols: Record<string, Samples> = {
     ),
     ...variants('t', encodeBlockFrame, decodeBlockResponse, [
       { t: 'raw' },
-      { t: 'data', i: 1, from: 3, bytes: bytes(9) },
       { t: 'missing', i: 1 },
       { t: 'progress', have: 2 },
       { t: 'held' },

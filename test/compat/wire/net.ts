@@ -318,13 +318,14 @@ export const protocols: Record<string, Samples> = {
   },
 };
 
-const { topic: gossipTopic, gossip, ping: _ping, ...names } = protocolNames(chain.view.tag);
+const { topic: gossipTopic, gossip, ping: pingIds, ...names } = protocolNames(chain.view.tag);
 
 /** Two hosts must agree on these before they can exchange any message. */
 const identifiers = {
   ...names,
-  // The previous release knows only the cluster's own id. That of ping follows from `prefix`.
-  gossip: gossip[1],
+  'standard gossip': gossip,
+  'standard ping': pingIds[0],
+  "cluster's ping": pingIds[1],
   topic: gossipTopic('announce'),
   kad: kadInit(chain.view.tag, []).protocol!,
 };

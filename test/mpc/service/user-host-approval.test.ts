@@ -120,7 +120,7 @@ describe("G5: a user's signing request", () => {
     await expect(sign(a, 'one', { share })).rejects.toEqual(refusedBy('approval'));
   });
 
-  it('is shown as approved by a serving host that does not ask its operator, like release 0.4', async () => {
+  it('is shown as approved by a serving host that does not ask its operator', async () => {
     const { a, b } = await start(undefined, { policy });
     expect(await propose(a, b, plan(a, call(a, 'one')).body)).toBe('accepted');
     expect(b.party.sessions.get(await pendingOn(b)).needs).toBe(1);

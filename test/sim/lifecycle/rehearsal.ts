@@ -3,7 +3,7 @@
  * machines, where the copies recover the key. The copies later reach the cluster, and are destroyed.
  *
  * All machines share one roster, so no host can tell a copy by its roster recovery. That is the worst
- * case, as with a relay that runs release 0.4. Hosts without a copy may be misled.
+ * case, as with a faulty relay. Hosts without a copy may be misled.
  */
 import { currentLink, hasPassed } from '../../../src/mpc/certificate/history.ts';
 import { hasFlag } from '../../../src/mpc/proposal.ts';

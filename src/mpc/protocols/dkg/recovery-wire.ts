@@ -1,6 +1,6 @@
 /**
  * Wire format of the requests with which the participants of `key recover` prepare their reshare.
- * All need the tag `recovery/1`, and none carries a secret.
+ * None carries a secret.
  * @module
  */
 import { z } from 'zod';

@@ -92,8 +92,8 @@ function waitingOf(
   const available = key.parties
     .map(({ peerId }) => peerId)
     .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
-  // The proposer counts unless it reports that it asks its operator. Release 0.4 never does, even for
-  // a user's request, and an approver must not expect a further approval that nobody will be asked for.
+  // The proposer counts unless it reports that it asks its operator. An approver must not expect a
+  // further approval that nobody will be asked for.
   const isYes = (peer: PeerId): boolean =>
     approved.has(peer) || (peer === proposal.proposer && !asked.has(peer));
   const waitingFor = available.filter((peer) => !isYes(peer));
