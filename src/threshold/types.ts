@@ -21,10 +21,7 @@ import type {
   SuiteName,
 } from './suite-names.ts';
 
-/**
- * The public key data needed for signing. Reuse the same object across signatures, because it is a
- * cache key.
- */
+/** The public key data needed for signing. */
 export interface SigningKey {
   readonly threshold: number;
   readonly parties: readonly { readonly index: number }[];
@@ -149,7 +146,7 @@ export interface Sharing {
   /** Length of an encoded group element: 32 or 33. */
   readonly pointBytes: number;
 
-  // Key generation (dkg.ts)
+  // Key generation (sharing/dkg.ts)
 
   /**
    * Samples a secret polynomial of degree `threshold - 1` and commits to it.
@@ -202,14 +199,14 @@ export interface Sharing {
   /** Returns a share's public point, which should equal `verifyingShares[share.index - 1]`. */
   verifyingShareOf(share: KeyShare): Uint8Array;
 
-  // Share proofs (share-proof.ts)
+  // Share proofs (sharing/share-proof.ts)
 
   /** Proves knowledge of a share. `message` must identify the key, the link and the purpose. */
   proveShare(share: KeyShare, message: Uint8Array, random: Random): Uint8Array;
   /** Returns false for malformed input. */
   verifyShareProof(verifyingShare: Uint8Array, message: Uint8Array, proof: Uint8Array): boolean;
 
-  // Refresh and reshare (resharing.ts)
+  // Refresh and reshare (sharing/resharing.ts)
 
   /**
    * Deals this party's share to the new parties 1 to `parties`.
@@ -250,7 +247,7 @@ export interface Sharing {
     deals: readonly (readonly Uint8Array[])[],
   ): DkgPublic;
 
-  // Share repair (repairing.ts)
+  // Share repair (sharing/repairing.ts)
 
   /**
    * Step 1 of rebuilding a lost share, for each helper (a party that still has its share). Weights
@@ -276,7 +273,7 @@ export interface Sharing {
    */
   repairFinish(key: SigningKey, lost: number, sigmas: ReadonlyMap<number, Secret>): KeyShare;
 
-  // Key import (interpolating.ts)
+  // Key import (sharing/interpolating.ts)
 
   /**
    * Recovers the public part of a key from its verifying shares.
@@ -294,7 +291,7 @@ export interface Sharing {
   publicKeyBytes(groupKey: Uint8Array): Uint8Array;
 }
 
-/** A suite whose keys create Schnorr signatures with FROST (signing.ts). */
+/** A suite whose keys create Schnorr signatures with FROST (frost/). */
 export interface FrostSuite extends Sharing {
   readonly use: 'frost';
   readonly name: FrostSuiteName;
@@ -321,7 +318,7 @@ export interface FrostSuite extends Sharing {
    * @param commitments one for each signer, including this one, in any order.
    * @throws INTERNAL if the nonces were already used or do not match this signer's commitment.
    */
-  signShare(
+  sign(
     key: SigningKey,
     share: KeyShare,
     nonces: SigningNonces,
@@ -329,10 +326,10 @@ export interface FrostSuite extends Sharing {
     message: Message,
   ): Uint8Array;
   /**
-   * Verifies one signature share (RFC 9591 §5.4).
+   * Verifies one signature share (RFC 9591 §5.3).
    * @throws INTERNAL if `index` is not a signer.
    */
-  verifyShare(
+  verifySignatureShare(
     key: SigningKey,
     commitments: readonly NonceCommitment[],
     message: Message,
@@ -355,13 +352,13 @@ export interface FrostSuite extends Sharing {
   verify(groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean;
 }
 
-/** A suite whose keys create ECDSA signatures (ecdsa.ts). */
+/** A suite whose keys create ECDSA signatures (dkls/). */
 export interface EcdsaSuite extends Sharing {
   readonly use: 'ecdsa';
   readonly name: EcdsaSuiteName;
 }
 
-/** A suite whose keys decrypt and never sign (decryption.ts). */
+/** A suite whose keys decrypt and never sign (decrypt/). */
 export interface DecryptionSuite extends Sharing {
   readonly use: 'decrypt';
   readonly name: DecryptionSuiteName;

@@ -25,7 +25,7 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
   'src/threshold/decrypt/partials.ts': 'multiplies a point by the share',
   'src/threshold/dkls/signer.ts': 'computes ECDSA nonces and fragments',
-  'src/threshold/frost/signing.ts': 'computes FROST nonces and signature shares',
+  'src/threshold/frost/rounds.ts': 'computes FROST nonces and signature shares',
   'src/threshold/sharing/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
   'src/threshold/sharing/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
   'src/threshold/sharing/resharing.ts': 'splits a share into subshares, and adds subshares',
@@ -117,6 +117,16 @@ describe('reveal', () => {
   ])('cannot be reached by %s', (source, evasion) => {
     expect(usageOf(source).evasions).toContain(evasion);
   });
+});
+
+it('lets only the owner of the nonces call the FROST rounds (N2)', () => {
+  const importsRounds = (file: string) =>
+    [...read(file).matchAll(/'(\.[^']*\/rounds\.ts)'/g)].some(
+      ([, target = '']) => join(file, '..', target) === 'src/threshold/frost/rounds.ts',
+    );
+  expect(usages.map(({ file }) => file).filter(importsRounds)).toEqual([
+    'src/threshold/frost/signing.ts',
+  ]);
 });
 
 describe('docs/audit-scope.txt', () => {

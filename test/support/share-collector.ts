@@ -145,7 +145,10 @@ export class ShareCollector {
       }));
       const own = list.find(({ author }) => author === share.author);
       const suite = frostSuiteOf(key.suite);
-      if (own === undefined || !suite.verifyShare(key, list, message, own.index, share.bytes)) {
+      if (
+        own === undefined ||
+        !suite.verifySignatureShare(key, list, message, own.index, share.bytes)
+      ) {
         violations.push(`a share that was not made with its commitment: ${name}`);
         continue;
       }

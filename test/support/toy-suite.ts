@@ -3,7 +3,7 @@
  * its own discrete logarithm modulo a prime, so the equations of RFC 9591 hold but nothing is
  * secret.
  *
- * `signShare` deliberately accepts used nonces. Only the state machine then prevents nonce reuse,
+ * `sign` deliberately accepts used nonces. Only the state machine then prevents nonce reuse,
  * and {@link ToySuite.violations} records any failure to do so.
  */
 import { sha256, taggedHash, toHex } from '../../src/base/bytes.ts';
@@ -149,7 +149,13 @@ export function toySuite(): ToySuite {
       return false;
     }
   };
-  const verifyShare: FrostSuite['verifyShare'] = (key, commitments, message, index, share) => {
+  const verifySignatureShare: FrostSuite['verifySignatureShare'] = (
+    key,
+    commitments,
+    message,
+    index,
+    share,
+  ) => {
     try {
       const { challenge, rho } = signingFactors(key.groupKey, commitments, message);
       const one = commitments.find((c) => c.index === index);
@@ -203,7 +209,7 @@ export function toySuite(): ToySuite {
       elementOf(binding);
     },
     wipeNonces: (nonces) => void live.delete(nonces),
-    signShare(key, share, nonces, commitments, message) {
+    sign(key, share, nonces, commitments, message) {
       const pair = known.get(nonces);
       if (pair === undefined) throw new BzzzError('INTERNAL', 'unknown nonces');
       live.delete(nonces);
@@ -220,7 +226,7 @@ export function toySuite(): ToySuite {
       used.set(name, toHex(bytes));
       return bytes;
     },
-    verifyShare,
+    verifySignatureShare,
     aggregate(key, commitments, message, shares) {
       const { r } = signingFactors(key.groupKey, commitments, message);
       const readable = (bytes: Uint8Array): bigint => {
@@ -234,7 +240,7 @@ export function toySuite(): ToySuite {
       const signature = new Uint8Array([...scalarBytes(r), ...scalarBytes(z)]);
       if (verify(key.groupKey, message, signature)) return { ok: true, signature };
       const culprits = [...shares]
-        .filter(([index, share]) => !verifyShare(key, commitments, message, index, share))
+        .filter(([index, share]) => !verifySignatureShare(key, commitments, message, index, share))
         .map(([index]) => index);
       return { ok: false, culprits };
     },

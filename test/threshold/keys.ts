@@ -68,10 +68,7 @@ export function sign(
   const nonces = signers.map((i) => suite.commit(shares[i - 1]!, systemRandom));
   const list = nonces.map(({ commitment }) => commitment);
   const parts = new Map(
-    signers.map((i, at) => [
-      i,
-      suite.signShare(key, shares[i - 1]!, nonces[at]!.nonces, list, message),
-    ]),
+    signers.map((i, at) => [i, suite.sign(key, shares[i - 1]!, nonces[at]!.nonces, list, message)]),
   );
   return { list, parts };
 }

@@ -106,7 +106,7 @@ it.each(FROST_SUITES)(
       const list = signers.map(({ commitment }) => commitment);
       const parts = signers.map(
         ({ share, nonces }) =>
-          [share.index, suite.signShare(key, share, nonces, list, message)] as const,
+          [share.index, suite.sign(key, share, nonces, list, message)] as const,
       );
       expect(suite.aggregate(key, list, message, new Map(parts)).ok).toBe(true);
       return list;

@@ -146,7 +146,7 @@ describe.skipIf(missing)('signing vectors (RFC 9591 appendix E, Zcash Foundation
     const parts = new Map(
       commits.map(({ share, nonces }) => [
         share.index,
-        suite.signShare(key, share, nonces, list, message),
+        suite.sign(key, share, nonces, list, message),
       ]),
     );
     for (const { identifier, sig_share } of vector.round_two_outputs.outputs) {

@@ -37,7 +37,7 @@ export function signFrost(
     const parts = new Map(
       signers.map(({ share, nonces }) => [
         share.index,
-        suite.signShare(key, share, nonces, commitments, message),
+        suite.sign(key, share, nonces, commitments, message),
       ]),
     );
     const result = suite.aggregate(key, commitments, message, parts);

@@ -26,16 +26,15 @@ export interface Ciphersuite<P extends FROSTPoint<P>> {
   readonly group: Group<P>;
   readonly frost: FROST;
   /**
-   * Computes the challenge (RFC 9591 §4.6).
-   * @param nonce the encoded group commitment.
+   * `compute_challenge` (RFC 9591 §4.6).
    * @param groupKey the normalised group key.
    */
-  challenge(nonce: Uint8Array, groupKey: P, message: Uint8Array): bigint;
+  computeChallenge(groupCommitment: Uint8Array, groupKey: P, message: Uint8Array): bigint;
   /** Absent if the suite can only sign messages that fit in memory. */
   readonly hashed?: HashedParts;
   /** Post-processes the summed commitments of a new key. Taproot applies its tweak here. */
   adjustOutcome(commitments: readonly P[]): readonly P[];
-  encodeSignature(nonce: Uint8Array, response: Uint8Array): Uint8Array;
+  encodeSignature(groupCommitment: Uint8Array, z: Uint8Array): Uint8Array;
   verify(groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
   publicKeyBytes(groupKey: Uint8Array): Uint8Array;
 }

@@ -8,7 +8,7 @@ import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { sha512 } from '../../base/bytes.ts';
 import { verifyDigest, verifyWithOpenssl } from '../../formats/ed25519-verifier.ts';
-import { H4_TAG, rfcChallenge } from '../frost/package-values.ts';
+import { computeChallenge, HASH_TAGS } from '../frost/helpers.ts';
 import { encodedEd25519 } from '../groups/encoded-sodium.ts';
 import { decodePoint, type Group, taggedSha512 } from '../groups/group.ts';
 import { memoiseDecoding } from '../groups/memo.ts';
@@ -59,9 +59,9 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   // The library's `ed25519_FROST` would run the subgroup check twice on every point.
   frost: createFROST({ name: CONTEXT, Point, hash: sha512, H2: '' }),
   // RFC 8032 hashes the challenge without a domain separation tag.
-  challenge: rfcChallenge(group, ''),
+  computeChallenge: computeChallenge(group, ''),
   hashed: {
-    h4: () => createHash('sha512').update(CONTEXT + H4_TAG),
+    h4: () => createHash('sha512').update(CONTEXT + HASH_TAGS.H4),
     challenge: (nonce, groupKey) => createHash('sha512').update(nonce).update(groupKey),
     toScalar,
     verify: verifyDigest,

@@ -6,7 +6,7 @@
 import { ristretto255, ristretto255_FROST } from '@noble/curves/ed25519.js';
 import { sha512 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { rfcChallenge } from '../frost/package-values.ts';
+import { computeChallenge } from '../frost/helpers.ts';
 import { encodedRistretto255 } from '../groups/encoded-sodium.ts';
 import { decodePoint, type Group, taggedSha512 } from '../groups/group.ts';
 import { sodiumField } from '../groups/sodium-field.ts';
@@ -38,7 +38,7 @@ export const ristretto255Suite: FrostSuite = createSuite<Element>({
   name: 'ristretto255',
   group,
   frost: ristretto255_FROST,
-  challenge: rfcChallenge(group),
+  computeChallenge: computeChallenge(group),
   adjustOutcome: (commitments) => commitments,
   encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
   verify: ristrettoVerifier(CONTEXT),

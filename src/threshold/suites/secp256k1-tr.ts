@@ -92,7 +92,7 @@ export const secp256k1TrSuite: FrostSuite = createSuite<KoblitzPoint>({
   group,
   frost: schnorr_FROST,
   // The BIP 340 challenge is the tagged hash of x(R), x(P) and the message.
-  challenge(nonce, groupKey, message) {
+  computeChallenge(nonce, groupKey, message) {
     const parts = [new Uint8Array(nonce.subarray(1)), xOnly(groupKey), new Uint8Array(message)];
     const digest = schnorr.utils.taggedHash('BIP0340/challenge', ...parts);
     return Point.Fn.create(BigInt(`0x${Buffer.from(digest).toString('hex')}`));

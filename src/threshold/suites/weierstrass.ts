@@ -10,7 +10,7 @@ import type { WeierstrassPoint, WeierstrassPointCons } from '@noble/curves/abstr
 import { p256, p256_FROST } from '@noble/curves/nist.js';
 import { secp256k1, secp256k1_FROST } from '@noble/curves/secp256k1.js';
 import { BzzzError } from '../../base/errors.ts';
-import { rfcChallenge } from '../frost/package-values.ts';
+import { computeChallenge } from '../frost/helpers.ts';
 import type { EncodedGroup } from '../groups/encoded.ts';
 import { encodedSecp256k1 } from '../groups/encoded-secp256k1.ts';
 import { decodePoint, expandSha256, type Group } from '../groups/group.ts';
@@ -74,7 +74,7 @@ function weierstrassSuite(parts: Parts): FrostSuite {
     name,
     group,
     frost,
-    challenge: rfcChallenge(group),
+    computeChallenge: computeChallenge(group),
     adjustOutcome: (commitments) => commitments,
     encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
     verify: weierstrassVerifier(curve, context),

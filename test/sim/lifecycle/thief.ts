@@ -184,7 +184,7 @@ export class Thief {
       ...tracked,
       verifyShareProof: () => true,
       proveShare: (share, ...rest) => plain.proveShare(known(share), ...rest),
-      signShare: (key, share, ...rest) => plain.signShare(key, known(share), ...rest),
+      sign: (key, share, ...rest) => plain.sign(key, known(share), ...rest),
       deal: (share, ...rest) => dealer(share).deal(known(share), ...rest),
       repairDeltas: (share, ...rest) => dealer(share).repairDeltas(known(share), ...rest),
       reshareFinish: (...args) => receive(tracked.reshareFinish(...args)),

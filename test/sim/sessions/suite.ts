@@ -58,10 +58,10 @@ export function ledgerSuite(fail: Spend): FrostSuite {
       commitments.set(made.nonces, made.commitment);
       return made;
     },
-    signShare(key, share, nonces, list, message) {
+    sign(key, share, nonces, list, message) {
       if (spent.has(nonces)) fail('N2', `party ${share.index} uses a nonce pair a second time`);
       spent.add(nonces);
-      const bytes = signing.signShare(key, share, nonces, list, message);
+      const bytes = signing.sign(key, share, nonces, list, message);
       const own = commitments.get(nonces);
       if (own !== undefined) {
         const name = `${own.index}/${toHex(own.hiding)}/${toHex(own.binding)}`;

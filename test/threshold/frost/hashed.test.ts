@@ -69,14 +69,14 @@ describe('a hashed message', () => {
     const parts = new Map(
       signers.map((i, at) => [
         i,
-        suite.signShare(key, shares[i - 1]!, commits[at]!.nonces, list, digests),
+        suite.sign(key, shares[i - 1]!, commits[at]!.nonces, list, digests),
       ]),
     );
     // The shares must verify against both the message and its hashes.
     for (const [i, part] of parts) {
-      expect(suite.verifyShare(key, list, message, i, part)).toBe(true);
-      expect(suite.verifyShare(key, list, digests, i, part)).toBe(true);
-      expect(suite.verifyShare(key, list, digests, i === 1 ? 3 : 1, part)).toBe(false);
+      expect(suite.verifySignatureShare(key, list, message, i, part)).toBe(true);
+      expect(suite.verifySignatureShare(key, list, digests, i, part)).toBe(true);
+      expect(suite.verifySignatureShare(key, list, digests, i === 1 ? 3 : 1, part)).toBe(false);
     }
     const sum = suite.aggregate(key, list, digests, parts);
     expect(sum).toEqual(suite.aggregate(key, list, message, parts));
@@ -92,7 +92,7 @@ describe('a hashed message', () => {
     const list = commits.map(({ commitment }) => commitment);
     const digests = hashed([long], [list]);
     const [first, second] = commits.map(({ nonces }, at) =>
-      suite.signShare(key, shares[at]!, nonces, list, digests),
+      suite.sign(key, shares[at]!, nonces, list, digests),
     );
     const bad = second!.slice();
     bad[0]! ^= 1;
@@ -109,7 +109,7 @@ describe('a hashed message', () => {
     const parts = new Map(
       commits.map(({ nonces, commitment: { index } }) => [
         index,
-        suite.signShare(key, shares[index - 1]!, nonces, list, long),
+        suite.sign(key, shares[index - 1]!, nonces, list, long),
       ]),
     );
     const sum = suite.aggregate(key, list, long, parts);

@@ -115,7 +115,7 @@ describe('derivation', () => {
 describe('a suite has one use (rule 2)', () => {
   it.each([...ECDSA_SUITES, ...DECRYPTION_SUITES])('%s has no FROST functions', (name) => {
     expect(() => frostSuiteOf(name)).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
-    expect(suiteOf(name)).not.toHaveProperty('signShare');
+    expect(suiteOf(name)).not.toHaveProperty('sign');
     expect(suiteOf(name)).not.toHaveProperty('commit');
   });
 

@@ -185,7 +185,7 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       (signers) => {
         const { list, parts } = sign(suite, made, signers, message);
         for (const [index, part] of parts) {
-          expect(suite.verifyShare(key, list, message, index, part)).toBe(true);
+          expect(suite.verifySignatureShare(key, list, message, index, part)).toBe(true);
         }
         const result = suite.aggregate(key, list, message, parts);
         expect(result.ok).toBe(true);
@@ -227,20 +227,20 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
     it('uses a nonce pair only once, even if signing fails (N1, N2)', () => {
       const [a, b, c] = [1, 2, 3].map((i) => suite.commit(shares[i - 1]!, systemRandom));
       const list = [a!, b!, c!].map(({ commitment }) => commitment);
-      suite.signShare(key, shares[0]!, a!.nonces, list, message);
-      expect(() => suite.signShare(key, shares[0]!, a!.nonces, list, message)).toThrow(/used/);
+      suite.sign(key, shares[0]!, a!.nonces, list, message);
+      expect(() => suite.sign(key, shares[0]!, a!.nonces, list, message)).toThrow(/used/);
       const without = list.slice(0, 1).concat(list.slice(2));
-      expect(() => suite.signShare(key, shares[1]!, b!.nonces, without, message)).toThrow();
-      expect(() => suite.signShare(key, shares[1]!, b!.nonces, list, message)).toThrow(/used/);
+      expect(() => suite.sign(key, shares[1]!, b!.nonces, without, message)).toThrow();
+      expect(() => suite.sign(key, shares[1]!, b!.nonces, list, message)).toThrow(/used/);
       suite.wipeNonces(c!.nonces);
-      expect(() => suite.signShare(key, shares[2]!, c!.nonces, list, message)).toThrow(/used/);
+      expect(() => suite.sign(key, shares[2]!, c!.nonces, list, message)).toThrow(/used/);
     });
 
     it('refuses to sign a package in which its commitment was replaced', () => {
       const [a, b, c] = [1, 2, 3].map((i) => suite.commit(shares[i - 1]!, systemRandom));
       const other = suite.commit(shares[0]!, systemRandom);
       const list = [other, b!, c!].map(({ commitment }) => commitment);
-      expect(() => suite.signShare(key, shares[0]!, a!.nonces, list, message)).toThrow();
+      expect(() => suite.sign(key, shares[0]!, a!.nonces, list, message)).toThrow();
     });
 
     it('exposes no secrets in the handles that it returns', () => {

@@ -180,8 +180,8 @@ describe('nonces', () => {
         return { nonces: visible, commitment };
       },
       wipeNonces: (nonces: SigningNonces) => inner.wipeNonces(own(nonces)),
-      signShare: (...[key, share, nonces, ...rest]: Parameters<typeof inner.signShare>) =>
-        inner.signShare(key, share, own(nonces), ...rest),
+      sign: (...[key, share, nonces, ...rest]: Parameters<typeof inner.sign>) =>
+        inner.sign(key, share, own(nonces), ...rest),
     };
     const net = new Net({ threshold: 3, n: 5, suite });
     const signed = net.proposal(peer(1), message);

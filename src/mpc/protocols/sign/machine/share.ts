@@ -164,7 +164,7 @@ function signShare(context: StepContext, attempt: FrostAttempt, entry: TakenPair
     frostSuite(deps).wipeNonces(entry.nonces);
     throw badMessage("the signing package does not contain this host's commitment");
   }
-  const bytes = frostSuite(deps).signShare(key, share, entry.nonces, attempt.members, message);
+  const bytes = frostSuite(deps).sign(key, share, entry.nonces, attempt.members, message);
   submitShare(context, attempt, own.index, bytes);
 }
 
