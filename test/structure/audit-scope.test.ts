@@ -152,3 +152,14 @@ describe('docs/audit-scope.txt', () => {
     expect(Math.abs(Number(stated) / lines - 1), `it has ${lines} lines`).toBeLessThan(0.05);
   });
 });
+
+it('the README of src/threshold names every source file, and only files that exist', () => {
+  const named = new Set(
+    read('src/threshold/README.md').match(/(?<=`)(?!test\/)[\w/.-]+\.ts(?=`)/g),
+  );
+  const filesOf = (folder: string) => globSync('**/*.ts', { cwd: join(root, folder) });
+  const tests = filesOf('test/threshold');
+  expect([...named].filter((name) => !tests.includes(name)).sort()).toEqual(
+    filesOf('src/threshold').sort(),
+  );
+});
