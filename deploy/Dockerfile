@@ -1,6 +1,6 @@
 # Installs the Debian package built by `npm run deb`. Build the image from the repository root:
 # DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag bzzz .
-FROM debian:12-slim
+FROM debian:13-slim
 ARG TARGETARCH
 
 # Use a fixed UID, because orchestrators check the numeric ID instead of the user name.
