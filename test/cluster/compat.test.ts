@@ -15,3 +15,7 @@ describe('changed keys of release 0.1.0, and a passphrase file with a byte order
 describe('users, managed CAs and a snapshot of release 0.4.0', () => {
   testArchive(join(COMPAT_DIR, 'data-deb4b5b4-users.tar.gz'));
 });
+
+describe('guarded keys, a login file and a snapshot of release 0.5.0', () => {
+  testArchive(join(COMPAT_DIR, 'data-bd4eb8bb-guarded.tar.gz'), { hasBackup: false });
+});

@@ -1,7 +1,8 @@
 /**
  * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
- * stages of one cluster, which has users and a managed CA. They use only the APIs and the command
- * line, so they do not depend on how either version stores or exchanges its state.
+ * stages of one hardened cluster, which has users, guarded keys and a CA with name constraints. They
+ * use only the APIs and the command line, so they do not depend on how either version stores or
+ * exchanges its state.
  */
 import { spawn } from 'node:child_process';
 import { createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
@@ -12,7 +13,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
 import { testCsr } from '../ca/support.ts';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
-import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { bzzzPath, Cluster, run, runInProcess, type TestNode, until } from '../support/cluster.ts';
+import { haveVoters, sameRoster } from '../support/election.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 import { Users } from '../support/users.ts';
@@ -46,7 +48,7 @@ function isSigned(publicKey: string, message: string, signature: string): boolea
   return verify(null, Buffer.from(message), key, Buffer.from(signature, 'hex'));
 }
 
-describe.skipIf(missing !== undefined)('a cluster of the previous release', () => {
+describe.skipIf(missing !== undefined)('a hardened cluster of the previous release', () => {
   let old: OldRelease;
   let cluster: Cluster;
   let a: TestNode;
@@ -59,6 +61,8 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
   const ciphertexts = new Map<string, string>();
   let ecdsaKey: KeyView;
   let guardedKey: KeyView;
+  /** An age file for the guarded key `box`. */
+  let secretFile: string;
   let users: Users;
   let caCertificate: X509Certificate;
   let messages = 0;
@@ -205,31 +209,41 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     }
   }
 
-  /** A user signs with the guarded key and gets a certificate from the CA, through every host. */
+  /** Runs a command of the user `builder` through one host, and returns its output. */
+  async function asUser(
+    node: TestNode,
+    args: readonly string[],
+    input?: string | Uint8Array,
+  ): Promise<string> {
+    const words = ['--endpoint', node.name, ...args];
+    const { code, stdout, stderr } = await runInProcess(words, users.get('builder').env, input);
+    expect(code, `bzzz ${words.join(' ')}: ${stderr}`).toBe(0);
+    return stdout;
+  }
+
+  /** A user signs, decrypts and gets a certificate with guarded keys, through every host. */
   async function servesUsers(): Promise<void> {
-    const user = users.get('builder');
     for (const node of cluster.nodes) {
       await expect.poll(() => node.get('/v1/access'), POLL).toMatchObject({ mode: 'serving' });
       await expect.poll(() => node.get('/v1/ca/tls'), POLL).toMatchObject({ isWaiting: false });
-      const through = ['--endpoint', node.name];
+      expect(await node.get('/v1/roster')).toMatchObject({ hardened: true });
       const message = `guarded ${++messages}`;
-      const { signature } = await user.json<{ signature: string }>([
-        ...through,
-        'sign',
-        'guarded',
-        '--message',
-        message,
-      ]);
+      const { signature } = JSON.parse(
+        await asUser(node, ['sign', 'guarded', '--message', message, '--json']),
+      );
       expect(isSigned(guardedKey.publicKey, message, signature), node.name).toBe(true);
       await expect(
         post(node, '/v1/sign', newRequest('guarded', 9)),
         node.name,
       ).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
 
+      expect(await asUser(node, ['decrypt', 'box', '--file', secretFile])).toBe('secret');
+
       const name = `host${messages}.lab`;
-      const file = join(user.home, `${name}.crt`);
-      await user.json(
-        [...through, 'cert', 'issue', '--ca', 'tls', '--csr', '-', '--out', file],
+      const file = join(cluster.home, `${name}.crt`);
+      await asUser(
+        node,
+        ['cert', 'issue', '--ca', 'tls', '--csr', '-', '--out', file],
         testCsr([name]),
       );
       const certificate = new X509Certificate(await readFile(file));
@@ -275,6 +289,11 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
+    await haveVoters(cluster.nodes, 3);
+    users = await Users.init(cluster);
+    for (const node of [a, b]) await node.json(['harden', '--yes', 'lab']);
+    await sameRoster(cluster.nodes, ({ hardened }) => hardened === true);
+
     // 2-of-3, with a history that ends in a rule change. It signs while any host is down.
     await create('two', [a, b]);
     await refresh(a, 'two');
@@ -290,21 +309,17 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     ecdsaKey = await createOn(a, 'ecdsa', 'ecdsa-secp256k1');
     await createDecryptionKey(a, 'before');
 
+    // Every use of these three keys needs all hosts, and therefore both versions.
     const caFile = join(cluster.home, 'tls.crt');
-    await a.json(['cert', 'init', 'tls', '--names', '*.lab', '--out', caFile]);
+    const options = ['--names', '*.lab', '--name-constraints', '--guard', '--threshold', '3'];
+    await a.json(['cert', 'init', 'tls', ...options, '--out', caFile]);
     caCertificate = new X509Certificate(await readFile(caFile));
-    users = await Users.init(cluster);
-    guardedKey = await a.json<KeyView>([
-      'key',
-      'create',
-      'guarded',
-      '--threshold',
-      '3',
-      '--parties',
-      '3',
-      '--guard',
-    ]);
-    await users.add('builder', '--may', 'sign:guarded,sign:tls');
+    const guarded = { threshold: 3, guard: { approvals: 0 } };
+    guardedKey = await createOn(a, 'guarded', 'ed25519', guarded);
+    await createOn(a, 'box', 'x25519', guarded);
+    secretFile = join(cluster.home, 'secret.age');
+    await a.json(['encrypt', 'box', '--file', '-', '--out', secretFile], 'secret');
+    await users.add('builder', '--may', 'sign:guarded,decrypt:box,sign:tls');
   });
   afterAll(async () => {
     await cluster?.stop();
@@ -354,6 +369,19 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
   it('adds a user, whom hosts of both versions serve', async () => {
     const added = await users.add('newcomer');
     for (const node of [a, b]) await added.json(['--endpoint', node.name, 'whoami']);
+  });
+
+  it('changes the voters only with endorsements from two hosts, one of each version', async () => {
+    const [path, body] = ['/v1/roster/demote', { peer: c.peerId }];
+    await expect(a.post(path, body)).rejects.toMatchObject({ code: 'APPROVAL_REQUIRED' });
+    await b.post(path, body);
+    for (const node of cluster.nodes) {
+      await expect
+        .poll(() => node.get('/v1/roster/history'), POLL)
+        .toContainEqual(expect.objectContaining({ change: 'demote' }));
+    }
+    await users.admin.json(['roster', 'promote', c.name]);
+    await haveVoters(cluster.nodes, 3);
   });
 
   it('asks hosts of both versions about the use of a key', async () => {

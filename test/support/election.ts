@@ -23,6 +23,7 @@ export interface RosterView {
   readonly epoch: number;
   readonly term: number;
   readonly head: string;
+  readonly hardened?: boolean;
   readonly members: readonly {
     readonly peerId: string;
     readonly name?: string;
