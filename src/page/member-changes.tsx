@@ -58,7 +58,9 @@ function ChangeCard({ of: change }: { readonly of: MemberChange }): JSX.Element 
       <div class="member-change">
         <Properties
           of={{
-            'Peer ID': host && <code>{host.peerId}</code>,
+            [change.change === 'remove' ? 'Host to remove' : 'Peer ID']: host && (
+              <code>{host.peerId}</code>
+            ),
             Role: host?.role,
             'Requested by': requestedByText(change, view),
             'Effect on keys': keyLines(change).map(({ text, tone }) => (
@@ -79,7 +81,12 @@ function ChangeCard({ of: change }: { readonly of: MemberChange }): JSX.Element 
             Approve: approvalAdvice(change, view).map((one) => (
               <Instruction key={one.text} {...one} />
             )),
-            Cancel: <Instruction {...cancellationAdvice(change, view)} />,
+            Cancel: (
+              <>
+                <Instruction {...cancellationAdvice(change, view)} />
+                {change.cancel && <small>The request may stay listed for another minute.</small>}
+              </>
+            ),
           }}
         />
       </div>

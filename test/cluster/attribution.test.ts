@@ -3,14 +3,17 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ClusterSearch } from '../../src/audit/cluster/search.ts';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import { type Connector, connect } from '../../src/client/node/connect.ts';
+import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
+import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { addressOfPath } from '../../src/ucxl/file-paths.ts';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { inspectView } from '../support/inspect-view.ts';
 import { steps } from '../support/pages.ts';
 import { Users } from '../support/users.ts';
@@ -31,6 +34,7 @@ beforeAll(async () => {
   }
   users = await Users.init(cluster, {
     auditor: { may: ['audit'] },
+    viewer: { may: ['read'] },
     former: { may: ['sign:release', 'read:<img src=x>\u202e'], expires: 1.7e12 },
   });
   const guarded = { name: 'guarded', suite: 'ed25519', guard: { approvals: 0 } };
@@ -152,15 +156,16 @@ it('limits the overview to the keys of a user without read', async () => {
   expect(JSON.stringify(overview)).not.toContain('other');
 });
 
-async function openUi(browser: Browser, name: string): Promise<Page> {
-  const env = { ...process.env, ...users.get(name).env };
+/** @param who a user's name, or the host whose owner opens the web UI. */
+async function openUi(browser: Browser, who: string | TestNode): Promise<Page> {
+  const env = { ...process.env, ...(typeof who === 'string' ? users.get(who) : who).env };
   const child = spawn(bzzzPath, ['ui', '--no-open'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => void child.kill());
   const [url] = await once(child.stdout, 'data');
   const page = await browser.newPage({ bypassCSP: true });
   page.setDefaultTimeout(60_000);
   await page.goto(String(url).trim());
-  await page.getByText(`Signed in as ${name}`).waitFor();
+  await page.getByText(`Signed in as ${typeof who === 'string' ? who : ''}`).waitFor();
   return page;
 }
 
@@ -226,3 +231,122 @@ it('answers after the serving host is lost, with a login and with tokens', async
   });
   expect(await users.get('ada').cli(['audit', '--cluster'])).toMatchObject({ code: 7, stdout: '' });
 });
+
+describe.skipIf(lacksBrowser('the card of a membership change'))(
+  'a pending membership change',
+  () => {
+    let browser: Browser;
+    let [n1, n2, n3] = [] as unknown as [TestNode, TestNode, TestNode];
+
+    beforeAll(async () => {
+      [n1, n2, n3] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+      if (!n1.running) await n1.start();
+      await cluster.meshed();
+      browser = await startBrowser();
+    });
+    afterAll(() => browser?.close());
+
+    const cardOf = async (who: string | TestNode, name: string): Promise<Locator> =>
+      (await openUi(browser, who)).getByRole('region', { name, exact: true });
+    const row = (card: Locator, name: string) => card.locator(`dt:text-is("${name}") + dd`);
+    const textOf = (card: Locator, name: string) => row(card, name).innerText();
+    const commandOf = (card: Locator, name: string) => row(card, name).locator('pre').innerText();
+    const expiryOf = async (card: Locator) =>
+      `${await card.locator('time').getAttribute('datetime')}`;
+    const rosterOf = (node: TestNode) => node.get<RosterResponse>('/v1/roster');
+
+    it('tells the second owner how to harden the cluster', async () => {
+      await until(
+        'the first approval',
+        async () => (await n1.cli(['harden', '--yes', 'lab'])).code === 0,
+      );
+      const card = await cardOf(n2, 'Harden the cluster');
+      await type(n2, await commandOf(card, 'Approve'), 'lab\n');
+      await card.waitFor({ state: 'detached' });
+      await until('the entry', async () => (await rosterOf(n1)).hardened);
+    });
+
+    it('shows the inviter of a new host, and how to cancel a replacement and the invitation', async () => {
+      const { invitation, expiresAt } = await users.admin.json<{
+        invitation: string;
+        expiresAt: string;
+      }>(['invite', '--endpoint', 'n2']);
+      const n4 = await cluster.create();
+      const { peerId } = await n4.json<{ peerId: string }>(['join', invitation]);
+      n4.spawn();
+      await until('the request', async () => (await rosterOf(n2)).pending?.length === 1);
+      const card = await cardOf(n2, 'Admit n4');
+      expect(await textOf(card, 'Requested by')).toContain(
+        'invitation from admin on n2 (this host)',
+      );
+      expect(await expiryOf(card)).toBe(expiresAt);
+
+      await n2.json(['roster', 'replace', 'n3', peerId, '--yes', 'n3', '--no-wait']);
+      await card.page().reload();
+      const removal = card
+        .page()
+        .getByRole('region', { name: 'Remove n3, as part of a host replacement' });
+      expect(await commandOf(removal, 'Approve')).toBe(`sudo bzzz roster replace n3 ${peerId}`);
+      await inspectView('pending-replacement', card.page());
+      await type(n2, await commandOf(removal, 'Cancel'));
+      expect((await rosterOf(n2)).pending).not.toContainEqual(
+        expect.objectContaining({ change: 'remove' }),
+      );
+
+      const revoke = await commandOf(await cardOf('admin', 'Admit n4'), 'Cancel');
+      await users.admin.json(revoke.split(' ').slice(1));
+      expect(await n2.get('/v1/invitations')).toMatchObject([{ state: 'revoked' }]);
+      if (n4.running) await n4.kill();
+    });
+
+    it('explains a removal to each viewer, with commands that work', async () => {
+      await n1.post('/v1/keys', {
+        name: 'strict',
+        suite: 'ed25519',
+        threshold: 3,
+        parties: 3,
+        ephemeral: true,
+      });
+      const request = async () =>
+        expect((await n1.cli(['roster', 'remove', 'n3'])).stderr).toContain('APPROVAL_REQUIRED');
+      await request();
+      const first = await cardOf(n1, 'Remove n3');
+      expect(await textOf(first, 'Requested by')).toMatch(/^Unix user \S+ on n1 \(this host\)$/);
+      expect(await textOf(first, 'Approve')).toMatch(
+        /^This host has already approved.* owner of n2/,
+      );
+
+      const second = await cardOf(n2, 'Remove n3');
+      expect(await textOf(second, 'Requested by')).toMatch(/^n1, which reports that Unix user/);
+      expect(await textOf(second, 'Effect on keys')).toMatch(
+        /^1 key will be unusable.*: strict\.\n\d keys .* no spare: guarded, .*release and secrets/,
+      );
+      expect((Date.parse(await expiryOf(second)) - Date.now()) / 3_600_000).toBeCloseTo(24, 0);
+      expect(await textOf(second, 'Approve')).toContain('run this on n2 (this host)');
+      await inspectView('pending-removal', second.page());
+
+      // Release 0.5 sends no details.
+      const overview = await n2.get<OverviewResponse>('/v1/overview');
+      const memberChanges = overview.memberChanges?.map(({ text, command }) => ({ text, command }));
+      await second
+        .page()
+        .route('**/v1/overview', (route) =>
+          route.fulfill({ json: { ...overview, memberChanges } }),
+        );
+      await second.page().reload();
+      await second.page().getByText('the removal of n3, which n1 wants').waitFor();
+
+      const reader = await cardOf('viewer', 'Remove n3');
+      expect(await textOf(reader, 'Approve')).toContain('ask the owner of n2');
+      expect(await textOf(reader, 'Cancel')).toContain('ask the owner of n1');
+
+      expect(await type(n1, await commandOf(first, 'Cancel'))).toMatch(/withdrawn +remove/);
+      await request();
+      const approve = await commandOf(await cardOf('admin', 'Remove n3'), 'Approve');
+      expect(approve).toBe(`bzzz roster remove ${n3.peerId}`);
+      await users.admin.json(approve.split(' ').slice(1));
+      await first.waitFor({ state: 'detached' });
+      expect((await rosterOf(n1)).removed).toMatchObject([{ name: 'n3' }]);
+    });
+  },
+);

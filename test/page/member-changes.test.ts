@@ -95,6 +95,12 @@ it("presents another host's caller and expiry as its report", () => {
   });
 });
 
+it('keeps the order of the cards when a request is repeated', () => {
+  const listed = (...changes: MemberChange[]) =>
+    describeMemberChanges({ self: B, viewer: 'owner', nameOf, members: new Set(), changes }, []);
+  expect(listed(remove, admit)).toEqual(listed(admit, remove));
+});
+
 it('invents no caller or expiry', () => {
   expect(cardOf({ ...remove, origin: undefined })).toMatchObject({
     by: 'attic. See its audit log for the person.',

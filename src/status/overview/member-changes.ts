@@ -8,10 +8,12 @@
 
 import { loginCaller } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
+import { compareText } from '../../base/bytes.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
 import { replaceCommandWithIds } from '../../mpc/replacement/underway.ts';
 import { type KeyAvailability, MAX_NAMES } from '../../node/key-availability.ts';
+import { peerOf } from '../../roster/endorsement-rules.ts';
 import {
   approvalCommand,
   approvalCondition,
@@ -48,12 +50,16 @@ export interface MemberChanges {
 type Key = Pick<KeyAvailability, 'name' | 'threshold' | 'holders'>;
 type Action = NonNullable<MemberChangeDetails['cancel']>;
 
+const subjectOf = ({ change }: MemberChange): string => `${change.kind} ${peerOf(change)}`;
+
 export function describeMemberChanges(
   facts: MemberChanges,
   keys: readonly Key[],
 ): NonNullable<OverviewResponse['memberChanges']> {
   const { self, nameOf, members } = facts;
-  return facts.changes.flatMap((pending) => {
+  // Every repeated request reorders the input, which would move the cards under the pointer.
+  const sorted = facts.changes.toSorted((a, b) => compareText(subjectOf(a), subjectOf(b)));
+  return sorted.flatMap((pending) => {
     const { change, replacement, isMisled = false, isStep = false } = pending;
     const requester = pending.origin?.host ?? pending.endorsedBy[0];
     if (change.kind === 'recover' || requester === undefined) return [];
