@@ -62,8 +62,7 @@ const requestSchema = wireObject({
   invitationId: rosterField.invitationId.exactOptional(),
   join: field.bytesUpTo(MESSAGE_BYTES / 2).exactOptional(),
   endorsements: endorsementsSchema.exactOptional(),
-  approval: z
-    .object({ by: callerSchema.exactOptional(), remainingMs: z.int().min(0) })
+  approval: wireObject({ by: callerSchema.exactOptional(), remainingMs: z.int().min(0) })
     .nullable()
     .exactOptional(),
 });

@@ -411,9 +411,9 @@ describe('a host', () => {
   });
 
   it('attributes an admission to its invitation, and a planned change to no operator', async () => {
-    const { a, clock, facts, handlers, joinOf } = await setUp();
+    const { a, clock, facts, joinOf } = await setUp();
     await waits(a.roster.propose(...joinOf(cyd, eve)));
-    handlers.clear();
+    facts.offline = [ben.peerId, cyd.peerId];
     facts.plans = true;
     await waits(a.roster.demote(ben.peerId));
     expect(a.endorsements.pending().map(({ origin }) => origin)).toEqual([
