@@ -12,7 +12,7 @@ import { Journal } from '../src/dht/storage/journal.ts';
 import { openResult } from '../src/mpc/protocols/sign/machine/result.ts';
 import { ResultOutbox } from '../src/mpc/protocols/sign/outbox.ts';
 import { SignatureStore } from '../src/mpc/protocols/sign/signature-store.ts';
-import { recordStoreWarnings } from '../src/status/warnings.ts';
+import { recordStoreWarnings } from '../src/status/storage-warnings.ts';
 import { openStore, type Store } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
 import { decodeCandidates } from '../src/ucxl/records.ts';

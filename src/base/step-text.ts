@@ -4,6 +4,7 @@
  * @module
  */
 import { joinNames } from './counted.ts';
+import { run, type Warning, warning } from './warning.ts';
 
 export interface Step {
   /** Names of hosts, or a description such as `the new host`. Empty if the operator only waits. */
@@ -16,8 +17,13 @@ export interface Step {
 export const stepText = ({ hosts, text }: Step): string =>
   hosts.length === 0 ? text : `on ${joinNames(hosts)}: ${text}`;
 
-export const stepWarnings = (steps: readonly Step[]): readonly string[] =>
-  steps.map((step, i) => {
-    const run = step.command === null ? '' : `: run \`${step.command}\``;
-    return `step ${i + 1} of ${steps.length}, ${stepText(step)}${run}`;
-  });
+export const stepWarnings = (steps: readonly Step[]): readonly Warning[] =>
+  steps.map((step, i) =>
+    warning(
+      'steps-remain',
+      `step ${i + 1} of ${steps.length}, ${stepText(step)}`,
+      step.command === null
+        ? 'when this step is done, check the status for the next one'
+        : run(step.command),
+    ),
+  );

@@ -7,6 +7,7 @@ import { counted } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
 import { escapeText } from '../base/escape.ts';
 import { isoTime } from '../base/iso-time.ts';
+import { type Fix, quoting, run, type Warning, warning } from '../base/warning.ts';
 import {
   CA_LIMITS,
   DAY_MS,
@@ -26,12 +27,10 @@ export const CA_PROBLEMS = [
   'overdue',
 ] as const;
 
-export interface CaProblem {
+export interface CaProblem extends Warning {
   readonly kind: (typeof CA_PROBLEMS)[number];
   /** Changes when the problem deserves another notification. */
   readonly occurrence: string;
-  readonly text: string;
-  readonly remedy: string;
 }
 
 export interface CaFacts {
@@ -125,15 +124,23 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
   const { name, ca } = key;
   if (key.isRetired) return [];
   const found: CaProblem[] = [];
-  const add = (kind: CaProblem['kind'], text: string, remedy: string, stage = ''): void => {
-    found.push({ kind, occurrence: `${key.keyId} ${kind} ${stage}`, text, remedy });
+  const add = (kind: CaProblem['kind'], text: string, fix: Fix | string, stage = ''): void => {
+    found.push({
+      kind,
+      occurrence: `${key.keyId} ${kind} ${stage}`,
+      ...warning(`ca-${kind}`, text, fix),
+    });
   };
   if (ca.kind === 'x509') {
-    const install = `run \`bzzz cert adopt ${name} --ca-cert FILE\``;
+    const install = run(`bzzz cert adopt ${name} --ca-cert FILE`);
     const renew =
       ca.root === undefined
-        ? `run \`bzzz cert ca ${name} --out FILE\`, and distribute the new root to clients`
-        : `have the parent CA sign the output of \`bzzz cert request ${name}\`, then ${install}`;
+        ? run(`bzzz cert ca ${name} --out FILE`, ', and distribute the new root to clients')
+        : quoting(
+            'have the parent CA sign the output of',
+            `bzzz cert request ${name}`,
+            `, then ${install.remedy}`,
+          );
     if (chainUntil === undefined)
       add('certificate', `CA ${name} has no certificate`, key.isAdopted ? install : renew);
     else if (chainUntil <= wallMs + WARN_AT.daysUntilExpiry * DAY_MS) {
@@ -150,11 +157,19 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     add(
       'restored',
       `this host signs no revocation list for CA ${name}, because a restore may have undone revocations`,
-      'start the other holders, or run `bzzz resume FILE` with the latest revocation list',
+      quoting(
+        'start the other holders, or run',
+        'bzzz resume FILE',
+        ' with the latest revocation list',
+      ),
     );
   }
   const cause = renewalError === undefined ? '' : ` (${escapeText(renewalError)})`;
-  const checkHolders = `check the holders with \`bzzz key show ${name}\`, and run \`bzzz doctor\` on each`;
+  const checkHolders = quoting(
+    'check the holders with',
+    `bzzz key show ${name}`,
+    ', and run `bzzz doctor` on each',
+  );
   if (list === undefined) {
     // A new CA has no list for a few seconds.
     if (cause !== '') add('list', `CA ${name} has no revocation list${cause}`, checkHolders);
@@ -163,15 +178,19 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     const age = `is ${durationText(wallMs - list.from)} old and ${verb} at ${isoTime(list.until)}`;
     add('list', `the revocation list of CA ${name} ${age}${cause}`, checkHolders, verb);
   }
-  const addFull = (what: string, fraction: number, remedy: string): void => {
+  const addFull = (what: string, fraction: number, fix: Fix | string): void => {
     const text = `the ${what} of CA ${name} has reached ${Math.floor(100 * fraction)}% of its limit`;
-    add('full', text, remedy, what);
+    add('full', text, fix, what);
   };
   if (facts.inventoryFraction >= WARN_AT.quotaFraction) {
     addFull(
       'inventory',
       facts.inventoryFraction,
-      `find the busiest requester with \`bzzz cert ls --ca ${name}\`; space is freed a week after each expiry`,
+      quoting(
+        'find the busiest requester with',
+        `bzzz cert ls --ca ${name}`,
+        '; space is freed a week after each expiry',
+      ),
     );
   }
   if (list !== undefined && list.entries.size >= WARN_AT.listEntries(key.isAdopted)) {
@@ -185,14 +204,22 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     addFull(
       'fullest revocation quota',
       facts.revocationQuotaFraction,
-      `find the requester with \`bzzz audit --key ${name}\`, and prepare another user and host for revocations`,
+      quoting(
+        'find the requester with',
+        `bzzz audit --key ${name}`,
+        ', and prepare another user and host for revocations',
+      ),
     );
   }
   if (facts.pacedAt !== undefined && wallMs - facts.pacedAt < DAY_MS) {
     add(
       'full',
       `an ACME client of CA ${name} renews too often, and was last slowed down at ${isoTime(facts.pacedAt)}`,
-      `find the name with ${CA_LIMITS.acmePace.burst} certificates in \`bzzz cert ls --ca ${name}\`, and correct its client's renewal setting or storage`,
+      quoting(
+        `find the name with ${CA_LIMITS.acmePace.burst} certificates in`,
+        `bzzz cert ls --ca ${name}`,
+        ", and correct its client's renewal setting or storage",
+      ),
       'pace',
     );
   }
@@ -200,7 +227,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     add(
       'listener',
       `this host cannot serve the URL of CA ${name} (${escapeText(listenerProblem)})`,
-      `check BZZZ_HTTP_LISTEN, and the URL and the holders in \`bzzz key show ${name}\``,
+      quoting('check BZZZ_HTTP_LISTEN, and the URL and the holders in', `bzzz key show ${name}`),
     );
   }
   if (overdue.length > 0) {
@@ -211,7 +238,10 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     add(
       'overdue',
       `CA ${name} has ${counted(overdue.length, 'certificate')} overdue for renewal`,
-      `run \`bzzz cert ls --ca ${name} --expiring ${Math.ceil(days)}d\`, then renew each with ${[...new Set(renewals)].join(' or ')}, or revoke it`,
+      run(
+        `bzzz cert ls --ca ${name} --expiring ${Math.ceil(days)}d`,
+        `, then renew each with ${[...new Set(renewals)].join(' or ')}, or revoke it`,
+      ),
       overdue.at(-1)?.serial,
     );
   }

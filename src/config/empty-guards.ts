@@ -4,6 +4,8 @@
  * variable was not set. Pure.
  * @module
  */
+
+import { type Warning, warning } from '../base/warning.ts';
 import type { EffectiveConfig, SettingKey } from './config.ts';
 
 /** What happens by default. */
@@ -14,8 +16,9 @@ const GUARDS: ReadonlyMap<SettingKey, string> = new Map([
   ['keyPassphraseFile', 'no passphrase is used for the key files'],
 ]);
 
-export const emptyGuardWarnings = ({ origins }: EffectiveConfig): readonly string[] =>
+export const emptyGuardWarnings = ({ origins }: EffectiveConfig): readonly Warning[] =>
   [...GUARDS].flatMap(([key, effect]) => {
     const source = origins.get(key)?.emptyIn;
-    return source === undefined ? [] : `${source} is empty, so ${effect}; set a value or remove it`;
+    if (source === undefined) return [];
+    return warning('empty-setting', `${source} is empty, so ${effect}`, 'set a value or remove it');
   });

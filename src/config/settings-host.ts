@@ -6,38 +6,14 @@
 import type { Backend } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
 import { defineSetting, H, optional, S } from '../base/setting.ts';
+import { NOTE_IDS, WARNING_IDS, WARNINGS } from '../base/warning-ids.ts';
 import type { LogOptions } from '../system/log/log.ts';
 import * as is from './values.ts';
 
 const NOTIFY_FORMATS = ['auto', 'json', 'discord', 'teams', 'google-chat', 'text'] as const;
 export type NotifyFormat = (typeof NOTIFY_FORMATS)[number];
 
-/** The `bzzz doctor` findings that an operator may choose to ignore. */
-const IGNORABLE_WARNINGS = [
-  'key-needs-all',
-  'no-backup',
-  'backup',
-  'key-backups',
-  'refresh-backups',
-  'no-snapshot',
-  'snapshot-old',
-  'key-unprotected',
-  'ca-overdue',
-  'files-unreadable',
-] as const;
-export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
-
-/** The notes of `bzzz doctor`, all of which can be ignored. `refresh-backups` is in both lists. */
-export const NOTE_IDS = [
-  'user-without-owner',
-  ...(['not-hardened', 'no-access-list', 'single-admin', 'key-unguarded'] as const),
-  ...(['no-recovery-keys', 'key-needs-refresh', 'snapshots-manual', 'snapshots-on-site'] as const),
-  ...(['no-passphrase', 'passphrase-on-disk', 'plain-identity'] as const),
-  ...(['overloaded', 'refresh-backups', 'risky-rule', 'token-expiring', 'token-expired'] as const),
-  ...(['user-expiring', 'user-expired', 'access-stale-key', 'access-no-listener'] as const),
-  'fixed-timing',
-] as const;
-export type NoteId = (typeof NOTE_IDS)[number];
+const IGNORABLE_WARNINGS = WARNING_IDS.filter((id) => WARNINGS[id].ignorable);
 
 /** Turns the system's host name into a valid node name. */
 const plainHostName = (text: string): string =>
@@ -187,9 +163,9 @@ export const HOST = {
   ignoreWarnings: defineSetting(
     'node.ignore_warnings',
     'BZZZ_IGNORE_WARNINGS',
-    is.listOf(is.oneOf([...new Set([...IGNORABLE_WARNINGS, ...NOTE_IDS])]), 64),
+    is.listOf(is.oneOf([...IGNORABLE_WARNINGS, ...NOTE_IDS]), 64),
     [],
-    `Warnings to suppress in status and doctor: ${IGNORABLE_WARNINGS.join(', ')}, or the ID of any note`,
+    `Warnings to suppress in status, doctor, the web UI and notifications: ${IGNORABLE_WARNINGS.join(', ')}, or the ID of any note`,
     { live: true },
   ),
   maxConnections: defineSetting(

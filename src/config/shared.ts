@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { PeerId } from '../base/brands.ts';
 import { truncatedList } from '../base/counted.ts';
 import type { Setting } from '../base/setting.ts';
+import { run, type Warning, warning } from '../base/warning.ts';
 import { type EffectiveConfig, isGiven, SETTING_LIST, type SettingKey } from './config.ts';
 import { settingText } from './format.ts';
 
@@ -102,12 +103,16 @@ const MAX_NAMED_HOSTS = 3;
 export function driftWarnings(
   settings: readonly SettingComparison[],
   nameOf: (peer: PeerId) => string,
-): readonly string[] {
+): readonly Warning[] {
   const where = (hosts: readonly PeerId[]): string =>
     truncatedList(hosts.map(nameOf), MAX_NAMED_HOSTS);
   return settings.flatMap(({ key, same, values }) => {
     if (same) return [];
     const found = values.map(({ value, hosts }) => `${value} on ${where(hosts)}`).join('; ');
-    return [`${key} differs between hosts (${found}); run \`bzzz config diff\` for details`];
+    return warning(
+      'settings-differ',
+      `${key} differs between hosts (${found})`,
+      run('bzzz config diff', ' for details'),
+    );
   });
 }

@@ -197,10 +197,11 @@ async function run(
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());
-      running.resolve(createNodeContext(daemon, node, reloader, keyUnwrapper(files.key)));
+      const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));
+      running.resolve(context);
       await openControl();
       if (wait) await waitToListen(node, config.listen, end.signal);
-      stopNotifications = startNotifications(node);
+      stopNotifications = startNotifications(context);
       if (!end.signal.aborted) await start(node, effective);
       if (!(await hasNewInvitation(files, node.roster, end.signal))) break;
       log.info({}, 'restarting with a new invitation');

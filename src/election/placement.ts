@@ -11,6 +11,7 @@
 import { backoff } from '../base/backoff.ts';
 import { BoundedMap } from '../base/bounded-map.ts';
 import { compareText } from '../base/bytes.ts';
+import { type Warning, warning } from '../base/warning.ts';
 
 /** The names of one host's programs. A name appears once for each command. */
 export interface Programs {
@@ -165,13 +166,17 @@ export interface ProgramHost {
 export function programWarnings(
   leader: ProgramHost,
   others: readonly ProgramHost[],
-): ReadonlyMap<string, string> {
+): ReadonlyMap<string, Warning> {
   const { ready, failed } = leader.programs;
-  const warnings = new Map<string, string>();
+  const warnings = new Map<string, Warning>();
   for (const name of failed) {
     warnings.set(
       name,
-      `the program ${name} of \`bzzz leader run\` failed on the leader ${leader.name}: check its output there`,
+      warning(
+        'leader-program',
+        `the program ${name} of \`bzzz leader run\` failed on the leader ${leader.name}`,
+        'check its output there',
+      ),
     );
   }
   // An unnamed client may be running any program.
@@ -182,7 +187,11 @@ export function programWarnings(
       if (warnings.size >= MAX_PROGRAMS) return warnings;
       warnings.set(
         name,
-        `no copy of ${name} runs, because ${host.name} has its \`bzzz leader run\` command but the leader ${leader.name} does not: start the same commands on every voter`,
+        warning(
+          'leader-program',
+          `no copy of ${name} runs, because ${host.name} has its \`bzzz leader run\` command but the leader ${leader.name} does not`,
+          'start the same commands on every voter',
+        ),
       );
     }
   }

@@ -11,6 +11,7 @@ import type { PeerId } from '../base/brands.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Env } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
+import type { Warning } from '../base/warning.ts';
 import {
   ClaimPacer,
   canReplace,
@@ -80,7 +81,7 @@ export class ProgramFailover {
   }
 
   /** Returns the warnings about programs that the leader does not run, by the program's name. */
-  warnings(): ReadonlyMap<string, string> {
+  warnings(): ReadonlyMap<string, Warning> {
     const { self, election, connected, announced, nameOf } = this.#deps;
     const hostOf = (peer: PeerId) => {
       const programs = peer === self ? this.#own : announced(peer);

@@ -6,6 +6,7 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { counted } from '../base/counted.ts';
+import { run, sentenceOf, type Warning, warning } from '../base/warning.ts';
 import { majority } from '../roster/entry.ts';
 import type { Leadership } from './machine/types.ts';
 
@@ -32,13 +33,22 @@ export interface HealthFacts {
 /** Fewer consecutive failures than this are normal, because votes may be split. */
 const REPORTED_FAILURES = 3;
 
+const stoppedText = (crash: string): string => `stopped after an error (${crash})`;
+
+export const stoppedWarning = (crash: string): Warning =>
+  warning(
+    'election-stopped',
+    `leader election on this host ${stoppedText(crash)}`,
+    'restart the daemon once the data directory is writable',
+  );
+
 /** The election is healthy while there is a leader. */
 export function electionHealth(facts: HealthFacts): ElectionHealth {
   const { leadership, lostMs, voters, missing, crash, failedElections } = facts;
   if (crash !== undefined) {
     // A vote may not have reached the disk, so the state in memory cannot be trusted. Only a
     // restart reloads the stored state.
-    return { status: 'failed', reason: `stopped after an error (${crash}); restart the daemon` };
+    return { status: 'failed', reason: `${stoppedText(crash)}; restart the daemon` };
   }
   if (leadership !== undefined) return { status: 'healthy' };
   const noLeader = `no leader for ${Math.floor(lostMs / 1_000)} s`;
@@ -77,7 +87,7 @@ export function failureCause({
   const unreachable = missing.length === 0 ? '' : `this host cannot reach ${missing.join(', ')}`;
   if (voters.length - missing.length < majority(voters.length)) return unreachable;
   const [firstUnproven] = unproven;
-  if (firstUnproven !== undefined) return unprovenTermWarning(firstUnproven);
+  if (firstUnproven !== undefined) return sentenceOf(unprovenTermWarning(firstUnproven));
   const slow = voters
     .map((voter) => ({ voter, ms: Math.round(rttOf(voter) ?? 0) }))
     .sort((a, b) => b.ms - a.ms)[0];
@@ -89,25 +99,39 @@ export function failureCause({
 }
 
 /** Returns the warning for a voter that follows no leader because its term is too high. */
-export function unprovenTermWarning(voter: PeerId): string {
+export function unprovenTermWarning(voter: PeerId): Warning {
   const what = `${voter} reports an invalid election term, possibly because of disk corruption`;
-  return `${what}; run \`bzzz roster demote ${voter}\``;
+  return warning('election-term', what, run(`bzzz roster demote ${voter}`));
 }
 
 /** Returns warnings about a voter count that tolerates failures poorly. */
-export function voterWarnings(voters: number): readonly string[] {
+export function voterWarnings(voters: number): readonly Warning[] {
   if (voters === 1) {
     return [
-      'the cluster has only 1 voter, so hosts cannot be added or removed while it is offline; add or promote two more hosts',
+      warning(
+        'voters',
+        'the cluster has only 1 voter, so hosts cannot be added or removed while it is offline',
+        'add or promote two more hosts',
+      ),
     ];
   }
   if (voters === 2) {
     return [
-      'the cluster has only 2 voters, so hosts cannot be added or removed while either is offline; add or promote a third host',
+      warning(
+        'voters',
+        'the cluster has only 2 voters, so hosts cannot be added or removed while either is offline',
+        'add or promote a third host',
+      ),
     ];
   }
   if (voters === 4) {
-    return ['4 voters tolerate no more failures than 3; add a fifth host or demote a voter'];
+    return [
+      warning(
+        'voters',
+        '4 voters tolerate no more failures than 3',
+        'add a fifth host or demote a voter',
+      ),
+    ];
   }
   return [];
 }

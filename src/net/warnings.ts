@@ -5,6 +5,8 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { clockOffsetText } from '../base/duration-text.ts';
+import { SET_CLOCK } from '../base/hints.ts';
+import { run, type Warning, warning } from '../base/warning.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import type { ClockSkew } from './clock-skew.ts';
 import type { MemberNames } from './members/names.ts';
@@ -27,8 +29,7 @@ export interface WarningSources {
  */
 const SLOW_RTT_MS = 250;
 
-/** Returns one sentence per warning, most with a remedy. */
-export function networkWarnings(network: WarningSources): readonly string[] {
+export function networkWarnings(network: WarningSources): readonly Warning[] {
   const peers = network.peers();
   const names = network.names.list();
   const nameOf = (peer: PeerId): string => shortNameOf(names, peer);
@@ -40,29 +41,38 @@ export function networkWarnings(network: WarningSources): readonly string[] {
   const out = network.violations.list().map(({ peer, times, reason }) => {
     const often = times === 1 ? 'once' : `${times} times`;
     const what = `${nameOf(peer)} was disconnected ${often} in the last hour for protocol violations`;
-    return `${what} (${reason}); check or upgrade that host, or run bzzz roster remove ${peer}`;
+    const command = `bzzz roster remove ${peer}`;
+    const remedy = `check or upgrade that host, or run ${command}`;
+    return warning('peer-violations', `${what} (${reason})`, { remedy, command });
   });
   for (const peer of network.peering.slowHandshakes()) {
     const what = `${nameOf(peer)} accepts connections but is too slow to complete the handshake`;
-    out.push(`${what}; check its load and network link`);
+    out.push(warning('slow-handshake', what, 'check its load and network link'));
   }
   for (const { peerId, clockErrorMs } of peers) {
     if (clockErrorMs === 0) continue;
-    out.push(`the clock on ${nameOf(peerId)} is ${clockOffsetText(clockErrorMs)} most other hosts`);
+    const what = `the clock on ${nameOf(peerId)} is ${clockOffsetText(clockErrorMs)} most other hosts`;
+    out.push(warning('clock-elsewhere', what, `on ${nameOf(peerId)}, ${SET_CLOCK}`));
   }
   for (const [peer, aheadMs] of network.clockSkew.disputed()) {
     const what = `the clock on ${nameOf(peer)} is ${clockOffsetText(aheadMs)} the clock on this host`;
-    out.push(`${what}; synchronize both clocks, because either could be wrong`);
+    out.push(warning('clock', what, 'synchronize both clocks, because either could be wrong'));
   }
   const relayed = network.peering.relayed().map(nameOf);
   if (relayed.length > 0) {
     const what = `this host can reach ${relayed.join(', ')} only through a relay`;
-    out.push(`${what}; open TCP port 4750 on either side to allow a direct connection`);
+    out.push(
+      warning('detour', what, 'open TCP port 4750 on either side to allow a direct connection'),
+    );
   }
   if (slow.length > 0) {
     const what = `signing and elections slow down at round-trip times of ${SLOW_RTT_MS} ms or more`;
     out.push(
-      `high latency to ${slow.join(', ')}: ${what}; run \`bzzz peers\` to see the round-trip times`,
+      warning(
+        'high-latency',
+        `high latency to ${slow.join(', ')}: ${what}`,
+        run('bzzz peers', ' to see the round-trip times'),
+      ),
     );
   }
   return out;

@@ -244,9 +244,7 @@ function View(props: {
           <Warnings title="Remaining steps" warnings={steps} isComplete />
           <Warnings
             title="Warnings"
-            warnings={overview.warnings.filter(
-              ({ text }) => !steps.some((step) => step.text === text),
-            )}
+            warnings={overview.warnings.filter(({ id }) => id !== 'steps-remain')}
           />
           <div class="columns">
             <div>

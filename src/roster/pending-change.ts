@@ -10,8 +10,7 @@ import type { Change } from './entry.ts';
 /** Why a host wants a change. Times are Unix times in ms. */
 export type ChangeOrigin = {
   readonly host: PeerId;
-} & /** Its operator approved. Other hosts have only its word for the caller and the expiry. */
-(
+} /** Its operator approved. Other hosts have only its word for the caller and the expiry. */ & (
   | { readonly kind: 'approval'; readonly by: string | undefined; readonly expiresAt: number }
   /** It signed the new host's invitation. */
   | { readonly kind: 'invitation'; readonly id: string; readonly expiresAt: number }
@@ -125,6 +124,3 @@ export function approvalRequired(pending: PendingChange, self: PeerId): BzzzErro
 export const joinerRemedy = (self: string): string =>
   `run \`sudo bzzz roster approve ${self}\` on a member other than the inviting host; ` +
   `if this host replaces another, instead run \`sudo bzzz roster replace OLD ${self}\` on each remaining host`;
-
-export const joinerText = (self: string): string =>
-  `this host is waiting for approval: ${joinerRemedy(self)}`;

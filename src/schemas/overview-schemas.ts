@@ -6,6 +6,7 @@
 import { z } from 'zod';
 import { count, hex, peerId, text, time, type ViewOf } from '../base/api-schemas.ts';
 import { backendMetrics } from '../base/backend-metrics.ts';
+import { SEVERITIES } from '../base/warning-ids.ts';
 import { healthStatus } from '../dht/health.ts';
 import { REQUEST_FORMS } from '../formats/types.ts';
 import { details } from '../mpc/api/responses.ts';
@@ -107,7 +108,13 @@ const signatureRow = z.strictObject({
 
 const change = z.strictObject({ time, component: z.string(), from: z.string(), to: z.string() });
 
-const warning = z.strictObject({ text: z.string(), command: z.string().nullable() });
+/** Release 0.5 omits `id` and `severity`. */
+const warning = z.strictObject({
+  id: z.string().optional(),
+  severity: z.enum(SEVERITIES).optional(),
+  text: z.string(),
+  command: z.string().nullable(),
+});
 
 const memberAction = z.strictObject({
   command: z.string(),

@@ -22,6 +22,7 @@ import {
 } from '../base/api-schemas.ts';
 import { BACKEND_SYNONYMS, BACKENDS } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
+import { SEVERITIES } from '../base/warning-ids.ts';
 import { healthStatus } from '../dht/health.ts';
 import { DATA_KINDS, REFUSAL_REASONS } from '../dht/refusal.ts';
 import { jobField } from '../election/jobs/types.ts';
@@ -125,6 +126,18 @@ export const status = z.strictObject({
     }),
   /** Conditions that need an operator's attention, one sentence each. */
   warnings: z.array(z.string()),
+  warningDetails: z
+    .array(
+      z.strictObject({
+        id: z.string().meta({ description: 'A stable ID. Later releases may add others' }),
+        severity: z.enum(SEVERITIES),
+        text: z.string(),
+        remedy: z.string(),
+        command: z.string().optional().meta({ description: 'The main command in the remedy' }),
+      }),
+    )
+    .optional()
+    .meta({ description: 'The entries of `warnings` as data, in the same order. Since 0.6' }),
 });
 export type StatusResponse = ViewOf<typeof status>;
 

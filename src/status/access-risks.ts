@@ -10,7 +10,7 @@ import type { AccessList, User } from '../access/types.ts';
 import { counted } from '../base/counted.ts';
 import { D } from '../base/setting.ts';
 import { MAX_NOTICE_MS } from '../base/token-text.ts';
-import type { Note, Risk } from '../net/diagnostics/types.ts';
+import { type Fix, quoting, run, type Warning, warning } from '../base/warning.ts';
 import type { AccessProblem } from './access-facts.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { listNames } from './risk-text.ts';
@@ -63,67 +63,83 @@ function subjects(
   ];
 }
 
-function suspensionRemedy({ access }: Facts, isSelf: boolean): string {
-  if (!isSelf) return 'run `bzzz doctor` there, or `bzzz resume` after a restore';
+const INSTALL: Fix = { remedy: INSTALL_LIST, command: 'bzzz access export --history' };
+
+function suspensionFix({ access }: Facts, isSelf: boolean): Fix {
+  if (!isSelf) return run('bzzz doctor', ' there, or `bzzz resume` after a restore');
   return access?.isRestored
-    ? 'start the other hosts, or run `bzzz resume`'
-    : `start the host that issued the invitation, or ${INSTALL_LIST}`;
+    ? quoting('start the other hosts, or run', 'bzzz resume')
+    : { ...INSTALL, remedy: `start the host that issued the invitation, or ${INSTALL_LIST}` };
 }
 
-export const accessRisks = (facts: Facts): readonly Risk[] => [
-  ...subjects(facts, 'fork').map(
-    ({ subject, isSelf }): Risk => ({
-      id: 'access-fork',
-      text: isSelf
+export const accessRisks = (facts: Facts): readonly Warning[] => [
+  ...subjects(facts, 'fork').map(({ subject, isSelf }) =>
+    warning(
+      'access-fork',
+      isSelf
         ? `${subject} received conflicting access lists, and refuses users`
         : `${subject} an access list that conflicts with this host's, so a removed user may still have access`,
-      remedy: `${FINISH_REPLACEMENT}; otherwise, have an administrator merge the lists with \`bzzz access apply --merge FILE\`, or replace the wrong one on its host`,
-    }),
+      {
+        remedy: `${FINISH_REPLACEMENT}; otherwise, have an administrator merge the lists with \`bzzz access apply --merge FILE\`, or replace the wrong one on its host`,
+        command: 'bzzz access init --from FILE',
+      },
+    ),
   ),
-  ...subjects(facts, 'missing').map(
-    ({ subject }): Risk => ({
-      id: 'access-missing',
-      text: `${subject} no access list, and cannot serve the cluster's users`,
-      remedy: INSTALL_LIST,
-    }),
+  ...subjects(facts, 'missing').map(({ subject }) =>
+    warning(
+      'access-missing',
+      `${subject} no access list, and cannot serve the cluster's users`,
+      INSTALL,
+    ),
   ),
-  ...subjects(facts, 'suspended').map(
-    ({ subject, isSelf }): Risk => ({
-      id: 'access-suspended',
-      text: `${subject} no confirmed access list, and cannot serve users yet`,
-      remedy: suspensionRemedy(facts, isSelf),
-    }),
+  ...subjects(facts, 'suspended').map(({ subject, isSelf }) =>
+    warning(
+      'access-suspended',
+      `${subject} no confirmed access list, and cannot serve users yet`,
+      suspensionFix(facts, isSelf),
+    ),
   ),
 ];
 
 /** These conditions may be intended, so they do not change the exit code of `doctor`. */
-export function accessNotes(facts: Facts): readonly Note[] {
+export function accessNotes(facts: Facts): readonly Warning[] {
   // This host's own listener has a warning with the cause.
-  const notes: Note[] = subjects(facts, 'no_listener')
+  const notes: Warning[] = subjects(facts, 'no_listener')
     .filter(({ isSelf }) => !isSelf)
-    .map(({ subject }) => ({
-      id: 'access-no-listener',
-      text: `${subject} no API address, so users cannot log in there`,
-      remedy: 'run `bzzz doctor` there',
-    }));
+    .map(({ subject }) =>
+      warning(
+        'access-no-listener',
+        `${subject} no API address, so users cannot log in there`,
+        run('bzzz doctor', ' there'),
+      ),
+    );
   const stale = staleKeys(facts);
   if (stale.length > 0) {
-    notes.push({
-      id: 'access-stale-key',
-      text: `users have permissions for ${counted(stale.length, 'retired or unknown key')} (${listNames(stale)})`,
-      remedy:
-        'find them with `bzzz user ls`, and remove them with `bzzz user edit NAME`; they do not apply to a new key of the same name',
-    });
+    notes.push(
+      warning(
+        'access-stale-key',
+        `users have permissions for ${counted(stale.length, 'retired or unknown key')} (${listNames(stale)})`,
+        quoting(
+          'find them with',
+          'bzzz user ls',
+          ', and remove them with `bzzz user edit NAME`; they do not apply to a new key of the same name',
+        ),
+      ),
+    );
   }
   for (const state of EXPIRY_STATES) {
     const { length } = dueUsers(facts.access?.list, state, facts.wallMs);
     if (length === 0) continue;
-    notes.push({
-      id: `user-${state}`,
-      text: userExpiryText(state, length),
-      remedy:
-        'run `bzzz user ls`, and then `bzzz user edit NAME --ttl DURATION` or `bzzz user remove NAME`',
-    });
+    notes.push(
+      warning(
+        `user-${state}`,
+        userExpiryText(state, length),
+        run(
+          'bzzz user ls',
+          ', and then `bzzz user edit NAME --ttl DURATION` or `bzzz user remove NAME`',
+        ),
+      ),
+    );
   }
   return notes;
 }

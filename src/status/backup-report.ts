@@ -6,6 +6,7 @@
 
 import type { MadeBackup } from '../backup/maker.ts';
 import type { KeyId } from '../base/brands.ts';
+import { sentenceOf, warning } from '../base/warning.ts';
 import type { Node } from '../node/node.ts';
 import type { BackupReport } from '../schemas/schemas.ts';
 import { badShares, byRemedy, keysAtRisk, notRestorableRisk } from './key-risks.ts';
@@ -28,10 +29,13 @@ export async function backupReport(
   const { badShare, notRestorable } = keysAtRisk(facts.keys);
   const lacking = badShare.filter((key) => badShares(key).some((one) => one.peerId === facts.self));
   const advice = [
-    ...byRemedy(lacking, facts).map(({ keys, remedy }) => ({
-      text: `${keysPhrase(keys, 'has', 'have')} no current share in this backup`,
-      remedy: `keep the previous backup file, and ${remedy}`,
-    })),
+    ...byRemedy(lacking, facts).map(({ keys, fix }) =>
+      warning(
+        'key-share',
+        `${keysPhrase(keys, 'has', 'have')} no current share in this backup`,
+        `keep the previous backup file, and ${fix.remedy}`,
+      ),
+    ),
     ...(notRestorable.length > 0 ? [notRestorableRisk(notRestorable, facts)] : []),
     ...refreshRisks(facts),
   ];
@@ -46,6 +50,6 @@ export async function backupReport(
     createdAt: new Date(record.createdAtMs).toISOString(),
     keys,
     damaged: damaged.map((keyId) => names.get(keyId) ?? keyId),
-    warnings: advice.map(({ text, remedy }) => `${text}: ${remedy}`),
+    warnings: advice.map(sentenceOf),
   };
 }

@@ -24,7 +24,7 @@ export async function diagnosisOf(
     hostFacts({ config, isService, isRunning: true, log }),
     node?.(),
   ]);
-  const findings = diagnose({ host, ...(nodeFacts === undefined ? {} : { node: nodeFacts }) });
+  const findings = diagnose({ host, ...(nodeFacts && { node: nodeFacts }) }, config.ignoreWarnings);
   if (nodeFacts === undefined) return { findings, ways: [] };
   const notes = notesOf(nodeFacts, config.ignoreWarnings);
   return { findings, notes, ways: nodeFacts.members.map(reachabilityOf) };

@@ -4,6 +4,8 @@
  * @module
  */
 import { mainBackend } from '../base/switch.ts';
+import { sentenceOf } from '../base/warning.ts';
+import type { WarningId } from '../base/warning-ids.ts';
 import type { HealthStatus } from '../dht/health.ts';
 import { type HealthCheck, toHealthStatus } from '../dht/health.ts';
 import type { Announcer } from '../net/announcer.ts';
@@ -118,11 +120,23 @@ interface AnnounceView {
   readonly names: Pick<MemberNames, 'list'>;
 }
 
+/** These states last until an operator acts, so their reasons include the remedy. */
+const PERMANENT: readonly WarningId[] = [
+  'invitation',
+  'awaiting-approval',
+  'removed',
+  'election-stopped',
+];
+
+/** The reasons that the readiness probe reports. */
+export const unreadyReasons = (node: Node): readonly string[] =>
+  node.unready().map((one) => (PERMANENT.includes(one.id) ? sentenceOf(one) : one.text));
+
 function roster(node: Node): Finding {
   const { status } = node.roster;
   if (status === 'member') return HEALTHY;
   const failed = status === 'removed' || node.joinRefusal !== undefined;
-  return { status: failed ? 'failed' : 'degraded', reason: node.unready().join('; ') };
+  return { status: failed ? 'failed' : 'degraded', reason: unreadyReasons(node).join('; ') };
 }
 
 /**
@@ -146,6 +160,9 @@ export function electionHealth({
 }
 
 function mpc({ party, readiness }: Node): Finding {
-  const reasons = [...party.unready(), ...readiness.failedChecks().map(({ reason }) => reason)];
+  const reasons = [
+    ...party.unready().map(({ text }) => text),
+    ...readiness.failedChecks().map(({ reason }) => reason),
+  ];
   return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
 }

@@ -6,21 +6,16 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
+import { type Fix, quoting, run, type Warning, warning } from '../base/warning.ts';
+import type { WarningId } from '../base/warning-ids.ts';
 import { reshareCommand } from '../mpc/keys/key-age.ts';
 import { verbsOf } from '../mpc/keys/key-labels.ts';
 import { needsConfirmation } from '../mpc/keys/usability.ts';
 import { type AssessedHolder, lacksShare, needsBackups } from '../mpc/redundancy/assessment.ts';
 import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-text.ts';
-import type { Risk } from '../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../node/key-availability.ts';
 import type { RiskFacts, RiskHost } from './risk-facts.ts';
-import {
-  type BackupMethod,
-  backupRemedy,
-  ignoreAdvice,
-  keysPhrase,
-  listNames,
-} from './risk-text.ts';
+import { type BackupMethod, backupFix, ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
 
 type Keys = readonly KeyAvailability[];
 
@@ -97,9 +92,9 @@ const MAX_GROUPS = 3;
 /** Healthy holders confirm new shares well within this time. */
 const CONFIRM_MS = 60_000;
 
-const cacheOf = memoizeWeak((_keys: Keys) => memoizeLast<readonly Risk[]>());
+const cacheOf = memoizeWeak((_keys: Keys) => memoizeLast<readonly Warning[]>());
 
-export function keyRisks(facts: RiskFacts): readonly Risk[] {
+export function keyRisks(facts: RiskFacts): readonly Warning[] {
   const { keys, hosts, ignored, wallMs, isStarting } = facts;
   const retaining = keysAtRisk(keys).retaining.filter(
     ({ health }) =>
@@ -116,10 +111,10 @@ export function keyRisks(facts: RiskFacts): readonly Risk[] {
   );
 }
 
-function holderRisks(facts: RiskFacts): readonly Risk[] {
+function holderRisks(facts: RiskFacts): readonly Warning[] {
   const { unusable, badShare, noSpare, needAll } = keysAtRisk(facts.keys);
-  const report = (id: Risk['id'], all: Keys, textOf: (keys: Keys) => string): readonly Risk[] =>
-    byRemedy(all, facts).map(({ keys, remedy }) => ({ id, text: textOf(keys), remedy }));
+  const report = (id: WarningId, all: Keys, textOf: (keys: Keys) => string): readonly Warning[] =>
+    byRemedy(all, facts).map(({ keys, fix }) => warning(id, textOf(keys), fix));
   const out = [
     ...report(
       'key-cannot-sign',
@@ -136,13 +131,17 @@ function holderRisks(facts: RiskFacts): readonly Risk[] {
   const [first] = needAll;
   if (first !== undefined) {
     const who = keysPhrase(needAll, 'needs all of its', 'need all of their');
-    out.push({
-      id: 'key-needs-all',
-      text: `${who} holders to ${verbsOf(needAll)} and cannot tolerate an outage`,
-      remedy:
-        `add a holder with \`${reshareCommand(first)}\`, ` +
-        `or ${ignoreAdvice(facts, 'key-needs-all')}`,
-    });
+    out.push(
+      warning(
+        'key-needs-all',
+        `${who} holders to ${verbsOf(needAll)} and cannot tolerate an outage`,
+        quoting(
+          'add a holder with',
+          reshareCommand(first),
+          `, or ${ignoreAdvice(facts, 'key-needs-all')}`,
+        ),
+      ),
+    );
   }
   return out;
 }
@@ -166,33 +165,35 @@ export function badShareText(keys: Keys, naming: Naming): string {
 export function byRemedy(
   all: Keys,
   facts: RiskFacts,
-): readonly { readonly keys: Keys; readonly remedy: string }[] {
+): readonly { readonly keys: Keys; readonly fix: Fix }[] {
   const groups = [
     ...Map.groupBy(all, ({ health }) => {
       const { action = 'start-host', hosts, on } = health?.remedy ?? {};
       return action === 'start-host' ? action : `${action} ${hosts} ${on}`;
     }).values(),
   ];
-  const named = groups
-    .slice(0, MAX_GROUPS)
-    .map((keys) => ({ keys, remedy: remedyFor(keys, facts) }));
+  const named = groups.slice(0, MAX_GROUPS).map((keys) => ({ keys, fix: fixFor(keys, facts) }));
   const rest = groups.slice(MAX_GROUPS).flat();
-  const remedy = 'run `bzzz key ls`, and `bzzz key show NAME` for the remedy of each key';
-  return rest.length === 0 ? named : [...named, { keys: rest, remedy }];
+  const fix = run('bzzz key ls', ', and `bzzz key show NAME` for the remedy of each key');
+  return rest.length === 0 ? named : [...named, { keys: rest, fix }];
 }
 
-function remedyFor(keys: Keys, facts: RiskFacts): string {
+function fixFor(keys: Keys, facts: RiskFacts): Fix {
   const { remedy, reference = '' } = keys[0]?.health ?? {};
   if (remedy === undefined || remedy.action === 'start-host') {
-    return reviveHolders(keys, facts, fallbackText(remedy?.otherwise, reference, facts));
+    const otherwise = remedy?.otherwise;
+    return reviveHolders(keys, facts, {
+      remedy: fallbackText(otherwise, reference, facts),
+      command: otherwise && remedyText(otherwise, reference, facts).command,
+    });
   }
   const { text, command } = remedyText(remedy, reference, facts);
   const isPerKey = keys.length > 1 && command?.startsWith('bzzz key ');
-  return isPerKey ? `${text}, and likewise for the other keys` : text;
+  return { remedy: isPerKey ? `${text}, and likewise for the other keys` : text, command };
 }
 
 /** The remedy for holders that are offline or not ready. Only the node knows why they are. */
-function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: string): string {
+function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: Fix): Fix {
   const states = new Set(
     keys.flatMap((key) => key.holders.map((one) => `${one.peerId} ${one.state}`)),
   );
@@ -204,25 +205,28 @@ function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: string): stri
   const steps: string[] = [];
   if (tooOld.length > 0) steps.push(`upgrade ${listNames(tooOld)}`);
   if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${listNames(unready)} (not ready)`);
-  if (away.length > 0) steps.push(`bring ${listNames(away)} back online${fallback}`);
-  return steps.join(', and ') || 'wait for the other holders to connect';
+  if (away.length > 0) steps.push(`bring ${listNames(away)} back online${fallback.remedy}`);
+  const remedy = steps.join(', and ') || 'wait for the other holders to connect';
+  if (unready.length > 0) return { remedy, command: 'bzzz doctor' };
+  return away.length > 0 ? { ...fallback, remedy } : { remedy };
 }
 
 /** Describes keys that the newest backups could not restore. */
-export function notRestorableRisk(keys: Keys, naming: Naming & BackupMethod): Risk {
+export function notRestorableRisk(keys: Keys, naming: Naming & BackupMethod): Warning {
   const hosts = hostNames(
     keys.flatMap(({ health }) => health?.backups.needed ?? []),
     naming,
   );
-  const show = `\`bzzz key show ${keys[0]?.health?.reference ?? 'NAME'}\``;
-  return {
-    id: 'key-backups',
-    text: `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
-    remedy: `keep the previous backup files, and ${hosts === '' ? `run ${show}` : backupRemedy(naming, hosts)}`,
-  };
+  const show = run(`bzzz key show ${keys[0]?.health?.reference ?? 'NAME'}`);
+  const { remedy, command } = hosts === '' ? show : backupFix(naming, hosts);
+  return warning(
+    'key-backups',
+    `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
+    { remedy: `keep the previous backup files, and ${remedy}`, command },
+  );
 }
 
-function backupRisks(facts: RiskFacts): readonly Risk[] {
+function backupRisks(facts: RiskFacts): readonly Warning[] {
   // If no backup has the key at all, each holder already warns about its own backup.
   const keys = keysAtRisk(facts.keys).notRestorable.filter(
     ({ health }) => health?.backups.state === 'insufficient',
@@ -239,13 +243,13 @@ const unconfirmed = (keys: Keys, naming: Naming): string =>
 export const retainedText = (keys: Keys, host: string, naming: Naming): string =>
   `${host} retains old shares of ${keysPhrase(keys, 'until', 'until')} the new shares are confirmed by ${unconfirmed(keys, naming)}`;
 
-function retainedRisks(retaining: Keys, facts: RiskFacts): readonly Risk[] {
-  return byRemedy(retaining, facts).map(({ keys, remedy }) => {
+function retainedRisks(retaining: Keys, facts: RiskFacts): readonly Warning[] {
+  return byRemedy(retaining, facts).map(({ keys, fix }) => {
     const isExplained = keys.some(({ health }) => health?.remedy !== undefined);
-    return {
-      id: 'key-retained',
-      text: retainedText(keys, 'this host', facts),
-      remedy: isExplained ? remedy : `run \`bzzz doctor\` on ${unconfirmed(keys, facts)}`,
-    };
+    return warning(
+      'key-retained',
+      retainedText(keys, 'this host', facts),
+      isExplained ? fix : run('bzzz doctor', ` on ${unconfirmed(keys, facts)}`),
+    );
   });
 }

@@ -13,16 +13,11 @@ import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
-import { policyProgramWarnings } from '../system/policy-program-check.ts';
-import { accessNotes } from './access-risks.ts';
 import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
-import { pendingApprovalsOf } from './pending-approvals.ts';
 import { restBlockers } from './rest-blockers.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { risksOf } from './risks.ts';
 import { progressOf } from './step-facts.ts';
-import { tokenNotes } from './token-warnings.ts';
-import { otherWarnings } from './warnings.ts';
+import { type WarningContext, warningsOf } from './warnings.ts';
 
 const KEPT_FINDINGS: readonly string[] = ['access-suspended', 'ca-restored', 'restored'];
 const DIAL_MS = 3_000;
@@ -30,14 +25,10 @@ const DIAL_MS = 3_000;
 const CHECK_MS = 5_000;
 
 /** Can take as long as a dial timeout plus the dial-back request. */
-export async function nodeFacts(node: Node): Promise<NodeFacts> {
-  const { network, roster, deps, joinRefusal, missingAddresses, readiness } = node;
-  const [electionStop] = node.leadership.failures();
+export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
+  const { node } = context;
+  const { network, roster, deps, joinRefusal, missingAddresses } = node;
   const { view, self } = roster;
-  const failures = new Map(
-    readiness.failedChecks().map(({ with: what, reason }) => [what, reason]),
-  );
-  const [disk, slowDisk] = [failures.get('disk'), failures.get('slow')];
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
   const [members, gaps] = await Promise.all([
@@ -60,26 +51,16 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     isVoter: view.voters.includes(self),
     ...(joinRefusal === undefined ? {} : { refusal: joinRefusal.toShape() }),
     duplicateIdentities: network.duplicateIdentities.recent(),
-    ...(disk === undefined ? {} : { disk }),
-    ...(slowDisk === undefined ? {} : { slowDisk }),
-    ...(electionStop === undefined ? {} : { electionStop }),
-    versionRefusals: network.versions.refusals(),
     graceMs: graceMs(deps.clock),
     restBlockers: restBlockers(node),
     riskyKeys: node.party
       .candidateKeys(({ allow }) => allow !== undefined)
       .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
-    tokenNotes: tokenNotes(node.tokens.listAll(), deps.clock.wallMs()),
     members,
     steps,
     absent,
-    risks: facts ? risksOf(facts, { ...progress, risks }) : [],
-    accessNotes: facts ? accessNotes(facts) : [],
     checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
-    warnings: [
-      ...otherWarnings(node, node.liveSettings.current, progress, pendingApprovalsOf(node)),
-      ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),
-    ],
+    warnings: await warningsOf(context, { ...progress, risks }),
   };
 }
 

@@ -6,8 +6,6 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import { stepWarnings } from '../base/step-text.ts';
-import type { Config } from '../config/config.ts';
 import { olderThan } from '../mpc/keys/key-age.ts';
 import { isReady } from '../net/peer-status.ts';
 import { memoizedAvailability } from '../node/key-availability.ts';
@@ -22,17 +20,16 @@ import { limitedOverview, type OverviewInput, overviewOf } from './overview/over
 import { RecentAuditEvents } from './overview/recent-events.ts';
 import { pendingApprovalsOf } from './pending-approvals.ts';
 import { progressOf } from './step-facts.ts';
-import { warningsOf } from './warnings.ts';
+import { type WarningContext, warningsOf } from './warnings.ts';
 
-/** @param config returns the current settings. */
 export function overviewProvider(
-  node: Node,
-  config: () => Config,
+  context: WarningContext,
 ): (
   viewer: Viewer,
   find?: string,
   maySeeKey?: (keyId: string) => boolean,
 ) => Promise<OverviewResponse> {
+  const { node, settings } = context;
   const { party, roster, network, backends, deps } = node;
   const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),
@@ -45,17 +42,10 @@ export function overviewProvider(
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
     const pending = pendingApprovalsOf(node);
     const progress = progressOf(node);
-    // Omit the warning about pending approvals, because the overview lists them separately.
-    const warnings = warningsOf(node, config(), progress, {
-      ...pending,
-      sessions: [],
-      replacements: [],
-      memberChanges: [],
-    });
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
       .map(({ peerId }) => peerId);
-    const { keyMaxAge } = config();
+    const { keyMaxAge } = settings.effective.config;
     const overdue = olderThan(party.keyAges(), keyMaxAge);
     const input: OverviewInput = {
       working: new Set(node.acceptsSessions() ? [roster.self, ...working] : working),
@@ -74,8 +64,7 @@ export function overviewProvider(
       keys: party.keySummaries(),
       sessions: pending.sessions,
       userRequests: pending.userRequests,
-      steps: stepWarnings(progress.steps),
-      warnings,
+      warnings: await warningsOf(context, progress, pending),
       memberChanges: await memberChangeFacts(node, progress, viewer),
       auditEvents: await events.newest(),
       health: healthOf(node),

@@ -10,6 +10,7 @@ import type { PeerId } from '../base/brands.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { UNLOCK_COMMAND } from '../base/hints.ts';
 import type { Step } from '../base/step-text.ts';
+import type { WarningId } from '../base/warning-ids.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
 import {
   isUnderway,
@@ -18,7 +19,6 @@ import {
   replaceCommand,
   replaceCommandWithIds,
 } from '../mpc/replacement/underway.ts';
-import type { Risk } from '../net/diagnostics/types.ts';
 
 interface StepHost {
   readonly peerId: PeerId;
@@ -70,7 +70,7 @@ export interface RemainingSteps {
   /** The changes of the members that the approval of a replacement includes. */
   readonly covered: readonly { readonly change: 'admit' | 'remove'; readonly peerId: string }[];
   /** The risks that the steps make redundant. */
-  readonly risks: readonly Risk['id'][];
+  readonly risks: readonly WarningId[];
 }
 
 const NEW_HOST = 'the new host';

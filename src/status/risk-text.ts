@@ -2,7 +2,9 @@
  * Phrases that the risk report and the notifications share.
  * @module
  */
-import type { IgnorableWarning } from '../config/settings-host.ts';
+
+import { type Fix, run } from '../base/warning.ts';
+import type { IgnorableId } from '../base/warning-ids.ts';
 
 type Named = readonly { readonly name: string }[];
 
@@ -16,13 +18,16 @@ export interface BackupMethod {
 }
 
 /** @param where the hosts to back up, if one snapshot cannot cover them all. */
-export const backupRemedy = (
+export const backupFix = (
   { hasRecoveryList, isSnapshotAutomatic }: BackupMethod,
   where?: string,
-): string =>
+): Fix =>
   hasRecoveryList
-    ? `run \`bzzz snapshot save FILE\` on one host${isSnapshotAutomatic ? '' : ' (the setting snapshot.dir automates this)'}`
-    : `run \`bzzz backup FILE --passphrase-file FILE\`${where ? ` on ${where}` : ''}`;
+    ? run(
+        'bzzz snapshot save FILE',
+        ` on one host${isSnapshotAutomatic ? '' : ' (the setting snapshot.dir automates this)'}`,
+      )
+    : run('bzzz backup FILE --passphrase-file FILE', where ? ` on ${where}` : '');
 
 export function listNames(all: Named | readonly string[]): string {
   const names = all.slice(0, MAX_NAMES).map((one) => (typeof one === 'string' ? one : one.name));
@@ -38,5 +43,5 @@ export const keysPhrase = (keys: Named, singular: string, plural: string): strin
 /** Says how to add `id` to the ignored warnings. */
 export const ignoreAdvice = (
   { ignored }: { readonly ignored: readonly string[] },
-  id: IgnorableWarning,
+  id: IgnorableId,
 ): string => `accept the risk by setting node.ignore_warnings to ${[...ignored, id].join(',')}`;

@@ -3,6 +3,8 @@
  * settings in the announcements that they gossip, and this file compares them.
  * @module
  */
+
+import type { Warning } from '../base/warning.ts';
 import {
   compareSettings,
   driftWarnings,
@@ -39,7 +41,7 @@ export function clusterSettings(node: NodeView): ClusterSettingsResponse {
 }
 
 /** Returns the warnings for `bzzz status`. */
-export function settingWarnings(node: NodeView): readonly string[] {
+export function settingWarnings(node: NodeView): readonly Warning[] {
   const names = node.network.names.list();
   return driftWarnings(differingSettings(node), (peer) => shortNameOf(names, peer));
 }

@@ -8,7 +8,7 @@ import { dueTokens } from '../auth/token-lifecycle.ts';
 import { mayDecrypt, type TokenInfo } from '../auth/token-store.ts';
 import { durationText } from '../base/duration-text.ts';
 import { MAX_NOTICE_MS } from '../base/token-text.ts';
-import type { Note } from '../net/diagnostics/types.ts';
+import { run, type Warning, warning } from '../base/warning.ts';
 import { listNames } from './risk-text.ts';
 
 /** @param tokens at least one, ordered by expiry, and either all expired or all unexpired. */
@@ -40,25 +40,31 @@ const isUrgent = (token: TokenInfo, wallMs: number): boolean =>
 export const decryptionTokenWarnings = (
   tokens: readonly TokenInfo[],
   wallMs: number,
-): readonly string[] =>
+): readonly Warning[] =>
   tokens
     .filter((token) => isUrgent(token, wallMs))
-    .map(
-      ({ name, expiresMs }) =>
-        `the decryption token ${name} expires in ${durationText(expiresMs - wallMs)}; run \`bzzz token rotate ${name}\``,
+    .map(({ name, expiresMs }) =>
+      warning(
+        'decryption-token',
+        `the decryption token ${name} expires in ${durationText(expiresMs - wallMs)}`,
+        run(`bzzz token rotate ${name}`),
+      ),
     );
 
 /** Covers the other tokens. They are notes, so that they do not change the exit code of `doctor`. */
-export function tokenNotes(tokens: readonly TokenInfo[], wallMs: number): readonly Note[] {
+export function tokenNotes(tokens: readonly TokenInfo[], wallMs: number): readonly Warning[] {
   const others = tokens.filter((token) => !isUrgent(token, wallMs));
   return (['expiring', 'expired'] as const).flatMap((status) => {
     const due = dueTokens(others, status, wallMs);
     if (due.length === 0) return [];
     const name = nameOrPlaceholder(due);
-    return {
-      id: `token-${status}`,
-      text: expiryText(due, wallMs),
-      remedy: `run \`bzzz token rotate ${name}\`, or \`bzzz token revoke ${name}\` if it is no longer needed`,
-    };
+    return warning(
+      `token-${status}`,
+      expiryText(due, wallMs),
+      run(
+        `bzzz token rotate ${name}`,
+        `, or \`bzzz token revoke ${name}\` if it is no longer needed`,
+      ),
+    );
   });
 }

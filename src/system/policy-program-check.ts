@@ -14,6 +14,7 @@ import { access, lstat, open, readlink, stat } from 'node:fs/promises';
 import { basename, isAbsolute, join, resolve } from 'node:path';
 import { BzzzError, errorText, systemCode } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
+import { type Warning, warning } from '../base/warning.ts';
 
 /**
  * @returns the defect for which the program must not be run, if any. It does not prevent the daemon
@@ -23,7 +24,10 @@ import { shellQuote } from '../base/shell-quote.ts';
  */
 export async function checkPolicyProgram(path: string): Promise<string | undefined> {
   const info = await stat(path).catch((cause: unknown) => {
-    throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, { cause });
+    throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, {
+      cause,
+      hint: CHECK_FILE,
+    });
   });
   if (!info.isFile() || !(await isExecutable(path))) {
     throw new BzzzError('BAD_CONFIG', `policy program ${path} is not an executable file`, {
@@ -62,21 +66,29 @@ async function contentDefect(path: string, depth = 0): Promise<string | undefine
 }
 
 /** Returns a warning if a policy program fails {@link checkPolicyProgram}, or lacks a `#!` line. */
-export async function policyProgramWarnings(path: string | undefined): Promise<readonly string[]> {
+export async function policyProgramWarnings(path: string | undefined): Promise<readonly Warning[]> {
   if (!path) return [];
   try {
     const defect = await checkPolicyProgram(path);
-    if (defect !== undefined) return [`${defect}; ${REFUSES}`];
+    if (defect !== undefined)
+      return [unusable(defect, 'correct the file, or restore it from a copy')];
     if (!(await lacksShebang(path))) return [];
-    return [
-      `policy program ${path} does not start with a #! line, so /bin/sh runs it; ${ADD_LINE}`,
-    ];
+    const text = `policy program ${path} does not start with a #! line, so /bin/sh runs it`;
+    return [warning('policy-shebang', text, ADD_LINE)];
   } catch (thrown) {
-    return [`${errorText(thrown)}; ${REFUSES}`];
+    const hint = thrown instanceof BzzzError ? thrown.hint : undefined;
+    return [unusable(errorText(thrown), hint ?? CHECK_FILE)];
   }
 }
 
-const REFUSES = 'this host refuses to sign or decrypt until the file is fixed';
+const unusable = (problem: string, remedy: string): Warning =>
+  warning(
+    'policy-program',
+    `${problem}; this host refuses to sign or decrypt until the file is fixed`,
+    remedy,
+  );
+
+const CHECK_FILE = 'check that the file exists and that the user that runs bzzz can read it';
 const ADD_LINE = 'add one, such as #!/bin/sh';
 
 /** Whether the file is a script that names no interpreter. @throws BAD_CONFIG. */
@@ -175,7 +187,10 @@ async function headOf(path: string): Promise<string | undefined> {
     return await buffer.toString('latin1', 0, bytesRead);
   } catch (thrown) {
     if (systemCode(thrown) === 'EACCES') return undefined;
-    throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, { cause: thrown });
+    throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, {
+      cause: thrown,
+      hint: CHECK_FILE,
+    });
   }
 }
 

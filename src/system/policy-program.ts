@@ -13,6 +13,7 @@ import { stat } from 'node:fs/promises';
 import { toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
+import { sentenceOf } from '../base/warning.ts';
 import type { PolicyDecision, PolicyHook } from '../mpc/policy/policy-program.ts';
 import { checkPolicyProgram, lacksShebang, policyProgramWarnings } from './policy-program-check.ts';
 import { failureOf, Program } from './program.ts';
@@ -33,8 +34,9 @@ interface ProgramDeps {
  * @returns a policy check that runs the program at `path`. Its promise never rejects.
  */
 export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyHook {
-  void policyProgramWarnings(path).then(([hint]) => {
-    if (hint !== undefined) log.warn({ path, hint }, 'policy program needs attention');
+  void policyProgramWarnings(path).then(([found]) => {
+    if (found !== undefined)
+      log.warn({ path, hint: sentenceOf(found) }, 'policy program needs attention');
   });
   let isLogged = false;
   return async (request) => {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { TlsIdentityWatcher } from '../../src/auth/listener/identity-watcher.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { lacks } from '../support/programs.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
@@ -37,12 +38,14 @@ describe.skipIf(lacks('openssl'))("an operator's certificate", () => {
     const watch = await TlsIdentityWatcher.open(files, { clock, log: quietLogger });
     expect([watch.current.names, watch.warnings]).toEqual([['first'], []]);
     clock.skew(80 * 86_400_000);
-    expect(watch.warnings).toEqual([expect.stringMatching(/BZZZ_HTTP_CERT expires on .*: renew/)]);
+    expect(watch.warnings.map(sentenceOf)).toEqual([
+      expect.stringMatching(/BZZZ_HTTP_CERT expires on .*: renew/),
+    ]);
 
     await copyFile(path('third.pem'), path('live.pem'));
     clock.advance(60_000);
     await vi.waitFor(() =>
-      expect(watch.warnings[0]).toMatch(
+      expect(watch.warnings.map(sentenceOf)[0]).toMatch(
         /kept the previous one: private key .* does not match certificate .*; check the files/,
       ),
     );

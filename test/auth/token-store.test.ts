@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { TokenStore } from '../../src/auth/token-store.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { decryptionTokenWarnings } from '../../src/status/token-warnings.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 
@@ -106,9 +107,9 @@ describe('tokens that may decrypt', () => {
     book.check(bearerOf(await book.create({ name: 'reader', may: READ, ttlMs })));
     await book.create({ name: 'unused', may, ttlMs });
     expect(decryptionTokenWarnings(book.list(), clock.wallMs() + 15 * DAY)).toEqual([]);
-    expect(decryptionTokenWarnings(book.list(), clock.wallMs() + 17 * DAY)).toEqual([
-      expect.stringMatching(/^the decryption token unseal expires in 13/),
-    ]);
+    expect(decryptionTokenWarnings(book.list(), clock.wallMs() + 17 * DAY).map(sentenceOf)).toEqual(
+      [expect.stringMatching(/^the decryption token unseal expires in 13/)],
+    );
   });
 });
 

@@ -32,6 +32,10 @@ const texts: readonly Text[] = ['src', 'bootstrap'].flatMap((folder) =>
     }),
 );
 
+/** The commands of warnings are plain strings, which get their backticks at run time. */
+const withQuotedFixes = (code: string): string =>
+  code.includes('/base/warning.ts') ? code.replaceAll(/'(bzzz [a-z][^'`]*\w)'/g, '`$1`') : code;
+
 /**
  * Returns the text to check. Help texts mention other commands by name, so only their hints count,
  * including those that continue on further lines.
@@ -39,7 +43,7 @@ const texts: readonly Text[] = ['src', 'bootstrap'].flatMap((folder) =>
 const hintsOf = ({ file, code }: Text): string =>
   file.startsWith('src/cli/commands/')
     ? (code.match(/^.*hint.*(?:(?<=[:=+(])\n.*|\n\s*[?:] .*)*/gim) ?? []).join('\n')
-    : code;
+    : withQuotedFixes(code);
 
 /**
  * All commands in backticks, from strings and templates. A placeholder becomes `X`. A `why` template

@@ -1,5 +1,6 @@
 /** Tests how `status`, `doctor` and `config diff` print notes and warnings. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { sentenceOf, warning } from '../../src/base/warning.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
@@ -23,11 +24,16 @@ it('`status` has a note only if a host keeps the election from resting', async (
 });
 
 it('`status` prints a remedy once, and keeps the warnings apart in JSON', async () => {
-  const warnings = ['a: run x', 'b', 'c: run y', 'd: run x', 'e'];
+  const warningDetails = [
+    warning('backup', 'a: b', 'run x'),
+    { ...warning('backup', 'c', 'run y'), id: 'from-a-later-release' },
+    warning('no-backup', 'd', 'run x'),
+  ];
+  const warnings = warningDetails.map(sentenceOf);
   const before = await h.node.status();
-  h.node.set('status', async () => ({ ...before, warnings }));
+  h.node.set('status', async () => ({ ...before, warnings, warningDetails }));
   const rows = (await run('status')).stdout.matchAll(/^warning +(.*)$/gm);
-  expect([...rows].map(([, text]) => text)).toEqual(['a; d: run x', 'b', 'c: run y', 'e']);
+  expect([...rows].map(([, text]) => text)).toEqual(['a: b; d: run x', 'c: run y']);
   expect(JSON.parse((await run('status --json')).stdout)).toMatchObject({ warnings });
 });
 

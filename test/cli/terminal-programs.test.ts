@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { stepWarnings } from '../../src/base/step-text.ts';
+import { sentenceOf, warning } from '../../src/base/warning.ts';
 import { statusText } from '../../src/cli/commands/node.ts';
 import { overviewScreen, overviewText } from '../../src/cli/commands/texts/overview-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
@@ -195,8 +196,14 @@ describe('the text of status', () => {
 
   it('prints a remaining step once, although the warnings repeat it', async () => {
     const steps = [{ hosts: ['attic'], text: 'unlock it', command: null }];
-    const text = await textWith({ steps, warnings: [...stepWarnings(steps), 'sad'] });
+    const warningDetails = [...stepWarnings(steps), warning('backup', 'sad', 'smile')];
+    const warnings = warningDetails.map(sentenceOf);
+    // The command line of release 0.5 finds the steps among the warnings by this exact sentence.
+    expect(warnings[0]).toBe('step 1 of 1, on attic: unlock it');
+    const text = await textWith({ steps, warnings, warningDetails });
     expect(text.match(/unlock it|sad/g)).toEqual(['sad', 'unlock it']);
+    const ofOldDaemon = await textWith({ steps, warnings, warningDetails: undefined });
+    expect(ofOldDaemon.match(/unlock it|sad: smile/g)).toEqual(['unlock it', 'sad: smile']);
   });
 });
 

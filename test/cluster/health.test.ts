@@ -216,7 +216,7 @@ it('a replaced host leaves no warning', async () => {
   const remove = steps('recovery:remove', { office: shed.name });
   const invitation = invitationIn(await type(attic, remove));
   await stage('removed', () => ({
-    findings: ['key-no-spare', 'voters', 'status'],
+    findings: ['key-no-spare', 'voters', 'key-holder-removed'],
     warnings: [/no spare holder/, /^the cluster has only 2 voters/, /holders that were removed/],
   }));
   const office = await cluster.create();

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { settingsFile } from '../../scripts/package/settings.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import type { Config, EffectiveConfig, SettingKey } from '../../src/config/config.ts';
 import { describeConfig, isGiven, SETTING_LIST, SETTINGS } from '../../src/config/config.ts';
 import { emptyGuardWarnings } from '../../src/config/empty-guards.ts';
@@ -268,7 +269,11 @@ describe('writing out the defaults', () => {
     const env = { HOME: home };
     const effective = await loadConfig({ env, terminal, fileText: lines.join('\n') });
     const given = ROWS.filter(([key]) => isGiven(effective, key)).map(([key]) => key);
-    return { config: effective.config, given, warnings: emptyGuardWarnings(effective) };
+    return {
+      config: effective.config,
+      given,
+      warnings: emptyGuardWarnings(effective).map(sentenceOf),
+    };
   }
 
   it.each<[string, () => Promise<readonly string[]>]>([

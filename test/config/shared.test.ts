@@ -1,6 +1,7 @@
 /** Tests drift detection for the settings that should be the same on every host. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { compareSettings, driftWarnings, sharedSettings } from '../../src/config/shared.ts';
 
@@ -46,10 +47,12 @@ describe('shared settings', () => {
         ],
       },
     ]);
-    expect(driftWarnings(compareSettings(hosts), (peer) => `host-${peer}`)).toEqual([
-      'election.timeout differs between hosts (1s on host-a, host-c; 5s on host-b); ' +
-        'run `bzzz config diff` for details',
-    ]);
+    expect(driftWarnings(compareSettings(hosts), (peer) => `host-${peer}`).map(sentenceOf)).toEqual(
+      [
+        'election.timeout differs between hosts (1s on host-a, host-c; 5s on host-b); ' +
+          'run `bzzz config diff` for details',
+      ],
+    );
   });
 
   it('report election timing that is set to its default, but not as drift', async () => {
@@ -72,7 +75,7 @@ describe('shared settings', () => {
     const [warning] = driftWarnings(
       compareSettings([await host('a', { BZZZ_REPLICATION: '3' }), ...others]),
       (peer) => peer,
-    );
+    ).map(sentenceOf);
     expect(warning).toContain('5 on b, c, d and 2 more; 3 on a');
   });
 

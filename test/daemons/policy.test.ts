@@ -1,11 +1,12 @@
 /** Signing policy on real daemons: operator approval and policy programs. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { shortSessions } from '../support/short-sessions.ts';
+import { startReceiver } from '../support/webhook-receiver.ts';
 
 let cluster: Cluster;
 let program: string;
@@ -26,10 +27,14 @@ beforeAll(async () => {
   await cluster.founder.json(['key', 'create', 'asked', ...common, '--policy', 'approve']);
   await cluster.founder.json(['key', 'create', 'judged', ...common, '--max-message', '16']);
 });
-/** Remove the policy program, because other test files share this daemon. */
+/** Remove the policy program and the webhook, because other test files share this daemon. */
 afterAll(async () => {
   const policyHost = cluster.node(1);
-  policyHost.setEnv({ BZZZ_POLICY_PROGRAM: undefined });
+  policyHost.setEnv({
+    BZZZ_POLICY_PROGRAM: undefined,
+    BZZZ_NOTIFY_URL: undefined,
+    BZZZ_NOTIFY_DELAY: undefined,
+  });
   await policyHost.kill('SIGTERM');
 });
 
@@ -151,7 +156,13 @@ describe('policy on real daemons', () => {
   it('a policy program denies for its own holder only, and an oversized message is never sent', async () => {
     const policyHost = cluster.node(1);
     await policyHost.kill('SIGTERM');
-    policyHost.setEnv({ BZZZ_POLICY_PROGRAM: program });
+    const receiver = await startReceiver();
+    onTestFinished(receiver.close);
+    policyHost.setEnv({
+      BZZZ_POLICY_PROGRAM: program,
+      BZZZ_NOTIFY_URL: receiver.url,
+      BZZZ_NOTIFY_DELAY: '1s',
+    });
     await policyHost.start();
     await cluster.meshed();
     const sign = (text: string) =>
@@ -167,8 +178,18 @@ describe('policy on real daemons', () => {
     writeFileSync(program, '');
     const refused = await policyHost.cli(['sign', 'judged', '--message', 'ok, but empty']);
     expect([refused.code, refused.stderr]).toEqual([7, expect.stringContaining('is empty')]);
+    const withWarning = expect.arrayContaining([expect.objectContaining({ id: 'policy-program' })]);
     expect(await policyHost.get('/v1/status')).toMatchObject({
       warnings: expect.arrayContaining([expect.stringContaining(`${program} is empty`)]),
+      warningDetails: withWarning,
     });
+    expect(await policyHost.get('/v1/overview')).toMatchObject({ warnings: withWarning });
+    expect(await policyHost.get('/v1/doctor')).toMatchObject({ findings: withWarning });
+    const sent = (event: string) =>
+      until(event, () => receiver.bodies.find((body) => body.event === event));
+    const report = { sender: policyHost.name, warnings: withWarning };
+    expect(await sent('warning.raised')).toMatchObject(report);
+    writeFileSync(program, '#!/bin/sh\nexit 0\n');
+    expect(await sent('warning.cleared')).toMatchObject(report);
   });
 });

@@ -1,6 +1,7 @@
 /** The failover of `leader run`: its rules, and its claims in real elections in virtual time. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import {
   ClaimPacer,
   isBetter,
@@ -114,7 +115,7 @@ describe('the rules', () => {
       ]).values(),
     ];
     expect([warnings('a', 'A?'), warnings('?', 'a')]).toEqual([[], []]);
-    expect(warnings('A', 'ab')).toEqual([
+    expect(warnings('A', 'ab').map(sentenceOf)).toEqual([
       expect.stringMatching(/program a .* failed on the leader attic/),
       expect.stringMatching(/no copy of b runs, because cellar .* the leader attic does not/),
     ]);
@@ -196,7 +197,9 @@ describe('three voters', () => {
     const electedAt = now();
     commands.set(b, 'waiting');
     await sleep(500);
-    expect(failovers.get(c)?.warnings().get('worker')).toContain(`the leader ${a.peerId} does not`);
+    expect(failovers.get(c)?.warnings().get('worker')?.text).toContain(
+      `the leader ${a.peerId} does not`,
+    );
     await until('the command leads', () => b.election.isLeader, 7_000);
     expect(now() - electedAt).toBeGreaterThan(4_900);
   });

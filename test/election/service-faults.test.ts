@@ -4,6 +4,7 @@ import type { Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue, Signer } from '../../src/base/ports.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { LEADER_TOPICS, leaderWire } from '../../src/election/leader-wire.ts';
 import type { Message } from '../../src/election/machine/types.ts';
 import { signVote } from '../../src/election/machine/vote.ts';
@@ -38,7 +39,9 @@ it('warns about a voter that sends a far higher term without proof for ten secon
     send(cyd, leader, claim);
     await sleep(1_000);
   }
-  expect(leader.election.warnings()).toEqual([expect.stringContaining(`demote ${cyd.peerId}`)]);
+  expect(leader.election.warnings().map(sentenceOf)).toEqual([
+    expect.stringContaining(`demote ${cyd.peerId}`),
+  ]);
   expect(leader.election.term).toBe(term);
   await sleep(10_000);
   expect(leader.election.warnings()).toEqual([]);

@@ -2,6 +2,7 @@
 import { createServer, connect as open, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { networkWarnings } from '../../src/net/warnings.ts';
 import { freePort } from '../support/free-port.ts';
 import {
@@ -79,7 +80,7 @@ describe('two members', () => {
     const ben = await lab.start('ben', chain, { bootstrapPeers: [{ addr, peerId: ada.peerId }] });
     await until('they are connected', () => meshed([ada, ben]), 60_000);
     await until('the latency is measured', () => networkWarnings(ben.network).length > 0, 60_000);
-    expect(networkWarnings(ben.network)[0]).toMatch(
+    expect(networkWarnings(ben.network).map(sentenceOf)[0]).toMatch(
       /^high latency to ada \(\d+ ms\).*; run `bzzz peers` /,
     );
   });
@@ -105,7 +106,7 @@ describe('a member that accepts connections but never completes the handshake', 
         return message === 'dial failed' && key === `peer:${peer}` ? [patienceMs] : [];
       });
     await until('the peer is reported', () => networkWarnings(ada.network).length > 0, 60_000);
-    expect(networkWarnings(ada.network)).toEqual([
+    expect(networkWarnings(ada.network).map(sentenceOf)).toEqual([
       expect.stringContaining(`${ben} accepts connections`),
     ]);
     expect(timeouts(ben).slice(0, 2)).toEqual([1_000, 2_000]);

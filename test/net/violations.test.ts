@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { ProtocolViolations } from '../../src/net/members/violations.ts';
 import { networkWarnings } from '../../src/net/warnings.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
@@ -77,7 +78,7 @@ describe('a flooding member', () => {
         },
         30_000,
       );
-      const [warning] = networkWarnings(ada.network);
+      const [warning] = networkWarnings(ada.network).map(sentenceOf);
       expect(warning).toContain('ben was disconnected');
       expect(warning).toContain(`bzzz roster remove ${ben.peerId}`);
       expect(cydLost).toBe(0);

@@ -131,5 +131,6 @@ it('warns 14 days before a user expires, and names users only to the webhook', (
     { event: 'user.expiring', users: [{ name: 'guest15' }] },
     { event: 'user.expired', users: [{ name: 'guest1' }] },
   ]);
+  expect(sent({ ...facts, ignored: ['user-expired'] })).toMatchObject([{ event: 'user.expiring' }]);
   expect(sent(facts, false)).toEqual([]);
 });

@@ -1,19 +1,90 @@
 /** Tests when notifications are due, what their text can contain, and how they are delivered. */
 
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { type Warning, warning } from '../../src/base/warning.ts';
+import { WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type BodyFormat, encodeBody, formatFor } from '../../src/status/notify/formats.ts';
-import { approvalNotification, inert } from '../../src/status/notify/messages.ts';
+import { approvalNotification, inert, RISK_EVENTS } from '../../src/status/notify/messages.ts';
 import { OutageTracker } from '../../src/status/notify/notifier.ts';
+import { WarningTracker } from '../../src/status/notify/warning-tracker.ts';
 import { post, WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
+import { auditWarnings } from '../../src/status/storage-warnings.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { until } from '../support/cluster.ts';
 import { assessedKey, backupOf, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
 import { startReceiver } from '../support/webhook-receiver.ts';
 import { quietLogger } from '../support/world.ts';
+
+describe('warnings', () => {
+  /** Returns a function that lets seconds pass with these warnings, and returns what is sent. */
+  function observer(isSender: boolean) {
+    const tracker = new WarningTracker();
+    let nowMs = 0;
+    return (seconds: number, ...warnings: readonly Warning[]) =>
+      Array.from({ length: seconds / 15 }).flatMap(() => {
+        nowMs += 15_000;
+        return tracker.observe(warnings, nowMs, 30_000, { name: 'shed', isSender });
+      });
+  }
+  const broken = warning('policy-program', 'program <!channel> is empty', 'restore it');
+
+  it("any host reports its own lasting error once, and then the error's end", () => {
+    const pass = observer(false);
+    expect([...pass(30, broken), ...pass(60)]).toEqual([]);
+    const text = 'shed reports: program &lt;!channel&gt; is empty; restore it';
+    expect(pass(45, broken)).toEqual([
+      { event: 'warning.raised', text, count: 1, warnings: [broken] },
+    ]);
+    expect([...pass(15), ...pass(3_600, broken)]).toEqual([]);
+    expect(pass(3_600)).toMatchObject([{ event: 'warning.cleared', warnings: [broken] }]);
+  });
+
+  it('a growing number is one condition', () => {
+    const pass = observer(false);
+    const sent = [1, 2, 3].flatMap((lost) =>
+      pass(60, ...auditWarnings({ used: 0, waiting: 0, dropped: 0, lost })),
+    );
+    expect(sent).toMatchObject([{ warnings: [{ id: 'audit-lost' }] }]);
+  });
+
+  it.each([true, false])('a cluster-wide warning waits 10 minutes (sender: %s)', (isSender) => {
+    const pass = observer(isSender);
+    const drift = warning('settings-differ', 'a setting differs', 'compare it');
+    expect(pass(600, drift)).toEqual([]);
+    expect([...pass(15, drift), ...pass(615)]).toHaveLength(isSender ? 2 : 0);
+  });
+
+  it('a failed delivery is not sent, nor a warning that has an event of its own', () => {
+    const ids = [
+      'notify-failing',
+      'member-away',
+      'member-change',
+      ...Object.values(RISK_EVENTS),
+    ] as const;
+    expect(observer(true)(3_600, ...ids.map((id) => warning(id, 'text', 'remedy')))).toEqual([]);
+  });
+
+  it.each([
+    ['Each affected host', undefined],
+    ['One host', true],
+  ])('the manual lists what is sent by: %s', (who, clusterWide) => {
+    const page = readFileSync(
+      new URL('../../docs/how-to/notifications.md', import.meta.url),
+      'utf8',
+    );
+    const rows = page.split('\n').filter((line) => line.startsWith(`| ${who} |`));
+    const listed = [...rows.join().matchAll(/`([a-z-]+)`/g)].map(([, id]) => id);
+    const sent = WARNING_IDS.filter(
+      (id) => WARNINGS[id].notify && WARNINGS[id].clusterWide === clusterWide,
+    );
+    expect(listed.sort()).toEqual(sent.sort());
+  });
+});
 
 describe('outages', () => {
   const NAMES = ['attic', 'cellar', 'shed'];

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { stepWarnings } from '../../src/base/step-text.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import type { ReplacementKeyView, ReplacementView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
@@ -153,7 +154,7 @@ it('prints only valid commands, and repeats them in warnings', async () => {
     const words = command.replace(/^(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
     expect(await usageError(words), command).toBeUndefined();
   }
-  const warnings = stepWarnings(steps);
+  const warnings = stepWarnings(steps).map(sentenceOf);
   expect(warnings[5]).toMatch(/^step 6 of \d+, on attic: .*2 tokens.*: run `sudo bzzz resume`$/);
 });
 

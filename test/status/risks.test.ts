@@ -111,7 +111,7 @@ describe('holders', () => {
       /roster replace gone NEW/,
     ],
   ])('does not count a holder that %s as a spare', (_, situation, remedy) => {
-    expect(risks(situation)).toEqual([
+    expect(risks(situation)).toMatchObject([
       { id: 'key-no-spare', text: expect.any(String), remedy: expect.stringMatching(remedy) },
     ]);
   });
@@ -232,7 +232,7 @@ describe('a restored voter', () => {
       attic: { isCopied: true },
       shed: { isCopied: true, restored: 'voter' },
     } as const;
-    expect(risks({ hosts })).toEqual([
+    expect(risks({ hosts })).toMatchObject([
       {
         id: 'identity-copied',
         text: expect.stringContaining('another machine is using the identity of this host, shed'),

@@ -1,33 +1,42 @@
 /** Tests the warnings of `bzzz status`. */
 
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { compareSettings } from '../../src/config/shared.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
+import { diagnose } from '../../src/status/doctor/diagnose.ts';
 import {
-  approvalWarnings,
   auditWarnings,
   contentWarnings,
-  leaderRefreshWarnings,
-  localWarnings,
   recordStoreWarnings,
-  removedHolderWarnings,
   replicaWarnings,
   versionWarnings,
+} from '../../src/status/storage-warnings.ts';
+import {
+  approvalWarnings,
+  leaderRefreshWarnings,
+  localWarnings,
+  removedHolderWarnings,
 } from '../../src/status/warnings.ts';
+import { policyProgramWarnings } from '../../src/system/policy-program-check.ts';
 import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
 import { openDisk } from '../dht/support.ts';
 import { assessedKey, QUIET_FACTS } from '../support/key-facts.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';
 import { testClock, testSigner } from '../support/world.ts';
+import { running } from './doctor/facts.ts';
 
 it.each([
   [0, []],
-  [1, ['1 pending approval on this host: bzzz session ls']],
-  [3, ['3 pending approvals on this host: bzzz session ls']],
+  [1, ['1 pending approval on this host: run `bzzz session ls`']],
+  [3, ['3 pending approvals on this host: run `bzzz session ls`']],
 ])('reports %i pending approvals', (count, warnings) => {
-  expect(approvalWarnings(count)).toEqual(warnings);
+  expect(approvalWarnings(count).map(sentenceOf)).toEqual(warnings);
 });
 
 it('warns about local backends in production, with the command to switch back', () => {
@@ -39,11 +48,11 @@ it('warns about local backends in production, with the command to switch back', 
     local,
     { ...local, previous: [...before] },
     { ...one, isolated: true },
-  ]);
+  ]).map(sentenceOf);
   expect(ways.map((warning) => warning.split(': ').at(-1))).toEqual([
     'set sync.backend to hybrid',
-    '`bzzz backend rollback sync`',
-    '`bzzz backend rollback sync`',
+    'run `bzzz backend rollback sync`',
+    'run `bzzz backend rollback sync`',
   ]);
 });
 
@@ -57,7 +66,7 @@ it('warns when the record store is 80 % full, and names the host with the most r
     const { key, value } = resultOf(kinds, ada, `${i}`);
     await guard.store(key, value);
   }
-  const [warning] = recordStoreWarnings(guard.space);
+  const [warning] = recordStoreWarnings(guard.space).map(sentenceOf);
   expect(warning).toContain('80% full');
   expect(warning).toContain(`${ada.peerId} wrote the most records, 8`);
   await disk.remove();
@@ -69,7 +78,7 @@ it('warns when the space for versions is 80 % full, and names the largest author
   const nameOf = (peer: PeerId): string => `host ${peer}`;
   const warningsAt = (...used: (readonly [PeerId, number])[]): readonly string[] => {
     const contents = quotaUsage(new Map(used), 100 * 1_048_576);
-    return versionWarnings({ records: quotaUsage(new Map(), 1), contents }, nameOf);
+    return versionWarnings({ records: quotaUsage(new Map(), 1), contents }, nameOf).map(sentenceOf);
   };
   const MIB = 1_048_576;
   expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);
@@ -99,7 +108,7 @@ it('warns when the space for large content is 80 % full, here or on another host
       },
       () => 1_000,
       String,
-    );
+    ).map(sentenceOf);
   expect(at(0.79, 0.79)).toEqual([]);
   const [here, there] = at(0.8, 0.9);
   expect(here).toMatch(
@@ -116,7 +125,7 @@ it('warns when the space for large content is 80 % full, here or on another host
 
 it('tells content below quorum from other under-replicated content', () => {
   expect(replicaWarnings({ underReplicated: 0, belowQuorum: 0 })).toEqual([]);
-  expect(replicaWarnings({ underReplicated: 3, belowQuorum: 1 })).toEqual([
+  expect(replicaWarnings({ underReplicated: 3, belowQuorum: 1 }).map(sentenceOf)).toEqual([
     '1 large file is below quorum: run `bzzz ls --under-replicated`',
     '2 large files are under-replicated: run `bzzz ls --under-replicated`',
   ]);
@@ -125,9 +134,9 @@ it('tells content below quorum from other under-replicated content', () => {
 it('suggests archiving before the audit log drops rows, and counts lost rows', () => {
   const whole = { used: 0.79, waiting: 0, lost: 0, dropped: 0 };
   expect(auditWarnings(whole)).toEqual([]);
-  const [full] = auditWarnings({ ...whole, used: 0.8 });
+  const [full] = auditWarnings({ ...whole, used: 0.8 }).map(sentenceOf);
   expect(full).toMatch(/80% full.*`bzzz audit archive --before TIME FILE`/);
-  const broken = auditWarnings({ used: 0, waiting: 3, lost: 904, dropped: 50 });
+  const broken = auditWarnings({ used: 0, waiting: 3, lost: 904, dropped: 50 }).map(sentenceOf);
   expect(broken.join()).toMatch(
     /dropped 50 entries.*loss of 904 audit log entries.*3 audit log entries cannot be written yet/,
   );
@@ -144,7 +153,7 @@ it('warns about removed holders only for the keys that no replacement will move'
     hosts: [],
     ...memoizedAvailability()(summaries, 'attic', online),
   };
-  expect(removedHolderWarnings(facts, all)).toEqual([
+  expect(removedHolderWarnings(facts, all).map(sentenceOf)).toEqual([
     expect.stringContaining('key c has holders that were removed'),
   ]);
 });
@@ -156,9 +165,24 @@ it('names a leader that refreshes keys on another schedule than this host', () =
     { peerId: cellar, settings: [['sessions.key_refresh', 'off']] },
     { peerId: shed, settings: undefined },
   ]);
-  const under = (leader: PeerId) => leaderRefreshWarnings(settings, attic, leader, String);
+  const under = (leader: PeerId) =>
+    leaderRefreshWarnings(settings, attic, leader, String).map(sentenceOf);
   expect(under(cellar)).toEqual([
     expect.stringMatching(/leader cellar .* off there but auto here/),
   ]);
   expect([under(attic), under(shed)]).toEqual([[], []]);
+});
+
+it("gives doctor the error's own hint for a policy program that cannot run", async () => {
+  await using dir = await mkdtempDisposable(join(tmpdir(), 'bzzz-policy-'));
+  const program = join(dir.path, 'policy');
+  await writeFile(program, '#!/bin/sh\n', { mode: 0o600 });
+  expect(diagnose(running({ warnings: await policyProgramWarnings(program) }))).toEqual([
+    {
+      id: 'policy-program',
+      level: 'error',
+      text: expect.stringContaining('not an executable file; this host refuses to sign'),
+      remedy: expect.stringMatching(/^specify the absolute path of an executable/),
+    },
+  ]);
 });

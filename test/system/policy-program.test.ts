@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { SessionId } from '../../src/base/brands.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import type { PolicyInput } from '../../src/mpc/policy/policy-program.ts';
 import { policyProgram } from '../../src/system/policy-program.ts';
 import {
@@ -243,7 +244,7 @@ describe('an external policy program', () => {
     const naming = expect.stringContaining(`policy program ${path} ${cause}`);
     expect(await hook(question)).toEqual({ ok: false, reason: naming });
     await expect(checkPolicyProgram(path)).resolves.toEqual(naming);
-    expect(await policyProgramWarnings(path)).toEqual([naming]);
+    expect((await policyProgramWarnings(path)).map(sentenceOf)).toEqual([naming]);
     const warn = vi.fn();
     policyProgram(path, { ...deps, log: { ...quietLogger, warn } });
     await expect
@@ -259,7 +260,7 @@ describe('an external policy program', () => {
       const hook = policyProgram(path, deps);
       expect(await hook(question)).toEqual({ ok: true });
       expect(await hook({ ...question, requester: 'eve' })).toMatchObject({ ok: false });
-      expect(await policyProgramWarnings(path)).toEqual([
+      expect((await policyProgramWarnings(path)).map(sentenceOf)).toEqual([
         expect.stringContaining('/bin/sh runs it'),
       ]);
     },

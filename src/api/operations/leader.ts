@@ -6,6 +6,7 @@ import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { sentenceOf } from '../../base/warning.ts';
 import type { TermRecord } from '../../election/history.ts';
 import { jobViewSchema } from '../../election/jobs/types.ts';
 import { PROGRAM_NAME } from '../../election/placement.ts';
@@ -105,7 +106,8 @@ const reportProgram = operation({
     checkEligible(node);
     const { programs } = node.leadership;
     programs.report(body);
-    return { ...leaseStatusOf(node), warning: programs.warnings().get(body.name) ?? null };
+    const found = programs.warnings().get(body.name);
+    return { ...leaseStatusOf(node), warning: found ? sentenceOf(found) : null };
   },
 });
 

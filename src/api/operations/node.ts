@@ -13,8 +13,8 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { compareText, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { HIDDEN } from '../../base/setting-values.ts';
+import { sentenceOf, type Warning, warning } from '../../base/warning.ts';
 import { describeConfig } from '../../config/config.ts';
-import { emptyGuardWarnings } from '../../config/empty-guards.ts';
 import { healthStatus } from '../../dht/health.ts';
 import type { Node } from '../../node/node.ts';
 import { matchesMember, resolveCurrentOrFormer } from '../../roster/reference.ts';
@@ -23,16 +23,15 @@ import * as s from '../../schemas/schemas.ts';
 import * as settingSchemas from '../../schemas/setting-schemas.ts';
 import { backupReport } from '../../status/backup-report.ts';
 import { diagnosisOf } from '../../status/doctor-response.ts';
-import { healthOf } from '../../status/health.ts';
+import { healthOf, unreadyReasons } from '../../status/health.ts';
 import { peersOf } from '../../status/member-views.ts';
 import { nodeFacts } from '../../status/node-facts.ts';
 import { countPending, pendingApprovalsOf } from '../../status/pending-approvals.ts';
 import { restBlockers } from '../../status/rest-blockers.ts';
 import { clusterSettings } from '../../status/settings-drift.ts';
 import { progressOf } from '../../status/step-facts.ts';
-import { logWarnings, warningsOf } from '../../status/warnings.ts';
+import { warningsOf } from '../../status/warnings.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
-import { policyProgramWarnings } from '../../system/policy-program-check.ts';
 import { streamOf } from '../../ucxl/content.ts';
 import {
   NO_CLUSTER,
@@ -43,6 +42,13 @@ import {
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { eventFilter, eventQuery, redactEvent } from './event-filter.ts';
 import { viewerOf } from './roster-approvals.ts';
+
+const warningFields = (
+  all: readonly Warning[],
+): Pick<s.StatusResponse, 'warnings' | 'warningDetails'> => ({
+  warnings: all.map(sentenceOf),
+  warningDetails: all,
+});
 
 function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatusResponse {
   return {
@@ -67,15 +73,12 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
     backup: { createdAt: null, missing: [], outdated: [] },
     restBlockedBy: [],
     components: [],
-    warnings: [`${NO_CLUSTER}: ${NO_CLUSTER_HINT}`],
+    ...warningFields([warning('no-cluster', NO_CLUSTER, NO_CLUSTER_HINT)]),
   };
 }
 
 async function nodeStatus(context: NodeContext, lost?: string): Promise<s.StatusResponse> {
   const { node } = context;
-  const { config } = context.settings.effective;
-  const programWarnings = await policyProgramWarnings(config.policyProgram);
-  const logLosses = context.logLosses();
   const { roster, network, party, leadership, deps } = node;
   const { view, self } = roster;
   const leader = leadership.isEnabled ? leadership.election.leader() : undefined;
@@ -99,7 +102,7 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
     peers: network.peers().filter((peer) => peer.connected).length,
     keys: party.keyCount,
     uptimeMs: Math.round(deps.clock.now() - node.startedAt),
-    logLinesLost: logLosses.lines,
+    logLinesLost: context.logLosses().lines,
     recordStoreUsed: Math.floor(1_000 * node.records.space.fullness.part) / 1_000,
     storage: storageStatus(node),
     backup: backupStatus(node),
@@ -107,12 +110,7 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
     ...(progress.steps.length > 0 && { steps: progress.steps }),
-    warnings: [
-      ...warningsOf(node, config, progress, pending),
-      ...programWarnings,
-      ...emptyGuardWarnings(context.settings.effective),
-      ...logWarnings(logLosses),
-    ],
+    ...warningFields(await warningsOf(context, progress, pending)),
   };
 }
 
@@ -203,7 +201,7 @@ const getStatus = operation({
     // Every client needs the host's identity and state. These fields name keys, tokens and files.
     const backup = { createdAt: null, missing: [], outdated: [] };
     const { steps: _, pendingApprovals: _hidden, ...visible } = status;
-    return { ...visible, backup, components: [], warnings: [] };
+    return { ...visible, backup, components: [], ...warningFields([]) };
   },
 });
 
@@ -245,8 +243,12 @@ const diagnose = operation({
   trust: { oneHost: 'ownState' },
   needs: 'daemon',
   response: s.diagnosis,
-  run: ({ node, settings, log }) =>
-    diagnosisOf(settings.effective.config, log, node && (() => nodeFacts(node))),
+  run: (context) =>
+    diagnosisOf(
+      context.settings.effective.config,
+      context.log,
+      context.node && (() => nodeFacts(context)),
+    ),
 });
 
 const listPeers = operation({
@@ -400,7 +402,7 @@ export const getReadiness = operation({
   query: z.object({ verbose: z.string().optional() }),
   response: s.readiness,
   run: async ({ node }, { grant, query }) => {
-    const reasons = node?.unready() ?? [NO_CLUSTER];
+    const reasons = node === undefined ? [NO_CLUSTER] : unreadyReasons(node);
     const ready = reasons.length === 0;
     if (grant === 'anyone' || limitedReader(grant)) return { ready };
     if (query.verbose === undefined) return { ready, reasons };

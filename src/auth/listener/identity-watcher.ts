@@ -7,6 +7,7 @@ import { coarseClock } from '../../base/coarse-clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Env } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
+import { type Warning, warning } from '../../base/warning.ts';
 import { loadTlsIdentity, type TlsFiles, type TlsIdentity } from './tls-identity.ts';
 
 type IdentityDeps = Pick<Env, 'clock' | 'log'>;
@@ -47,16 +48,17 @@ export class TlsIdentityWatcher {
   }
 
   /** Warnings for `bzzz status`: unreadable files, or a certificate that is about to expire. */
-  get warnings(): readonly string[] {
+  get warnings(): readonly Warning[] {
     const remedy = 'check the files that BZZZ_HTTP_CERT and BZZZ_HTTP_KEY point to';
-    const out = this.#failure === undefined ? [] : [`${this.#failure}; ${remedy}`];
+    const out = this.#failure === undefined ? [] : [warning('tls-reload', this.#failure, remedy)];
     const { valid } = this.#current;
     if (valid === undefined) return out;
     const left = valid.toMs - this.#deps.clock.wallMs();
     if (left > Math.min(WARN_MS, WARN_FRACTION * (valid.toMs - valid.fromMs))) return out;
     const verb = left > 0 ? 'expires' : 'expired';
     const day = new Date(valid.toMs).toISOString().slice(0, 10);
-    return [...out, `the certificate in BZZZ_HTTP_CERT ${verb} on ${day}: renew the certificate`];
+    const text = `the certificate in BZZZ_HTTP_CERT ${verb} on ${day}`;
+    return [...out, warning('tls-expiry', text, 'renew the certificate')];
   }
 
   /** Reads `http.key` again. A restore may replace it while the daemon waits to be set up. */

@@ -14,6 +14,7 @@ import {
 } from 'node:tls';
 import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { type Warning, warning } from '../../base/warning.ts';
 import { type HttpListenAddress, isLoopback } from '../../config/http-listen.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
@@ -117,9 +118,10 @@ export class HttpListener {
   }
 
   /** Warnings for `bzzz status`. */
-  get warnings(): readonly string[] {
+  get warnings(): readonly Warning[] {
     if (this.#failure === undefined) return [];
-    return [`${this.#failure}; make the address available, or change BZZZ_HTTP_LISTEN`];
+    const remedy = 'make the address available, or change BZZZ_HTTP_LISTEN';
+    return [warning('http-listener', this.#failure, remedy)];
   }
 
   /** The `host:port` addresses at which clients can connect. */

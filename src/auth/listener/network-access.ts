@@ -5,6 +5,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
+import type { Warning } from '../../base/warning.ts';
 import type { Config } from '../../config/config.ts';
 import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
@@ -20,7 +21,7 @@ export interface NetworkAccess extends NetworkCallers {
   readonly identity: () => TlsIdentity;
   readonly reloadOwnKey: TlsIdentityWatcher['reloadOwnKey'];
   /** Warnings for `bzzz status`. */
-  readonly warnings: () => readonly string[];
+  readonly warnings: () => readonly Warning[];
   /** Takes over API connections from the libp2p port. Undefined unless the port is shared. */
   readonly acceptShared: HttpListener['acceptShared'] | undefined;
 }

@@ -6,8 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../base/errors.ts';
-import { UPGRADE_PATH } from '../../base/hints.ts';
-import { joinerText } from '../../roster/pending-change.ts';
+import { sentenceOf } from '../../base/warning.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** Generous, because hosts on a LAN normally find each other within two seconds. */
@@ -26,10 +25,13 @@ export async function waitForAdmission(
   warn: (text: string) => void,
 ): Promise<'member' | 'approval' | 'waiting'> {
   const end = performance.now() + TIMEOUT_MS;
+  let sentences: readonly string[] = [];
   while (performance.now() < end) {
     const status = await daemon.invoke('GET /v1/status');
     if (status.role !== null) return 'member';
-    if (status.warnings.includes(joinerText(status.peerId ?? ''))) return 'approval';
+    const { warningDetails = [] } = status;
+    if (status.warningDetails === undefined) sentences = status.warnings;
+    if (warningDetails.some(({ id }) => id === 'awaiting-approval')) return 'approval';
     const roster = status.components.find(({ component }) => component === 'roster');
     if (roster?.status === 'failed') {
       throw new BzzzError(
@@ -40,10 +42,12 @@ export async function waitForAdmission(
         },
       );
     }
-    const refusals = status.warnings.filter((warning) => warning.endsWith(UPGRADE_PATH));
-    for (const refusal of refusals) warn(refusal);
+    const refusals = warningDetails.filter(({ id }) => id === 'old-release');
+    for (const refusal of refusals) warn(sentenceOf(refusal));
     if (refusals.length > 0) return 'waiting';
     await sleep(POLL_MS, undefined, { signal });
   }
+  // The warnings of release 0.5 have no IDs, but they tell the operator what the host waits for.
+  for (const sentence of sentences) warn(sentence);
   return 'waiting';
 }

@@ -5,6 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { sentenceOf } from '../../base/warning.ts';
 import {
   type Config,
   describeConfig,
@@ -66,8 +67,10 @@ async function checkConfig(context: Context): Promise<void> {
   const isProduction = context.io.env.NODE_ENV === 'production';
   const warnings = [
     ...(isProduction ? productionWarnings(effective) : []),
-    ...emptyGuardWarnings(effective),
-    ...(isUnreadable ? [] : await policyProgramWarnings(effective.config.policyProgram)),
+    ...emptyGuardWarnings(effective).map(sentenceOf),
+    ...(isUnreadable ? [] : await policyProgramWarnings(effective.config.policyProgram)).map(
+      sentenceOf,
+    ),
   ];
   const document = {
     ok: true,

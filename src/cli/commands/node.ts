@@ -8,7 +8,8 @@ import { backendAlias, componentName } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
-import { type Step, stepText, stepWarnings } from '../../base/step-text.ts';
+import { type Step, stepText } from '../../base/step-text.ts';
+import { sentenceOf } from '../../base/warning.ts';
 import type { Named } from '../../roster/reference.ts';
 import type { PendingCounts, SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
@@ -79,10 +80,11 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ...versionsRow(s.versions ?? {}),
     ...restRow(s.restBlockedBy ?? []),
     ...approvalsRow(s.pendingApprovals),
-    ...mergeByRemedy(withoutSteps(s)).map((text) => ['warning', text] as const),
+    ...warningSentences(s).map((text) => ['warning', text] as const),
   ]) +
   (s.components.length === 0 ? '' : `\n${healthText(s.components)}`) +
-  stepsText(s.steps ?? []);
+  // An older daemon's steps are already among its sentences.
+  (s.warningDetails === undefined ? '' : stepsText(s.steps ?? []));
 
 function backupRow({ backup, components }: StatusResponse): readonly (readonly [string, string])[] {
   // An older daemon reports no backup. A user without `read` gets neither it nor the components.
@@ -104,12 +106,6 @@ function approvalsRow(counts: PendingCounts | undefined): readonly (readonly [st
   return [['to approve', parts.join(', ')]];
 }
 
-/** The daemon repeats the steps among the warnings, for older clients. */
-function withoutSteps({ warnings, steps = [] }: StatusResponse): readonly string[] {
-  const repeated = stepWarnings(steps);
-  return warnings.filter((text) => !repeated.includes(text));
-}
-
 /** Each command has a line of its own, so that it can be copied. */
 function stepsText(steps: readonly Step[]): string {
   const items = steps.map((step, i) => {
@@ -125,17 +121,13 @@ const storageRow = (storage: StatusResponse['storage'] | undefined) =>
     ? []
     : [['files', `${sizeText(storage.used)} of ${sizeText(storage.capacity)}`] as const];
 
-/** Joins the warnings of the form `problem: remedy` that have the same remedy. */
-function mergeByRemedy(warnings: readonly string[]): readonly string[] {
-  const merged: { readonly problems: string[]; readonly remedy: string }[] = [];
-  for (const text of warnings) {
-    const [problem = ''] = text.split(': ', 1);
-    const remedy = text.slice(problem.length);
-    const same = merged.find((one) => remedy !== '' && one.remedy === remedy);
-    if (same === undefined) merged.push({ problems: [problem], remedy });
-    else same.problems.push(problem);
-  }
-  return merged.map(({ problems, remedy }) => problems.join('; ') + remedy);
+/** Prints a shared remedy once, and omits the steps. Release 0.5 sends only sentences. */
+function warningSentences({ warnings, warningDetails }: StatusResponse): readonly string[] {
+  if (warningDetails === undefined) return warnings;
+  const shown = warningDetails.filter(({ id }) => id !== 'steps-remain');
+  return [...Map.groupBy(shown, ({ remedy }) => remedy).values()].map((group) =>
+    group.map((one, i) => (i === group.length - 1 ? sentenceOf(one) : one.text)).join('; '),
+  );
 }
 
 /** Shown only if hosts run different versions, as during a rolling upgrade. */

@@ -5,6 +5,7 @@
  */
 import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { traitsOf } from '../../base/warning-ids.ts';
 import { LEVELS } from '../../net/diagnostics/types.ts';
 import { type DiagnosisResponse, diagnosis } from '../../schemas/schemas.ts';
 import { askEach } from '../terminal/all-hosts.ts';
@@ -70,7 +71,7 @@ function failureOf(error: BzzzError): Finding {
 
 /**
  * Merges equal entries. Entries that differ are all kept, even under one id, because a faulty host
- * could send a milder text. An entry starts with its hosts unless it is a fact that all agree on.
+ * could send a milder text. An entry starts with its hosts unless it is cluster-wide and all agree.
  */
 function union<T extends Entry>(
   reports: readonly (readonly [host: string, entries: readonly T[]])[],
@@ -84,7 +85,7 @@ function union<T extends Entry>(
     }
   }
   return [...merged.values()].map(({ entry: one, reporters }) => {
-    const isShared = reporters.size === reports.length && !/\bthis host\b/.test(one.text);
+    const isShared = reporters.size === reports.length && traitsOf(one.id)?.clusterWide;
     if (isShared) return one;
     const hosts = reports.flatMap(([host], index) => (reporters.has(index) ? host : []));
     return { ...one, text: `${hosts.sort().join(', ')}: ${one.text}` };

@@ -64,6 +64,13 @@ export interface NodeRoutes {
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
+          warningDetails?: {
+            id: string;
+            severity: 'error' | 'warning' | 'note';
+            text: string;
+            remedy: string;
+            command?: string;
+          }[];
         }
       | {
           version: string;
@@ -108,6 +115,13 @@ export interface NodeRoutes {
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
+          warningDetails?: {
+            id: string;
+            severity: 'error' | 'warning' | 'note';
+            text: string;
+            remedy: string;
+            command?: string;
+          }[];
         };
   };
   'GET /v1/overview': {
@@ -171,8 +185,18 @@ export interface NodeRoutes {
       }[];
       removedHosts?: { peerId: string; name: string }[];
       leader: { peerId: string; term: number; since: string } | null;
-      warnings: { text: string; command: string | null }[];
-      steps?: { text: string; command: string | null }[];
+      warnings: {
+        id?: string;
+        severity?: 'error' | 'warning' | 'note';
+        text: string;
+        command: string | null;
+      }[];
+      steps?: {
+        id?: string;
+        severity?: 'error' | 'warning' | 'note';
+        text: string;
+        command: string | null;
+      }[];
       memberChanges?: {
         text: string;
         command: string | null;

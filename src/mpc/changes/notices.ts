@@ -7,6 +7,7 @@
 import { isExpired, mayUseKey } from '../../access/permissions.ts';
 import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
+import type { WarningId } from '../../base/warning-ids.ts';
 import type { KeyView } from '../api/responses.ts';
 import { historyUsage } from '../certificate/certificate.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
@@ -64,20 +65,23 @@ const notableAmong = memoizeWeak((entries: readonly KeyEntry[]): readonly KeyEnt
 /** For each warning of `bzzz status`, the text before "key NAME" and the keys that it concerns. */
 export function keysWithNotices(
   services: NoticeServices,
-): readonly (readonly [string, readonly KeyEntry[]])[] {
+): readonly (readonly [WarningId, string, readonly KeyEntry[]])[] {
   const { keyring } = services.deps;
   const notable = notableAmong(keyring.list());
   return [
     [
+      'key-reshare-undecided',
       'a failed reshare can still take effect for',
       notable.filter((entry) => undecidedReshareOf(entry, services)),
     ],
     [
+      'key-history-full',
       `at least ${WARNING_PERCENT}% of the space for changes is used in`,
       notable.filter((entry) => percentOf(entry) >= WARNING_PERCENT),
     ],
     // Only an import can give two keys the same private key. Any other duplicate is a fake.
     [
+      'key-duplicate',
       'another key has the public key of imported',
       notable.filter((entry) => entry.key.imported && keyring.duplicateOf(entry)),
     ],

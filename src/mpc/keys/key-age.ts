@@ -6,6 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
+import { run, type Warning, warning } from '../../base/warning.ts';
 import type { PartySettings } from '../settings.ts';
 import type { KeyEntry } from './keyring.ts';
 import type { ShareStatus } from './share-store.ts';
@@ -130,16 +131,22 @@ const NAMED_KEYS = 3;
 export function refreshReminders(
   keys: readonly KeyAge[],
   intervalMs = Infinity,
-): readonly string[] {
+): readonly Warning[] {
   const due = dueKeys(keys, intervalMs);
   const named = due.length <= MAX_LISTED_KEYS ? due : due.slice(0, NAMED_KEYS);
-  const messages = named.map(
-    ({ name, ageMs }) =>
-      `key ${name} has not been refreshed for ${formatAge(ageMs)}; run \`bzzz key refresh ${name}\``,
+  const messages = named.map(({ name, ageMs }) =>
+    warning(
+      'key-refresh-due',
+      `key ${name} has not been refreshed for ${formatAge(ageMs)}`,
+      run(`bzzz key refresh ${name}`),
+    ),
   );
   if (named === due) return messages;
   const more = counted(due.length - NAMED_KEYS, 'more key');
-  return [...messages, `${more} are overdue for a refresh; run \`bzzz key ls\``];
+  return [
+    ...messages,
+    warning('key-refresh-due', `${more} are overdue for a refresh`, run('bzzz key ls')),
+  ];
 }
 
 const formatAge = (ms: number): string =>

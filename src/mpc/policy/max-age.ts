@@ -9,6 +9,7 @@
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { run, type Warning, warning } from '../../base/warning.ts';
 import { type KeyAge, oldestAgeMs, reshareCommand, validityOf } from '../keys/key-age.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { refusalHint } from '../request-errors.ts';
@@ -58,7 +59,7 @@ export function maxAgeWarnings(
   keys: readonly KeyAge[],
   maxAgeMs: number | undefined,
   refreshMs = 0,
-): readonly string[] {
+): readonly Warning[] {
   if (maxAgeMs === undefined || validityOf(oldestAgeMs(keys), maxAgeMs) === 'active') return [];
   const canRefresh = ({ isRefreshable, removedHolders }: KeyAge): boolean =>
     isRefreshable && removedHolders.length === 0;
@@ -66,14 +67,19 @@ export function maxAgeWarnings(
     .filter((key) => validityOf(key.ageMs, maxAgeMs) !== 'active')
     .filter((key) => key.ageMs >= refreshMs || !canRefresh(key))
     .sort((a, b) => b.ageMs - a.ageMs);
+  const idOf = ({ ageMs }: KeyAge) => (isOverdue(ageMs, maxAgeMs) ? 'key-overdue' : 'key-expiring');
   const warnings = affected.slice(0, NAMED_KEYS).map((key) => {
     const state = isOverdue(key.ageMs, maxAgeMs)
       ? 'is overdue for a refresh and cannot sign on this host'
       : `will stop signing on this host in ${durationText(maxAgeMs - key.ageMs)}`;
     const command = canRefresh(key) ? `bzzz key refresh ${key.name}` : reshareCommand(key);
-    return `key ${key.name} ${state} (sessions.key_max_age); run \`${command}\``;
+    return warning(idOf(key), `key ${key.name} ${state} (sessions.key_max_age)`, run(command));
   });
-  if (affected.length <= NAMED_KEYS) return warnings;
+  const next = affected[NAMED_KEYS];
+  if (next === undefined) return warnings;
   const more = counted(affected.length - NAMED_KEYS, 'more key is', 'more keys are');
-  return [...warnings, `${more} near or past sessions.key_max_age; run \`bzzz key ls\``];
+  return [
+    ...warnings,
+    warning(idOf(next), `${more} near or past sessions.key_max_age`, run('bzzz key ls')),
+  ];
 }

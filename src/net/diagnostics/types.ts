@@ -8,8 +8,8 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { Step } from '../../base/step-text.ts';
-import type { CaProblem } from '../../ca/health.ts';
-import type { IgnorableWarning, NoteId } from '../../config/settings-host.ts';
+import type { Warning } from '../../base/warning.ts';
+import type { NoteId, WarningId } from '../../base/warning-ids.ts';
 
 /**
  * The possible results of probing an address, best first.
@@ -168,29 +168,18 @@ export interface NodeFacts {
   readonly missingAddresses: readonly string[];
   /** Peer ids that are in use by two processes. */
   readonly duplicateIdentities: readonly string[];
-  /** Why the database rejects writes. `slowDisk` says why writes are slow. */
-  readonly disk?: string;
-  readonly slowDisk?: string;
-  /** Why elections are halted on this host until its next restart. */
-  readonly electionStop?: string;
   /** The grace period of base/overload.ts, which is 0 unless this host is overloaded. */
   readonly graceMs: number;
-  /** One sentence for each host that is refused because its release is too old. */
-  readonly versionRefusals?: readonly string[];
   readonly restBlockers: readonly RestBlocker[];
   /** The keys that have warnings about their signing rules. */
   readonly riskyKeys?: readonly { readonly name: string; readonly warnings: readonly string[] }[];
-  /** The notes about API tokens that expire soon or have expired. */
-  readonly tokenNotes?: readonly Note[];
-  readonly accessNotes?: readonly Note[];
   readonly checklistNotes?: readonly Note[];
   readonly members: readonly MemberFacts[];
   /** The remaining steps of a restore or replacement, and the hosts whose absence they explain. */
   readonly steps?: readonly Step[];
   readonly absent?: readonly string[];
-  readonly risks: readonly Risk[];
-  /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
-  readonly warnings?: readonly string[];
+  /** The list that `bzzz status` shows. */
+  readonly warnings: readonly Warning[];
 }
 
 export interface Facts {
@@ -199,7 +188,7 @@ export interface Facts {
   readonly node?: NodeFacts;
 }
 
-/** `error`: the host cannot do its job. `warning`: it can, but an operator should act. */
+/** The severities of findings. */
 export const LEVELS = ['error', 'warning'] as const;
 type Level = (typeof LEVELS)[number];
 
@@ -209,26 +198,6 @@ export interface Advice {
   readonly remedy: string;
 }
 
-/** A risk that both `bzzz doctor` and `bzzz status` report. */
-export interface Risk extends Advice {
-  /** The id of the corresponding finding. */
-  readonly id:
-    | 'identity-copied'
-    | 'member-away'
-    | 'key-cannot-sign'
-    | 'key-share'
-    | 'key-no-spare'
-    | 'key-retained'
-    | 'restored'
-    | 'access-fork'
-    | 'access-missing'
-    | 'access-suspended'
-    | 'snapshot-failed'
-    | 'recovery-mismatch'
-    | `ca-${CaProblem['kind']}`
-    | IgnorableWarning;
-}
-
 /** Information that does not affect the exit code. */
 export interface Note extends Advice {
   /** A stable id that scripts may rely on. docs/reference/doctor-findings.md lists them. */
@@ -236,18 +205,17 @@ export interface Note extends Advice {
 }
 
 export interface Finding extends Advice {
-  /** As stable as the id of a note. */
-  readonly id: string;
+  readonly id: WarningId;
   readonly level: Level;
 }
 
-/** Detects one kind of problem. */
+/** Detects one kind of problem. A warning without a rule is reported as the node lists it. */
 export interface Rule {
-  readonly id: string;
-  readonly level: Level;
+  readonly id: WarningId;
   /**
    * Ids of findings that are symptoms of this rule's problem, and are hidden when it is reported.
    */
-  readonly explains?: readonly string[];
-  readonly find: (facts: Facts) => readonly Advice[];
+  readonly explains?: readonly WarningId[];
+  /** Replaces the node's warnings with this id, because the probes reveal more about the cause. */
+  readonly find?: (facts: Facts) => readonly Advice[];
 }

@@ -24,7 +24,9 @@
  * @module
  */
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
+import { SET_CLOCK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { run, type Warning, warning } from '../../base/warning.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
 import { REOPEN_FREE_BYTES } from '../../storage/reopen-after-failure.ts';
 
@@ -95,6 +97,27 @@ export function failedChecks({ disk, clockErrorMs, links }: Measurements): reado
     ['clock', checkClock(clockErrorMs)],
   ];
   return found.flatMap(([what, reason]) => (reason === undefined ? [] : [{ with: what, reason }]));
+}
+
+export function checkWarning({ with: what, reason }: FailedCheck): Warning {
+  switch (what) {
+    case 'disk':
+      return warning(
+        'disk',
+        reason,
+        'check the free space, and `dmesg` for disk errors; the daemon resumes automatically once the disk works',
+      );
+    case 'slow':
+      return warning(
+        'slow-disk',
+        reason,
+        'check the I/O load with `top`, or move the data directory to a faster disk',
+      );
+    case 'network':
+      return warning('cut-off', reason, run('bzzz doctor', ' to find the cause'));
+    case 'clock':
+      return warning('clock', reason, SET_CLOCK);
+  }
 }
 
 function checkDisk({ refusal, freeBytes, waitingMs }: Measurements['disk']): string | undefined {

@@ -5,10 +5,11 @@
  * @module
  */
 import type { AccessLists } from '../../access/replication/service.ts';
-import { errorText } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Env } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { Timer } from '../../base/task.ts';
+import { sentenceOf, type Warning, warning } from '../../base/warning.ts';
 import type { Authorities } from '../../ca/service/authorities.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 
@@ -31,7 +32,8 @@ export class UserListener {
   readonly #deps: Deps;
   readonly #queue = new SerialQueue();
   readonly #retry: Timer;
-  #warning: string | undefined;
+  #warning: Warning | undefined;
+  #logged: string | undefined;
   #isRunning = false;
 
   constructor(deps: Deps) {
@@ -44,7 +46,7 @@ export class UserListener {
   }
 
   /** Warnings for `bzzz status` and `bzzz access init`. */
-  get warnings(): readonly string[] {
+  get warnings(): readonly Warning[] {
     return this.#warning === undefined ? [] : [this.#warning];
   }
 
@@ -68,12 +70,13 @@ export class UserListener {
       const isForCa = listen !== undefined && authorities.list().some(hasClients);
       if (lists.current === undefined && !isForCa) return;
       if (listen === undefined)
-        return this.#warn('BZZZ_HTTP_LISTEN is off; remove that setting, and restart the daemon');
+        return this.#warn('BZZZ_HTTP_LISTEN is off', 'remove that setting, and restart the daemon');
       try {
         await listen();
       } catch (thrown) {
         this.#retry.set(RETRY_MS, () => void this.update());
-        return this.#warn(errorText(thrown));
+        const hint = thrown instanceof BzzzError ? thrown.hint : undefined;
+        return this.#warn(errorText(thrown), hint ?? 'fix the cause; the daemon keeps trying');
       }
       this.#warning = undefined;
       lists.announce();
@@ -81,12 +84,13 @@ export class UserListener {
     });
   }
 
-  #warn(reason: string): void {
+  #warn(reason: string, remedy: string): void {
     const effect = this.#deps.lists.current
       ? 'users cannot log in to this host'
       : 'this host cannot serve the clients of its CAs';
-    const warning = `${effect}: ${reason}`;
-    if (warning !== this.#warning) this.#deps.log.warn({}, warning);
-    this.#warning = warning;
+    this.#warning = warning('user-listener', `${effect}: ${reason}`, remedy);
+    const line = sentenceOf(this.#warning);
+    if (line !== this.#logged) this.#deps.log.warn({}, line);
+    this.#logged = line;
   }
 }

@@ -1,24 +1,15 @@
 /**
- * Diagnostic rules of `bzzz doctor` for cluster-wide problems: identities, clocks, names, versions,
- * voters, keys and backups. Each rule is a pure function from facts to advice. A rule's `explains`
+ * Diagnostic rules of `bzzz doctor` for cluster-wide problems: identities, clocks, names, versions
+ * and unfinished restores. Each rule is a pure function from facts to advice. A rule's `explains`
  * lists the rules that it suppresses, because they would only report its consequences.
  * @module
  */
 import { counted } from '../../base/counted.ts';
 import { clockOffsetText } from '../../base/duration-text.ts';
-import { UPGRADE_PATH } from '../../base/hints.ts';
+import { SET_CLOCK } from '../../base/hints.ts';
 import { stepText } from '../../base/step-text.ts';
-import { CA_PROBLEMS } from '../../ca/health.ts';
-import { voterWarnings } from '../../election/status.ts';
 import { majorityOffset } from '../../net/clock-skew.ts';
-import type {
-  Advice,
-  Facts,
-  MemberFacts,
-  NodeFacts,
-  Risk,
-  Rule,
-} from '../../net/diagnostics/types.ts';
+import type { Advice, Facts, MemberFacts, NodeFacts, Rule } from '../../net/diagnostics/types.ts';
 import { copiedIdentityAdvice } from '../../net/duplicate-identities.ts';
 import { advise } from './start-rules.ts';
 
@@ -29,10 +20,9 @@ const NONE: readonly Advice[] = [];
 const CLOCK_MS = 30_000;
 
 const NEW_INVITATION = 'run `bzzz invite` on a voter, then `bzzz join INVITATION` on this host';
-const SET_CLOCK = 'enable NTP time synchronization and check it with `timedatectl`';
 
 const nodeRule =
-  (find: (node: NodeFacts) => readonly Advice[]): Rule['find'] =>
+  (find: (node: NodeFacts) => readonly Advice[]): NonNullable<Rule['find']> =>
   ({ node }: Facts) =>
     node === undefined ? NONE : find(node);
 
@@ -59,11 +49,9 @@ function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [str
   return [...counts].filter(([, count]) => count > 1);
 }
 
-/** Rules for problems that cannot be caused by the network, most important first. */
-export const IDENTITY_RULES: readonly Rule[] = [
+export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'identity-copied',
-    level: 'error',
     explains: ['not-admitted', 'no-majority', 'member-away', 'closed-port', 'one-way', 'detour'],
     find: nodeRule(({ duplicateIdentities, peerId, members }) => {
       const isOwn = duplicateIdentities.includes(peerId);
@@ -76,15 +64,10 @@ export const IDENTITY_RULES: readonly Rule[] = [
   },
   {
     id: 'old-release',
-    level: 'error',
     explains: ['not-admitted', 'cut-off', 'no-multicast'],
-    find: nodeRule(({ versionRefusals = [] }) =>
-      versionRefusals.map((text) => ({ text, remedy: UPGRADE_PATH })),
-    ),
   },
   {
     id: 'removed',
-    level: 'error',
     find: nodeRule(({ standing, removalRemedy = NEW_INVITATION }) =>
       standing === 'removed'
         ? advise('this host was removed from the roster', removalRemedy)
@@ -93,7 +76,6 @@ export const IDENTITY_RULES: readonly Rule[] = [
   },
   {
     id: 'invitation',
-    level: 'error',
     explains: ['removed'],
     find: nodeRule(({ refusal }) =>
       refusal === undefined
@@ -103,7 +85,6 @@ export const IDENTITY_RULES: readonly Rule[] = [
   },
   {
     id: 'clock',
-    level: 'error',
     explains: ['clock-elsewhere'],
     find: nodeRule((node) => {
       const { own, isDisputed, others } = clocksOf(node);
@@ -119,32 +100,8 @@ export const IDENTITY_RULES: readonly Rule[] = [
       );
     }),
   },
-];
-
-/** Splits a status warning into problem and remedy at its last colon or semicolon. */
-function parseWarning(warning: string): Advice {
-  const at = Math.max(warning.lastIndexOf('; '), warning.lastIndexOf(': '));
-  if (at < 0)
-    return { text: warning, remedy: 'run `bzzz status` to check whether the problem persists' };
-  return { text: warning.slice(0, at), remedy: warning.slice(at + 2) };
-}
-
-/**
- * Creates a rule that reports the entries with this id from the node's list of risks (risks.ts). It
- * is not used for the risk `member-away`, because a network rule reports that along with its cause.
- */
-const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
-  id,
-  level,
-  find: nodeRule(({ risks }) => risks.filter((found) => found.id === id)),
-});
-
-/** Rules for less urgent problems and for consequences of other findings, most important first. */
-export const CLUSTER_RULES: readonly Rule[] = [
-  risk('key-cannot-sign', 'error'),
   {
     id: 'steps-remain',
-    level: 'warning',
     find: nodeRule(({ steps = [] }) => {
       const [next] = steps;
       if (next === undefined) return NONE;
@@ -155,28 +112,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
       );
     }),
   },
-  risk('key-share', 'warning'),
-  risk('key-no-spare', 'warning'),
-  risk('key-retained', 'warning'),
-  risk('restored', 'warning'),
-  risk('access-fork', 'error'),
-  risk('access-missing', 'warning'),
-  risk('access-suspended', 'warning'),
-  {
-    id: 'slow-disk',
-    level: 'warning',
-    find: nodeRule(({ slowDisk }) =>
-      slowDisk === undefined
-        ? NONE
-        : advise(
-            slowDisk,
-            'check the I/O load with `top`, or move the data directory to a faster disk',
-          ),
-    ),
-  },
   {
     id: 'clock-elsewhere',
-    level: 'warning',
     find: nodeRule((node) =>
       clocksOf(node).others.map(({ name, ms }) => ({
         text: `the clock on ${name} is ${clockOffsetText(ms)} most other hosts`,
@@ -186,7 +123,6 @@ export const CLUSTER_RULES: readonly Rule[] = [
   },
   {
     id: 'equal-names',
-    level: 'warning',
     find: nodeRule((node) =>
       sharedNames(node).map(([name, count]) => ({
         text: `${count} hosts are named ${name}, so the name cannot be used in commands`,
@@ -196,7 +132,6 @@ export const CLUSTER_RULES: readonly Rule[] = [
   },
   {
     id: 'versions',
-    level: 'warning',
     find: nodeRule((node) => {
       const others = node.members.filter(({ version }) => ![null, node.version].includes(version));
       if (others.length === 0) return NONE;
@@ -207,34 +142,5 @@ export const CLUSTER_RULES: readonly Rule[] = [
         'upgrade all hosts to the latest version, and check each with `bzzz version`',
       );
     }),
-  },
-  {
-    id: 'voters',
-    level: 'warning',
-    find: nodeRule(({ standing, members, isVoter, absent }) => {
-      const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
-      // There are no voters during a roster rollback, which has its own warning.
-      if (standing !== 'member' || voters === 0 || absent?.length) return NONE;
-      return voterWarnings(voters).map((warning) => {
-        const [text = '', remedy = ''] = warning.split('; ');
-        return { text, remedy };
-      });
-    }),
-  },
-  risk('key-needs-all', 'warning'),
-  risk('no-backup', 'warning'),
-  risk('backup', 'warning'),
-  risk('key-backups', 'warning'),
-  risk('recovery-mismatch', 'warning'),
-  risk('key-unprotected', 'warning'),
-  risk('snapshot-failed', 'warning'),
-  risk('no-snapshot', 'warning'),
-  risk('snapshot-old', 'warning'),
-  risk('files-unreadable', 'warning'),
-  ...CA_PROBLEMS.map((kind) => risk(`ca-${kind}`, 'warning')),
-  {
-    id: 'status',
-    level: 'warning',
-    find: nodeRule(({ warnings = [] }) => warnings.map(parseWarning)),
   },
 ];

@@ -1,38 +1,38 @@
 /**
- * The rule engine of `bzzz doctor`. It runs every diagnostic rule on the collected facts, drops
- * findings that another finding explains, and returns the rest in order of importance. It performs
- * no I/O.
+ * The rule engine of `bzzz doctor`. It combines the node's warnings with the results of the
+ * diagnostic rules, drops findings that another finding explains, and returns the rest in order of
+ * importance. It performs no I/O.
  * @module
  */
 
 import type { ErrorShape } from '../../base/errors.ts';
+import { isIgnored, WARNING_IDS, WARNINGS } from '../../base/warning-ids.ts';
 import type { DialResult, Facts, Finding, Rule } from '../../net/diagnostics/types.ts';
-import { CLUSTER_RULES, IDENTITY_RULES } from './cluster-rules.ts';
+import { CLUSTER_RULES } from './cluster-rules.ts';
 import { NETWORK_RULES } from './network-rules.ts';
 import { START_RULES, settingsAdvice } from './start-rules.ts';
 
 /** The finding for unreadable settings, which prevents all other checks. */
 const SETTINGS = { id: 'settings', level: 'error' } as const;
 
-/** All rules, in the order in which their findings are reported. */
-export const RULES: readonly Rule[] = [
-  { ...SETTINGS, find: () => [] },
-  ...START_RULES,
-  ...IDENTITY_RULES,
-  ...NETWORK_RULES,
-  ...CLUSTER_RULES,
-];
+export const RULES: readonly Rule[] = [...START_RULES, ...NETWORK_RULES, ...CLUSTER_RULES];
 
-/** Returns the root causes, without the findings that they explain. */
-export function diagnose(all: Facts): readonly Finding[] {
+/**
+ * Returns the root causes, without the findings that they explain.
+ * @param ignored the setting `node.ignore_warnings`.
+ */
+export function diagnose(all: Facts, ignored: readonly string[] = []): readonly Finding[] {
   const facts = ignoreLocalMtuFaults(all);
-  const found = RULES.map((rule) => ({ rule, advice: rule.find(facts) })).filter(
-    ({ advice }) => advice.length > 0,
-  );
-  const explained = new Set(found.flatMap(({ rule }) => rule.explains ?? []));
-  return found.flatMap(({ rule: { id, level }, advice }) =>
-    explained.has(id) ? [] : advice.map(({ text, remedy }) => ({ id, level, text, remedy })),
-  );
+  const warnings = Map.groupBy(facts.node?.warnings ?? [], ({ id }) => id);
+  const ruleOf = (id: Rule['id']): Rule | undefined => RULES.find((rule) => rule.id === id);
+  const found = WARNING_IDS.flatMap((id): readonly Finding[] => {
+    const level = WARNINGS[id].severity;
+    if (level === 'note') return [];
+    const advice = ruleOf(id)?.find?.(facts) ?? warnings.get(id) ?? [];
+    return advice.map(({ text, remedy }) => ({ id, level, text, remedy }));
+  });
+  const explained = new Set(found.flatMap(({ id }) => ruleOf(id)?.explains ?? []));
+  return found.filter(({ id }) => !explained.has(id) && !isIgnored(id, ignored));
 }
 
 /**

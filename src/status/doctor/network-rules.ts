@@ -118,15 +118,13 @@ function failedDialBacks({ members }: NodeFacts): readonly MemberFacts[] {
 }
 
 const nodeRule =
-  (find: (node: NodeFacts, facts: Facts) => readonly Advice[]): Rule['find'] =>
+  (find: (node: NodeFacts, facts: Facts) => readonly Advice[]): NonNullable<Rule['find']> =>
   (facts) =>
     facts.node === undefined ? NONE : find(facts.node, facts);
 
-/** Most important first. */
 export const NETWORK_RULES: readonly Rule[] = [
   {
     id: 'no-network',
-    level: 'error',
     explains: [...DISCOVERY, ...AWAY, 'other-network'],
     find: (facts) =>
       // Hosts on one machine can be connected through the loopback interface alone.
@@ -141,7 +139,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'bootstrap-name',
-    level: 'error',
     explains: ['bootstrap-silent', 'not-admitted'],
     find(facts) {
       const bad = failedBootstrapPeers(facts, 'no-name').map(({ address }) => address);
@@ -152,7 +149,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'other-network',
-    level: 'error',
     explains: ['bootstrap-silent', ...AWAY],
     find(facts) {
       const { host, node } = facts;
@@ -167,7 +163,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'bootstrap-silent',
-    level: 'error',
     explains: ['not-admitted'],
     find(facts) {
       const bad = failedBootstrapPeers(facts, 'silent', 'refused', 'foreign', 'mute', 'no-route');
@@ -181,7 +176,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'mdns-port',
-    level: 'error',
     explains: ['no-multicast', ...AWAY],
     find(facts) {
       const { failure } = facts.host.mdns;
@@ -195,7 +189,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'no-multicast',
-    level: 'error',
     explains: AWAY,
     find(facts) {
       const { interfaces, mdns } = facts.host;
@@ -213,7 +206,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'small-packets',
-    level: 'error',
     explains: ['no-majority', 'member-away', 'one-way'],
     find: nodeRule(({ members }) => {
       const bad = members.filter(({ there, back }) =>
@@ -226,7 +218,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'cut-off',
-    level: 'error',
     explains: ['no-majority', 'member-away'],
     find: nodeRule((node) => {
       const away = disconnectedMembers(node);
@@ -239,7 +230,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'no-majority',
-    level: 'error',
     explains: ['member-away'],
     find: nodeRule((node) => {
       if (!lacksMajority(node)) return NONE;
@@ -255,8 +245,7 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'not-admitted',
-    level: 'error',
-    explains: REACHABILITY,
+    explains: [...REACHABILITY, 'awaiting-approval'],
     find(facts) {
       const { host, node } = facts;
       if (node?.standing !== 'stranger' || node.refusal !== undefined) return NONE;
@@ -273,7 +262,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'closed-port',
-    level: 'warning',
     explains: ['detour'],
     find: nodeRule((node) => {
       const out = failedDialBacks(node);
@@ -286,7 +274,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'member-away',
-    level: 'warning',
     find: nodeRule((node) =>
       disconnectedMembers(node)
         .filter(({ isTooOld, peerId }) => !isTooOld && !node.absent?.includes(peerId))
@@ -298,7 +285,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'detour',
-    level: 'warning',
     explains: ['one-way'],
     find: nodeRule(({ members }) => {
       const far = members.filter(({ isDetour }) => isDetour).map(({ name }) => name);
@@ -309,7 +295,6 @@ export const NETWORK_RULES: readonly Rule[] = [
   },
   {
     id: 'one-way',
-    level: 'warning',
     find: nodeRule((node) => {
       const isClosed = failedDialBacks(node).length > 0;
       const linked = node.members.filter(({ isConnected }) => isConnected);

@@ -4,6 +4,7 @@
  * @module
  */
 import { joinNames } from '../../base/counted.ts';
+import { isIgnored, isNote } from '../../base/warning-ids.ts';
 import { SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import type { NodeFacts, Note, RestBlocker } from '../../net/diagnostics/types.ts';
@@ -13,16 +14,14 @@ const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
 
 /** @param ignored the setting `node.ignore_warnings`. */
 export const notesOf = (node: NodeFacts, ignored: readonly string[] = []): readonly Note[] =>
-  allNotes(node).filter(({ id }) => !ignored.includes(id));
+  allNotes(node).filter(({ id }) => !isIgnored(id, ignored));
 
 const allNotes = (node: NodeFacts): readonly Note[] => [
   ...(node.checklistNotes ?? []),
   ...overloadNotes(node),
   ...restNotes(node),
-  ...node.risks.flatMap(({ id, ...advice }) => (id === 'refresh-backups' ? { id, ...advice } : [])),
   ...ruleNotes(node),
-  ...(node.tokenNotes ?? []),
-  ...(node.accessNotes ?? []),
+  ...node.warnings.flatMap(({ id, text, remedy }) => (isNote(id) ? { id, text, remedy } : [])),
 ];
 
 const ruleNotes = ({ riskyKeys = [] }: NodeFacts): readonly Note[] =>

@@ -43,9 +43,8 @@ const adviceFrom = ({ message, why, try: hint }: ErrorShape): Advice => ({
 });
 
 /** Creates a rule that reports a startup error if `matches` accepts it. */
-const startError = (id: string, matches: (error: ErrorShape) => boolean): Rule => ({
+const startError = (id: Rule['id'], matches: (error: ErrorShape) => boolean): Rule => ({
   id,
-  level: 'error',
   explains: NOT_RUNNING.filter((other) => other !== id),
   find({ daemon }) {
     const error = failureOf(daemon);
@@ -55,11 +54,9 @@ const startError = (id: string, matches: (error: ErrorShape) => boolean): Rule =
 
 const NOT_RUNNING = ['start-failed', 'daemon-killed', 'daemon-down'] as const;
 
-/** Most important first. */
 export const START_RULES: readonly Rule[] = [
   {
     id: 'no-access',
-    level: 'error',
     find({ daemon }) {
       if (daemon?.is !== 'closed') return NONE;
       const { socket, group } = daemon;
@@ -75,7 +72,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'other-socket',
-    level: 'error',
     explains: NOT_RUNNING,
     find({ daemon }) {
       if (daemon?.other === undefined) return NONE;
@@ -88,7 +84,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'read-only',
-    level: 'error',
     explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
       if (!disk.isReadOnly) return NONE;
@@ -98,7 +93,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'disk-full',
-    level: 'error',
     explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
       if (disk.freeBytes >= REOPEN_FREE_BYTES) return NONE;
@@ -112,7 +106,6 @@ export const START_RULES: readonly Rule[] = [
   startError('permissions', ({ code }) => code === 'LOOSE_PERMISSIONS'),
   {
     id: 'no-address-to-listen',
-    level: 'error',
     explains: [...NOT_RUNNING, 'not-admitted'],
     find({ host, node }) {
       const gone = host.listen.filter(({ isMissing }) => isMissing).map(({ address }) => address);
@@ -124,7 +117,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'port-taken',
-    level: 'error',
     explains: NOT_RUNNING,
     find({ host: { listen }, daemon }) {
       const taken = listen.find(({ takenBy }) => takenBy !== undefined);
@@ -138,7 +130,6 @@ export const START_RULES: readonly Rule[] = [
   startError('start-failed', () => true),
   {
     id: 'daemon-killed',
-    level: 'error',
     explains: ['daemon-down'],
     find({ daemon, host }) {
       if (!isDown(daemon) || daemon.is !== 'stale') return NONE;
@@ -148,7 +139,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'daemon-down',
-    level: 'error',
     find: ({ daemon, host }) =>
       isDown(daemon)
         ? advise('the daemon is not running', `start the daemon with ${startCommand(host)}`)
@@ -156,7 +146,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'daemon-silent',
-    level: 'error',
     find({ daemon }) {
       if (daemon?.is !== 'mute') return NONE;
       if (daemon.busy !== undefined) return [adviceFrom(daemon.busy)];
@@ -166,7 +155,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'daemon-old',
-    level: 'warning',
     find: ({ daemon }) =>
       daemon?.is === 'old'
         ? advise('the running daemon is an older version than this command', 'restart the daemon')
@@ -174,7 +162,6 @@ export const START_RULES: readonly Rule[] = [
   },
   {
     id: 'no-cluster',
-    level: 'warning',
     find({ daemon, node }) {
       const isNowhere = daemon === undefined || ['none', 'stale'].includes(daemon.is);
       if (!isNowhere || node !== undefined || daemon?.hasNode === true) return NONE;
@@ -182,26 +169,6 @@ export const START_RULES: readonly Rule[] = [
         'to create a hardened cluster, run `bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` (a trial needs only --cluster); ' +
         'to join one, run `bzzz join INVITATION`; to use a cluster from this machine, run `bzzz login LINK` instead';
       return advise('this host is not a member of a cluster yet', remedy);
-    },
-  },
-  {
-    id: 'disk',
-    level: 'error',
-    find: ({ node }) =>
-      node?.disk === undefined
-        ? NONE
-        : advise(
-            node.disk,
-            'check `dmesg` for disk errors; the daemon resumes automatically once the disk works',
-          ),
-  },
-  {
-    id: 'election-stopped',
-    level: 'error',
-    find({ node }) {
-      if (node?.electionStop === undefined) return NONE;
-      const [text = ''] = node.electionStop.split('; restart');
-      return advise(text, 'make the data directory writable, then restart the daemon');
     },
   },
 ];

@@ -12,10 +12,10 @@ import { requesterText } from '../../base/caller-text.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
+import { sentenceOf, type Warning } from '../../base/warning.ts';
 import type { CaProblem } from '../../ca/health.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
-import type { Note, Risk } from '../../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { PendingChangeView } from '../../schemas/schemas.ts';
 import { redactText } from '../../system/log/redact.ts';
@@ -49,7 +49,7 @@ export const RISK_EVENTS = {
   'access.suspended': 'access-suspended',
   'access.no-listener': 'access-no-listener',
   'access.stale-key': 'access-stale-key',
-} as const satisfies Record<string, Risk['id'] | `access-${string}`>;
+} as const satisfies Record<string, Warning['id']>;
 export type RiskEvent = keyof typeof RISK_EVENTS;
 
 type CaEvent = `ca.${CaProblem['kind']}`;
@@ -64,21 +64,23 @@ export interface Notification {
     | 'token.expiring'
     | 'token.expired'
     | `user.${ExpiryState}`
+    | `warning.${'raised' | 'cleared'}`
     | CaEvent
     | KeyEvent
     | RiskEvent;
   readonly text: string;
-  /** The number of requests, hosts, keys, tokens or users. At most {@link MAX_LISTED} are listed. */
+  /** The number of items, such as requests or keys. At most {@link MAX_LISTED} are listed. */
   readonly count: number;
   readonly requests?: readonly object[];
   readonly hosts?: readonly object[];
   readonly keys?: readonly object[];
   readonly tokens?: readonly object[];
   readonly users?: readonly object[];
+  readonly warnings?: readonly Warning[];
 }
 
 export const MAX_LISTED = 20;
-/** The number of requests that `text` describes. */
+/** The number of requests or warnings that `text` describes. */
 const MAX_DESCRIBED = 3;
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
@@ -262,7 +264,7 @@ export function keyNotification(
 
 export function riskNotification(
   event: RiskEvent | CaEvent,
-  risks: readonly Pick<Note, 'text'>[],
+  risks: readonly Warning[],
   observer: string,
 ): Notification {
   // The cause of a failure can contain the names of stored files.
@@ -272,4 +274,25 @@ export function riskNotification(
       : risks.map(({ text }) => text).join('; ');
   const text = `${inert(problem)}. For details, run \`bzzz doctor\` on ${inert(observer)}`;
   return { event, text, count: 1 };
+}
+
+/** @param host the name of this host, which the warnings call "this host". */
+export function warningNotification(
+  change: 'raised' | 'cleared',
+  all: readonly Warning[],
+  host: string,
+): Notification {
+  // A text can quote an error message or the first line of a file.
+  const warnings = all.slice(0, MAX_LISTED).map((one) => ({ ...one, text: redactText(one.text) }));
+  const lines = warnings
+    .slice(0, MAX_DESCRIBED)
+    .map((one) =>
+      inert(
+        change === 'raised'
+          ? `${host} reports: ${sentenceOf(one)}`
+          : `${host} no longer reports: ${one.text}`,
+      ),
+    );
+  if (all.length > lines.length) lines.push(`and ${all.length - lines.length} more`);
+  return { event: `warning.${change}`, text: lines.join('\n'), count: all.length, warnings };
 }

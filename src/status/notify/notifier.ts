@@ -1,6 +1,7 @@
 /**
  * Decides which notifications this host sends to the webhook in `notify.url`. Approval requests come
- * from the node event `approval.pending`, and outages from the facts behind the risk report.
+ * from the node event `approval.pending`, and `warning.raised` from the list of warnings. The other
+ * events track single hosts, keys and users, so they read the facts behind that list.
  *
  * Every host observes the same things, so hosts with the same URL choose one *sender* for each
  * notification, without any extra messages: each announces a hash of its URL and since when it has
@@ -17,9 +18,11 @@ import { BACKUP_GRACE_MS } from '../../backup/last-backup.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
+import { isIgnored } from '../../base/warning-ids.ts';
 import type { CaProblem } from '../../ca/health.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { NotifyState } from '../../net/announcement.ts';
@@ -32,8 +35,9 @@ import { keysAtRisk } from '../key-risks.ts';
 import { pendingChangesOf } from '../member-views.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
-import { identityRisks, isIgnored, shownCaProblems } from '../risks.ts';
+import { identityRisks, shownCaProblems } from '../risks.ts';
 import { snapshotRisks } from '../snapshot-risks.ts';
+import { type WarningContext, warningsOf } from '../warnings.ts';
 import { Debouncer } from './debouncer.ts';
 import { type Body, type BodyFormat, encodeBody, formatFor } from './formats.ts';
 import {
@@ -52,9 +56,12 @@ import {
   tokenNotification,
   userNotification,
 } from './messages.ts';
+import { WarningTracker } from './warning-tracker.ts';
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
 const CHECK_MS = 2_000;
+/** The list of warnings reads files, so it is built only twice per `notify.delay`, or this often. */
+const WARNINGS_MS = 30_000;
 /** The `sinceMs` of a host whose deliveries fail. */
 const LAST_CHOICE = Number.MAX_SAFE_INTEGER;
 /** Old shares are reported only if a holder takes this long to confirm its new share. */
@@ -143,11 +150,11 @@ export class OutageTracker {
     };
     const self = hosts.find(({ isSelf }) => isSelf)?.name ?? '';
     const risks = [
-      ...snapshotRisks(facts).filter(({ id }) => !isIgnored(id, facts)),
+      ...snapshotRisks(facts),
       ...identityRisks(facts),
       ...accessRisks(facts),
       ...accessNotes(facts),
-    ];
+    ].filter(({ id }) => !isIgnored(id, facts.ignored));
     const ofRisks = RISK_DELAYS.flatMap(([event, minDelayMs]) => {
       const found = risks.filter(({ id }) => id === RISK_EVENTS[event]);
       if (found.length === 0 && !this.#risks.has(event)) return [];
@@ -161,7 +168,8 @@ export class OutageTracker {
     const ofUsers = EXPIRY_STATES.map((state) => {
       const idOf = ({ name, expires }: User): string => `${name} ${expires}`;
       // A starting host may have an old list, and does not know the other senders yet.
-      const due = facts.isStarting ? [] : dueUsers(facts.access?.list, state, facts.wallMs);
+      const isSilent = facts.isStarting || isIgnored(`user-${state}`, facts.ignored);
+      const due = isSilent ? [] : dueUsers(facts.access?.list, state, facts.wallMs);
       const { raised } = this.#users[state].observe(new Set(due.map(idOf)), nowMs, delayMs);
       return userNotification(
         state,
@@ -178,7 +186,7 @@ export class OutageTracker {
       ...report('key.cannot-sign', unusable),
       ...report(
         'key.no-backup',
-        isIgnored('key-backups', facts) ? [] : notRestorable,
+        isIgnored('key-backups', facts.ignored) ? [] : notRestorable,
         BACKUP_GRACE_MS,
       ),
       ...report('key.old-shares', retaining, RETAINED_MS),
@@ -212,11 +220,16 @@ export class OutageTracker {
 export class ExpiryTracker {
   #reported = new Set<string>();
 
-  observe(tokens: readonly TokenInfo[], wallMs: number, host: string): readonly Notification[] {
+  observe(
+    tokens: readonly TokenInfo[],
+    wallMs: number,
+    host: string,
+    ignored: readonly string[] = [],
+  ): readonly Notification[] {
     const before = this.#reported;
     this.#reported = new Set();
     return (['expiring', 'expired'] as const).flatMap((status) => {
-      const due = dueTokens(tokens, status, wallMs);
+      const due = isIgnored(`token-${status}`, ignored) ? [] : dueTokens(tokens, status, wallMs);
       for (const { id } of due) this.#reported.add(`${status} ${id}`);
       const fresh = due.filter(({ id }) => !before.has(`${status} ${id}`));
       return fresh.length === 0 ? [] : tokenNotification(status, fresh, wallMs, host);
@@ -227,22 +240,28 @@ export class ExpiryTracker {
 /** Sends notifications to one URL. */
 class Notifier {
   readonly state: NotifyState;
+  readonly #context: WarningContext;
   readonly #node: Node;
   readonly #url: string;
   readonly #webhook: Webhook;
   readonly #outages = new OutageTracker();
   readonly #rosterChanges = new Debouncer();
   readonly #expiries = new ExpiryTracker();
+  readonly #warnings = new WarningTracker();
   readonly #timer: Timer;
   readonly #cleanups: readonly Cancel[];
   #batch: PendingApproval[] = [];
   #batchSince = 0;
   #isFailing = false;
+  /** Infinite during a check, so that checks do not pile up behind a hanging disk. */
+  #warningsDueMs = 0;
 
-  constructor(node: Node, url: string) {
+  constructor(context: WarningContext, url: string) {
+    const { node } = context;
     const { clock, random, log, events } = node.deps;
     const hash = sha256(utf8Bytes(`bzzz/${node.roster.view.clusterId}/notify/1 ${url}`));
     this.state = { receiver: toHex(hash.subarray(0, 8)), sinceMs: Math.floor(clock.wallMs()) };
+    this.#context = context;
     this.#node = node;
     this.#url = url;
     const env = { clock, random, log: log.child({ component: 'notify' }) };
@@ -272,7 +291,7 @@ class Notifier {
     const { roster, deps, liveSettings, tokens } = this.#node;
     if (roster.status !== 'member') return;
     this.#announceFailure();
-    const { notifyDelay } = liveSettings.current;
+    const { notifyDelay, ignoreWarnings } = liveSettings.current;
     const isSender = (isExcluded: (peerId: string) => boolean): boolean =>
       this.#senders().find((peerId) => !isExcluded(peerId)) === roster.self;
     const all = this.#outages.observe(
@@ -286,9 +305,26 @@ class Notifier {
       tokens.listAll(),
       deps.clock.wallMs(),
       ownName(this.#node),
+      ignoreWarnings,
     );
     for (const notification of [...all, ...expiries]) this.#send(notification);
     this.#checkRosterChanges();
+    if (deps.clock.now() >= this.#warningsDueMs) void this.#checkWarnings(notifyDelay);
+  }
+
+  async #checkWarnings(delayMs: number): Promise<void> {
+    const { roster, deps } = this.#node;
+    const nowMs = deps.clock.now();
+    this.#warningsDueMs = Infinity;
+    try {
+      const warnings = await warningsOf(this.#context);
+      const observer = { name: ownName(this.#node), isSender: this.#senders()[0] === roster.self };
+      for (const one of this.#warnings.observe(warnings, nowMs, delayMs, observer)) this.#send(one);
+    } catch (err) {
+      deps.log.warn({ err, hint: REPORT_IT }, 'failed to check the warnings for notifications');
+    } finally {
+      this.#warningsDueMs = nowMs + Math.min(delayMs / 2, WARNINGS_MS);
+    }
   }
 
   /** This host keeps its own place in `#senders`, so no notification is lost while the news travels. */
@@ -427,7 +463,8 @@ export async function sendTestNotification(
 }
 
 /** Sends notifications whenever `notify.url` is set, until the returned function is called. */
-export function startNotifications(node: Node): Cancel {
+export function startNotifications(context: WarningContext): Cancel {
+  const { node } = context;
   let url: string | undefined;
   let notifier: Notifier | undefined;
   const apply = (): void => {
@@ -435,7 +472,7 @@ export function startNotifications(node: Node): Cancel {
     if (notifyUrl === url) return;
     url = notifyUrl;
     notifier?.stop();
-    notifier = url === undefined ? undefined : new Notifier(node, url);
+    notifier = url === undefined ? undefined : new Notifier(context, url);
     void node.listening.then(() => node.network.announcer.update({ notify: notifier?.state }));
   };
   apply();

@@ -1,6 +1,7 @@
 /** Tests which keys are due for a refresh, and the maintenance reminders that operators get. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import {
   dueKeys,
   type KeyAge,
@@ -54,16 +55,16 @@ describe('key maintenance', () => {
   it('reports old keys only if refresh is configured', () => {
     expect(refreshReminders([key()], undefined)).toEqual([]);
     expect(refreshReminders([key({ ageMs: 999 })], 1_000)).toEqual([]);
-    expect(refreshReminders([key()], 1_000)).toEqual([
+    expect(refreshReminders([key()], 1_000).map(sentenceOf)).toEqual([
       expect.stringMatching(/bzzz key refresh release/),
     ]);
     const old = key({ ageMs: 40 * 24 * 3_600_000 });
-    expect(refreshReminders([old], 1_000)[0]).toMatch(/40 days/);
+    expect(refreshReminders([old], 1_000).map(sentenceOf)[0]).toMatch(/40 days/);
   });
 
   it('names only a few keys if many are overdue', () => {
     const many = Array.from({ length: 4_000 }, (_, i) => key({ name: `key-${i}` }));
-    expect(refreshReminders(many, 1_000)).toEqual([
+    expect(refreshReminders(many, 1_000).map(sentenceOf)).toEqual([
       ...[0, 1, 2].map((i) => expect.stringContaining(`key-${i} has not been refreshed`)),
       '3997 more keys are overdue for a refresh; run `bzzz key ls`',
     ]);

@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { keysWithoutBackup } from '../../../src/backup/last-backup.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
@@ -530,8 +531,12 @@ describe('a restored host', () => {
     await restore(...nodes);
     await resumed();
     for (const { party } of nodes)
-      expect(party.historyWarnings()).toEqual([expect.stringContaining('rules may be outdated')]);
+      expect(party.historyWarnings().map(sentenceOf)).toEqual([
+        expect.stringContaining('rules may be outdated'),
+      ]);
     await a.party.startKey(key);
-    expect([a.party.historyWarnings(), rows(a, 'seals!'), seal.mock.calls]).toEqual([[], [], []]);
+    expect([a.party.historyWarnings().map(sentenceOf), rows(a, 'seals!'), seal.mock.calls]).toEqual(
+      [[], [], []],
+    );
   });
 });

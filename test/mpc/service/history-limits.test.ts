@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import { noticeRows } from '../../../src/cli/commands/texts/key-notices.ts';
 import { orderKeys } from '../../../src/frontends/ssh-agent/offered-keys.ts';
 import { checkRulesFit } from '../../../src/mpc/certificate/certificate.ts';
@@ -63,7 +64,9 @@ it('rule changes leave room for a refresh and three reshares, and warn beforehan
   await fill(fixture, upTo(60_000));
   expect(a.party.historyWarnings()).toEqual([]);
   await fill(fixture, upTo(75_000));
-  expect(a.party.historyWarnings()).toEqual([expect.stringContaining('75% of the space')]);
+  expect(a.party.historyWarnings().map(sentenceOf)).toEqual([
+    expect.stringContaining('75% of the space'),
+  ]);
   await fill(fixture, checkRulesFit);
   expect(notices(a)).toMatch(/9\d% full/);
   await expect(a.party.changeRules({ key, policy: 'approve' }, forever())).rejects.toThrow(
@@ -144,7 +147,9 @@ it('a failed reshare is shown as undecided, with its recipients, until another c
   await fixture.restart(a);
   expect(new Set(a.party.key(key).undecidedReshare?.recipients)).toEqual(new Set(participants));
   expect(notices(a)).toContain(d.peerId);
-  expect(a.party.historyWarnings()).toEqual([expect.stringContaining('a failed reshare')]);
+  expect(a.party.historyWarnings().map(sentenceOf)).toEqual([
+    expect.stringContaining('a failed reshare'),
+  ]);
   await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 60_000 }, forever());
   expect(a.party.key(key).undecidedReshare).toBeUndefined();
 });

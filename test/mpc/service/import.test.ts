@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { importConfigOf } from '../../../src/mpc/keys/import-config.ts';
@@ -436,7 +437,7 @@ it('an import that reappears after a rollback of the disks is reported as a dupl
   expect(party.historyWarnings()).toEqual([]);
   await deps.keyring.add(certificate);
   expect(party.key('second').duplicate?.keyId).toBe(key.keyId);
-  expect(party.historyWarnings()).toEqual([
+  expect(party.historyWarnings().map(sentenceOf)).toEqual([
     expect.stringContaining('public key of imported key first'),
   ]);
   await party.retireKey({ key: 'first' });

@@ -1,6 +1,7 @@
 /** Forks of a key's configuration, and the operator's remedies: resolve, trust and forget. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from './cluster.ts';
@@ -45,7 +46,7 @@ describe('two rival changes', () => {
     expect(conflictsAt(b)).toMatchObject([
       { peerId: a.peerId, configHash: entryAt(a).configHash, configNumber: 1, terms: rate(50) },
     ]);
-    expect(a.party.historyWarnings()).toEqual([
+    expect(a.party.historyWarnings().map(sentenceOf)).toEqual([
       expect.stringContaining('holders have conflicting configurations'),
     ]);
     await sign(a, 'during the fork');

@@ -4,6 +4,7 @@
  */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { sentenceOf } from '../../../src/base/warning.ts';
 import { maxAgeWarnings } from '../../../src/mpc/policy/max-age.ts';
 import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
@@ -100,7 +101,7 @@ it('warns before and after the limit, but not before an automatic refresh is due
   await start(MAX_AGE_MS);
   const warningsOn = (day: number, refreshMs?: number) => {
     days.fill(day);
-    return maxAgeWarnings(party(0).keyAges(), MAX_AGE_MS, refreshMs).join('\n');
+    return maxAgeWarnings(party(0).keyAges(), MAX_AGE_MS, refreshMs).map(sentenceOf).join('\n');
   };
   expect(warningsOn(32)).toBe('');
   expect(warningsOn(34)).toMatch(
@@ -111,9 +112,11 @@ it('warns before and after the limit, but not before an automatic refresh is due
   const keys = party(0).keyAges();
   expect(maxAgeWarnings(keys, undefined)).toEqual([]);
   const withDelegate = keys.map((key) => ({ ...key, isRefreshable: false }));
-  expect(maxAgeWarnings(withDelegate, MAX_AGE_MS).join()).toContain('bzzz key reshare release');
+  expect(maxAgeWarnings(withDelegate, MAX_AGE_MS).map(sentenceOf).join()).toContain(
+    'bzzz key reshare release',
+  );
   const many = Array.from({ length: 10 }, () => keys).flat();
-  expect(maxAgeWarnings(many, MAX_AGE_MS).slice(3)).toEqual([
+  expect(maxAgeWarnings(many, MAX_AGE_MS).map(sentenceOf).slice(3)).toEqual([
     expect.stringMatching(/^7 more keys/),
   ]);
 });

@@ -456,7 +456,7 @@ describe('party service', () => {
     expect((await signing).signature).toHaveLength(128);
     expect(cluster.node(0).party.runningSessions).toBe(0);
     await expect(sign(cluster.node(0), 'more')).rejects.toMatchObject({ code: 'DRAINING' });
-    expect(cluster.node(0).party.unready()).toContain('draining');
+    expect(cluster.node(0).party.unready()).toMatchObject([{ text: 'draining' }]);
   });
 
   it('K3: never puts a plaintext share in a stored value, frame, event or log line', async () => {

@@ -20,7 +20,7 @@ it('a node is not ready before its peer port is open', async () => {
     this: Network,
   ) {
     const node: Node = await opened.mock.results[0]?.value;
-    reasons = node.unready();
+    reasons = node.unready().map(({ text }) => text);
     await start.call(this);
   });
   onTestFinished(() => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { User } from '../../../src/access/types.ts';
-import { NOTE_IDS } from '../../../src/config/settings-host.ts';
+import { NOTE_IDS } from '../../../src/base/warning-ids.ts';
 import type { HostGap } from '../../../src/net/diagnostics/types.ts';
 import { hostGaps } from '../../../src/node/host-gaps.ts';
 import { type Chain, extendChain } from '../../../src/roster/chain.ts';
@@ -159,7 +159,7 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
 
 it('documents every note', () => {
   const path = join(import.meta.dirname, '../../../docs/reference/doctor-findings.md');
-  const [, section = ''] = readFileSync(path, 'utf8').split('\n## Notes\n');
+  const [, section = ''] = readFileSync(path, 'utf8').split(/\n## (?:Notes|Ignore a warning)\n/);
   const cells = [...section.matchAll(/^\| (`.*?`) \|/gm)].map(([, ids = '']) => ids);
   expect(cells.join(', ').replaceAll('`', '').split(', ')).toEqual(NOTE_IDS);
 });

@@ -5,8 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { CA_PROBLEMS } from '../../../src/ca/health.ts';
-import type { Facts, Reach, Risk } from '../../../src/net/diagnostics/types.ts';
+import { warning } from '../../../src/base/warning.ts';
+import { isNote, WARNING_IDS, WARNINGS, type WarningId } from '../../../src/base/warning-ids.ts';
+import type { Facts, Reach } from '../../../src/net/diagnostics/types.ts';
 import { badSettings, diagnose, RULES } from '../../../src/status/doctor/diagnose.ts';
 import { member, running, stopped } from './facts.ts';
 
@@ -24,10 +25,9 @@ const listed = (reach: Reach) => ({
 });
 const late = { standing: 'stranger', members: [], isVoter: false } as const;
 const refusal = { code: 'INVITATION_EXPIRED', message: 'expired' } as const;
-const atRisk = (id: Risk['id']): readonly [Facts, string] => [
-  running({ risks: [{ id, text: 'a risk', remedy: 'a remedy' }] }),
-  id,
-];
+const warned = (...ids: WarningId[]) => ({
+  warnings: ids.map((id) => warning(id, 'a problem: one; two', 'a remedy: three; four')),
+});
 
 /** Each case is a set of facts, followed by the ids of all expected findings. */
 const CASES: readonly (readonly [Facts, ...string[]])[] = [
@@ -45,19 +45,11 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [stopped({ is: 'mute' }), 'daemon-silent'],
   [stopped({ is: 'old' }), 'daemon-old'],
   [stopped({ hasNode: false }), 'no-cluster'],
-  [running({ disk: 'it hangs' }), 'disk'],
-  [
-    running({
-      electionStop:
-        'leader election on this host stopped after an error (EACCES); restart the daemon',
-    }),
-    'election-stopped',
-  ],
   [
     running({ duplicateIdentities: ['peer2'], members: [away(2, 'refused'), member(3)] }),
     'identity-copied',
   ],
-  [running({ versionRefusals: ['n2 runs bzzz 0.2.0'] }), 'old-release'],
+  [running(warned('old-release')), 'old-release'],
   [running({ standing: 'removed' }), 'removed'],
   [running({ ...late, refusal }), 'invitation'],
   [running({ members: [2, 3].map((i) => member(i, { aheadMs: 60_000 })) }), 'clock'],
@@ -73,9 +65,8 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running(late), 'not-admitted'],
   [running({ members: [2, 3].map((i) => member(i, { back: at('silent') })) }), 'closed-port'],
   [running({ members: [member(2), away(3, 'refused')] }), 'member-away'],
-  [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour', 'voters'],
+  [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour'],
   [running({ members: [member(2), member(3, { there: at('silent') })] }), 'one-way'],
-  atRisk('key-cannot-sign'),
   [
     running({
       members: [member(2), { ...away(3, 'refused'), isVoter: false }],
@@ -84,25 +75,14 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
     }),
     'steps-remain',
   ],
-  ...(['key-share', 'key-no-spare', 'key-retained', 'restored'] as const).map(atRisk),
-  ...(['access-fork', 'access-missing', 'access-suspended'] as const).map(atRisk),
-  [running({ slowDisk: 'it is slow' }), 'slow-disk'],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
-  [running({ members: [member(2)] }), 'voters'],
-  ...(['key-needs-all', 'no-backup', 'backup', 'key-backups'] as const).map(atRisk),
-  ...(['recovery-mismatch', 'key-unprotected'] as const).map(atRisk),
-  ...(['snapshot-failed', 'no-snapshot', 'snapshot-old'] as const).map(atRisk),
-  atRisk('files-unreadable'),
-  ...CA_PROBLEMS.map((kind) => atRisk(`ca-${kind}`)),
-  [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 
 describe('a diagnosis', () => {
-  it('has no findings on a healthy host, and warns about a single voter', () => {
+  it('has no findings on a healthy host', () => {
     expect(diagnose(running())).toEqual([]);
-    expect(diagnose(running({ members: [] })).map(({ id }) => id)).toEqual(['voters']);
   });
 
   it('does not report lost packets between daemons on one machine', () => {
@@ -135,14 +115,7 @@ describe('a diagnosis', () => {
 
   it('has a case for every rule', () => {
     const cases = CASES.map(([, id]) => id);
-    expect(cases).toEqual(RULES.slice(1).map(({ id }) => id));
-  });
-
-  it('refers only to existing rules in `explains`', () => {
-    const ids = RULES.map(({ id }) => id);
-    expect(
-      RULES.flatMap(({ explains = [] }) => explains.filter((id) => !ids.includes(id))),
-    ).toEqual([]);
+    expect(cases.sort()).toEqual(RULES.map(({ id }) => id).sort());
   });
 
   it('does not blame either clock when there is no majority', () => {
@@ -155,23 +128,29 @@ describe('a diagnosis', () => {
     expect(diagnose(running({}, listed('silent')))).toEqual([]);
   });
 
-  it('splits a status warning into problem and remedy at its last separator', () => {
-    const warnings = [
-      'x differs between hosts (1 on a; 2 on b); run `bzzz config diff` for details',
-      'the audit log was full and dropped 2 entries: `bzzz audit archive`',
-      'the record store is 80% full',
-    ];
-    expect(diagnose(running({ warnings })).map(({ text, remedy }) => [text, remedy])).toEqual([
-      ['x differs between hosts (1 on a; 2 on b)', 'run `bzzz config diff` for details'],
-      ['the audit log was full and dropped 2 entries', '`bzzz audit archive`'],
-      ['the record store is 80% full', expect.stringContaining('run `bzzz status`')],
-    ]);
+  it("reports the node's warnings unchanged, unless they are notes or a rule replaces them", () => {
+    for (const { severity, ...one } of warned(...WARNING_IDS).warnings) {
+      const isOmitted = isNote(one.id) || RULES.some(({ id, find }) => id === one.id && find);
+      expect(diagnose(running(warned(one.id)))).toEqual(
+        isOmitted ? [] : [{ ...one, level: severity }],
+      );
+    }
+  });
+
+  it('reports a host that waits for approval once', () => {
+    const facts = running({ ...late, needsApproval: true, ...warned('awaiting-approval') });
+    expect(diagnose(facts)).toMatchObject([{ id: 'not-admitted' }]);
+  });
+
+  it('omits an ignored finding together with its symptoms', () => {
+    const facts = running({ members: [member(2, { isDetour: true, there: at('silent') })] });
+    expect(diagnose(facts, ['detour'])).toEqual([]);
   });
 
   it('reports an unrelated outage beside a host that is too old', () => {
     const old = { ...away(2, 'refused'), isTooOld: true } as const;
     const members = [old, away(3, 'refused'), member(4), member(5)];
-    expect(diagnose(running({ versionRefusals: ['n2 runs bzzz 0.2.0'], members }))).toMatchObject([
+    expect(diagnose(running({ ...warned('old-release'), members }))).toMatchObject([
       { id: 'old-release' },
       { id: 'member-away', text: expect.stringContaining('n3 is offline') },
     ]);
@@ -198,8 +177,12 @@ describe('docs/reference/doctor-findings.md', () => {
       const section = page.split('\n#').find((one) => one.startsWith(`## ${heading}\n`)) ?? '';
       return [...section.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, id]) => id);
     };
-    const idsOf = (level: string) => RULES.filter((one) => one.level === level).map(({ id }) => id);
+    const idsOf = (level: string) => WARNING_IDS.filter((id) => WARNINGS[id].severity === level);
     expect(idsUnder('Errors')).toEqual(idsOf('error'));
     expect(idsUnder('Warnings')).toEqual(idsOf('warning'));
+    const [, ignoring = ''] = page.split('\n## Ignore a warning\n');
+    expect(WARNING_IDS.filter((id) => !isNote(id) && ignoring.includes(`\`${id}\``))).toEqual(
+      WARNING_IDS.filter((id) => WARNINGS[id].ignorable),
+    );
   });
 });

@@ -47,7 +47,7 @@ const NODE: NodeFacts = {
   duplicateIdentities: [],
   graceMs: 0,
   restBlockers: [],
-  risks: [],
+  warnings: [],
   members: [member(2), member(3)],
 };
 

@@ -1,6 +1,7 @@
 /** Tests the notes of `bzzz doctor`, and the search for the hosts that they name. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
+import { warning } from '../../../src/base/warning.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { sharedSettings } from '../../../src/config/shared.ts';
 import type { NodeFacts } from '../../../src/net/diagnostics/types.ts';
@@ -43,8 +44,8 @@ function notes(facts: Partial<NodeFacts>): readonly string[] {
 }
 
 it('reports automatic refresh without a finding, which would change the exit code', () => {
-  const risks = [{ id: 'refresh-backups', text: 'it is on', remedy: 'turn it off' }] as const;
-  expect(notes({ risks })).toEqual(['refresh-backups: it is on']);
+  const warnings = [warning('refresh-backups', 'it is on', 'turn it off')];
+  expect(notes({ warnings })).toEqual(['refresh-backups: it is on']);
 });
 
 it('reports risky rules without a finding', () => {

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
+import { run, warning } from '../../../src/base/warning.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import type { KeySummary } from '../../../src/mpc/service/key-summaries.ts';
 import type { PeerResponse, RosterResponse } from '../../../src/schemas/schemas.ts';
@@ -89,7 +90,11 @@ describe('the cluster overview', () => {
 
   it('counts unready hosts that still sign, such as those with a wrong clock', () => {
     const peers = [peer('cellar', { ready: false }), peer('shed')];
-    const seen = look({ keys: [key('release', 3, HOSTS)], peers, unready: ['its clock is wrong'] });
+    const seen = look({
+      keys: [key('release', 3, HOSTS)],
+      peers,
+      unready: [warning('disk', 'its clock is wrong', 'check it')],
+    });
     expect(seen.keys.rows).toMatchObject([{ spare: 0 }]);
     expect(seen.hosts.map(({ state }) => state)).toEqual(['not ready', 'not ready', 'ready']);
   });
@@ -187,19 +192,22 @@ describe('the cluster overview', () => {
     expect(seen.startedAt).toBe('2025-12-31T23:59:00.000Z');
   });
 
-  it('extracts the command from each warning', () => {
-    const warnings = [
-      'full: run `bzzz rm --list` to list the content',
-      '1 pending approval on this host: bzzz session ls',
-      'key ca has not been refreshed for 9 days; run `bzzz key refresh ca`',
-      'sad',
-    ];
-    expect(look({ warnings }).warnings).toEqual([
+  it('shows the command of a warning once, and lists steps and approvals apart', () => {
+    const { warnings, steps } = look({
+      warnings: [
+        warning('storage-full', 'full', run('bzzz rm --list', ' to list the content')),
+        warning('approval-pending', '1 pending approval', run('bzzz session ls')),
+        warning('member-change', 'a removal is waiting', 'approve it'),
+        warning('steps-remain', 'step 1', run('bzzz resume')),
+        warning('leader-program', '`bzzz leader run` failed', 'check it'),
+      ],
+    });
+    expect(warnings).toMatchObject([
       { text: 'full: run `bzzz rm --list` to list the content', command: 'bzzz rm --list' },
-      { text: '1 pending approval on this host', command: 'bzzz session ls' },
-      { text: 'key ca has not been refreshed for 9 days', command: 'bzzz key refresh ca' },
-      { text: 'sad', command: null },
+      { id: 'steps-remain', severity: 'warning', text: 'step 1', command: 'bzzz resume' },
+      { text: '`bzzz leader run` failed: check it', command: null },
     ]);
+    expect(steps).toEqual([warnings[1]]);
   });
 });
 

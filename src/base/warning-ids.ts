@@ -1,0 +1,217 @@
+/**
+ * The table of all warning IDs, in the order in which `bzzz doctor` reports its findings. Scripts
+ * and settings rely on the IDs, and docs/reference/doctor-findings.md explains each.
+ * @module
+ */
+
+/**
+ * `error`: the host cannot do its job. `warning`: it can, but an operator should act. `note`: the
+ * condition may be intended or temporary, and does not affect the exit code of `doctor`.
+ */
+export const SEVERITIES = ['error', 'warning', 'note'] as const;
+export type Severity = (typeof SEVERITIES)[number];
+
+interface Traits {
+  readonly severity: Severity;
+  /** The warning means the same on every host, so one report is enough. */
+  readonly clusterWide?: true;
+  /** `node.ignore_warnings` accepts the ID, as it does that of every note. */
+  readonly ignorable?: true;
+  /** The webhook sends it as `warning.raised`. Omit it if the warning has an event of its own. */
+  readonly notify?: true;
+  /** Replaces the colon before the remedy, in the sentences that were released that way. */
+  readonly joiner?: '; ';
+}
+
+const TABLE = {
+  // The daemon and its disk
+  settings: { severity: 'error' },
+  'no-access': { severity: 'error' },
+  'other-socket': { severity: 'error' },
+  'read-only': { severity: 'error' },
+  'disk-full': { severity: 'error' },
+  passphrase: { severity: 'error' },
+  permissions: { severity: 'error' },
+  'no-address-to-listen': { severity: 'error' },
+  'port-taken': { severity: 'error' },
+  'start-failed': { severity: 'error' },
+  'daemon-killed': { severity: 'error' },
+  'daemon-down': { severity: 'error' },
+  'daemon-silent': { severity: 'error' },
+  'daemon-old': { severity: 'warning' },
+  'no-cluster': { severity: 'warning' },
+  disk: { severity: 'error', notify: true },
+  'election-stopped': { severity: 'error', notify: true, joiner: '; ' },
+
+  // Identity and membership
+  'identity-copied': { severity: 'error' },
+  'old-release': { severity: 'error', joiner: '; ' },
+  removed: { severity: 'error', joiner: '; ' },
+  invitation: { severity: 'error', joiner: '; ' },
+  clock: { severity: 'error', notify: true, joiner: '; ' },
+
+  // The network
+  'no-network': { severity: 'error' },
+  'bootstrap-name': { severity: 'error' },
+  'other-network': { severity: 'error' },
+  'bootstrap-silent': { severity: 'error' },
+  'mdns-port': { severity: 'error' },
+  'no-multicast': { severity: 'error' },
+  'small-packets': { severity: 'error' },
+  'cut-off': { severity: 'error' },
+  'no-majority': { severity: 'error' },
+  'not-admitted': { severity: 'error' },
+  'awaiting-approval': { severity: 'error' },
+  'closed-port': { severity: 'warning' },
+  'member-away': { severity: 'warning', clusterWide: true },
+  detour: { severity: 'warning', ignorable: true, joiner: '; ' },
+  'one-way': { severity: 'warning' },
+
+  // Signing, users and the cluster
+  'key-cannot-sign': { severity: 'error', clusterWide: true },
+  'policy-program': { severity: 'error', notify: true, joiner: '; ' },
+  'self-accused': { severity: 'error', notify: true },
+  'key-overdue': { severity: 'error', notify: true, joiner: '; ' },
+  'steps-remain': { severity: 'warning', clusterWide: true },
+  'key-share': { severity: 'warning', clusterWide: true },
+  'key-no-spare': { severity: 'warning', clusterWide: true },
+  'key-retained': { severity: 'warning' },
+  restored: { severity: 'warning' },
+  'access-fork': { severity: 'error' },
+  'access-missing': { severity: 'warning' },
+  'access-suspended': { severity: 'warning' },
+  'slow-disk': { severity: 'warning', notify: true },
+  'clock-elsewhere': { severity: 'warning', clusterWide: true },
+  'equal-names': { severity: 'warning', clusterWide: true },
+  versions: { severity: 'warning' },
+  voters: { severity: 'warning', clusterWide: true, ignorable: true, joiner: '; ' },
+
+  // Backups
+  'key-needs-all': { severity: 'warning', clusterWide: true, ignorable: true },
+  'no-backup': { severity: 'warning', ignorable: true },
+  backup: { severity: 'warning', ignorable: true },
+  'key-backups': { severity: 'warning', clusterWide: true, ignorable: true },
+  'recovery-mismatch': { severity: 'warning', clusterWide: true },
+  'key-unprotected': { severity: 'warning', clusterWide: true, ignorable: true },
+  'snapshot-failed': { severity: 'warning' },
+  'no-snapshot': { severity: 'warning', clusterWide: true, ignorable: true },
+  'snapshot-old': { severity: 'warning', clusterWide: true, ignorable: true },
+  'snapshot-tokens': { severity: 'warning', notify: true },
+  'files-unreadable': { severity: 'warning', clusterWide: true, ignorable: true, notify: true },
+
+  // Certificate authorities
+  'ca-certificate': { severity: 'warning', clusterWide: true },
+  'ca-restored': { severity: 'warning' },
+  'ca-list': { severity: 'warning', clusterWide: true },
+  'ca-full': { severity: 'warning', clusterWide: true },
+  'ca-listener': { severity: 'warning' },
+  'ca-overdue': { severity: 'warning', clusterWide: true, ignorable: true },
+
+  // Listeners and settings
+  'http-listener': { severity: 'warning', notify: true, joiner: '; ' },
+  'user-listener': { severity: 'warning', notify: true, joiner: '; ' },
+  'tls-reload': { severity: 'warning', notify: true, joiner: '; ' },
+  'tls-expiry': { severity: 'warning', notify: true },
+  'decryption-token': { severity: 'warning', joiner: '; ' },
+  'settings-differ': {
+    severity: 'warning',
+    clusterWide: true,
+    ignorable: true,
+    notify: true,
+    joiner: '; ',
+  },
+  'local-backend': { severity: 'warning', ignorable: true, notify: true },
+  'policy-shebang': { severity: 'warning', joiner: '; ' },
+  'notify-failing': { severity: 'warning' },
+
+  // Elections and the roster
+  'election-term': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'leader-program': { severity: 'warning', clusterWide: true, notify: true },
+  'roster-recovery-refused': { severity: 'warning', notify: true, joiner: '; ' },
+  'roster-recovery-waiting': { severity: 'warning', clusterWide: true },
+  'member-change': { severity: 'warning' },
+  'sole-endorser': { severity: 'warning', clusterWide: true, notify: true },
+
+  // The history of keys
+  'key-holder-removed': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'key-refresh-due': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'leader-refresh': { severity: 'warning' },
+  'key-expiring': { severity: 'warning', notify: true, joiner: '; ' },
+  'key-conflict': { severity: 'warning', notify: true, joiner: '; ' },
+  'key-unconfirmed': { severity: 'warning', notify: true, joiner: '; ' },
+  'key-unreviewed': { severity: 'warning', notify: true, joiner: '; ' },
+  'key-reshare-undecided': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'key-history-full': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'key-duplicate': { severity: 'warning', notify: true, joiner: '; ' },
+
+  // Storage and the audit log
+  'record-store-full': { severity: 'warning', ignorable: true },
+  'storage-full': { severity: 'warning', notify: true },
+  'quota-full': { severity: 'warning', notify: true },
+  'files-below-quorum': { severity: 'warning', notify: true },
+  'files-under-replicated': { severity: 'warning' },
+  'audit-full': { severity: 'warning', ignorable: true, notify: true },
+  'audit-dropped': { severity: 'warning', ignorable: true, notify: true },
+  'audit-lost': { severity: 'error', notify: true, joiner: '; ' },
+  'audit-unwritable': { severity: 'error', notify: true, joiner: '; ' },
+
+  // The production checklist
+  'user-without-owner': { severity: 'note', clusterWide: true },
+  'not-hardened': { severity: 'note', clusterWide: true },
+  'no-access-list': { severity: 'note', clusterWide: true },
+  'single-admin': { severity: 'note', clusterWide: true },
+  'key-unguarded': { severity: 'note', clusterWide: true },
+  'no-recovery-keys': { severity: 'note', clusterWide: true },
+  'key-needs-refresh': { severity: 'note', clusterWide: true },
+  'snapshots-manual': { severity: 'note', clusterWide: true },
+  'snapshots-on-site': { severity: 'note', clusterWide: true },
+  'no-passphrase': { severity: 'note', clusterWide: true },
+  'passphrase-on-disk': { severity: 'note', clusterWide: true },
+  'plain-identity': { severity: 'note', clusterWide: true },
+
+  // Other notes
+  overloaded: { severity: 'note' },
+  'refresh-backups': { severity: 'note', clusterWide: true },
+  'risky-rule': { severity: 'note', clusterWide: true },
+  'token-expiring': { severity: 'note' },
+  'token-expired': { severity: 'note' },
+  'user-expiring': { severity: 'note', clusterWide: true },
+  'user-expired': { severity: 'note', clusterWide: true },
+  'access-stale-key': { severity: 'note', clusterWide: true },
+  'access-no-listener': { severity: 'note', clusterWide: true },
+  'fixed-timing': { severity: 'note' },
+  'not-ready': { severity: 'note' },
+  'approval-pending': { severity: 'note' },
+  'no-leader': { severity: 'note', clusterWide: true, notify: true },
+  'peer-violations': { severity: 'note', notify: true, joiner: '; ' },
+  'slow-handshake': { severity: 'note', joiner: '; ' },
+  'high-latency': { severity: 'note', joiner: '; ' },
+  'empty-setting': { severity: 'note', notify: true, joiner: '; ' },
+  'log-lost': { severity: 'note', notify: true, joiner: '; ' },
+} as const satisfies Record<string, Traits>;
+
+export type WarningId = keyof typeof TABLE;
+type IdWith<T> = { [Id in WarningId]: (typeof TABLE)[Id] extends T ? Id : never }[WarningId];
+export type NoteId = IdWith<{ severity: 'note' }>;
+export type IgnorableId = NoteId | IdWith<{ ignorable: true }>;
+
+export const WARNINGS: Readonly<Record<WarningId, Traits>> = TABLE;
+export const WARNING_IDS = Object.keys(TABLE) as readonly WarningId[];
+export const isNote = (id: WarningId): id is NoteId => WARNINGS[id].severity === 'note';
+export const NOTE_IDS = WARNING_IDS.filter(isNote);
+
+/** Looks up an ID from another process, which may run another release. */
+export const traitsOf = (id: string): Traits | undefined =>
+  Object.hasOwn(WARNINGS, id) ? WARNINGS[id as WarningId] : undefined;
+
+/** An operator who accepts having no backups also accepts these. */
+const IMPLIED_BY_NO_BACKUP: readonly WarningId[] = [
+  'key-backups',
+  'refresh-backups',
+  'no-snapshot',
+  'snapshot-old',
+];
+
+/** @param ignored the setting `node.ignore_warnings`. */
+export const isIgnored = (id: WarningId, ignored: readonly string[]): boolean =>
+  ignored.includes(id) || (IMPLIED_BY_NO_BACKUP.includes(id) && ignored.includes('no-backup'));
