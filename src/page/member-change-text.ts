@@ -50,7 +50,7 @@ export function requestedByText({ origin }: MemberChange, view: Viewpoint): stri
   if (kind === 'automatic')
     return isOwn
       ? `${host}, automatically`
-      : `${host}, which reports that the request is automatic`;
+      : `${host}, which reports that the request is automatic. This host cannot verify that.`;
   if (who === undefined) return `${host}. See its audit log for the person.`;
   return isOwn
     ? `${who} on ${host}`

@@ -44,6 +44,7 @@ import {
   endorsementsSchema,
   majority,
 } from './entry.ts';
+import { blockedMembers } from './exclusions.ts';
 import { rosterField } from './fields.ts';
 import type { InvitationStore } from './invitation-store.ts';
 import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from './join-wire.ts';
@@ -433,7 +434,16 @@ export class Endorsements {
       return known?.host === host ? known : undefined;
     }
     if (approval === undefined) return undefined;
-    if (approval === null) return { kind: 'automatic', host };
+    if (approval === null) {
+      const { membership, rollback } = this.#deps.roster.chain;
+      // A hostile removal must not look like maintenance.
+      const isPlausible =
+        change.kind === 'promote' ||
+        change.kind === 'demote' ||
+        (change.kind === 'remove' &&
+          blockedMembers(membership, rollback).some(({ peerId }) => peerId === change.peer));
+      return isPlausible ? { kind: 'automatic', host } : undefined;
+    }
     const expiresAt = this.#deps.clock.wallMs() + Math.min(approval.remainingMs, APPROVAL_MS);
     return { kind: 'approval', host, by: approval.by, expiresAt };
   }
@@ -466,7 +476,9 @@ export class Endorsements {
       if (first === peerOf(change) && others.length < this.pending().length) return;
       if (others.filter((one) => one.endorsedBy.includes(first)).length >= MAX_PENDING) return;
       const waitingFor = endorsers.filter((peer) => peer !== first);
-      const origin = invitation ?? this.#originOf(from, request, first);
+      // Only the inviter knows whether it has revoked the invitation. If another host endorsed the
+      // admission, it is that host's request.
+      const origin = invitation?.host === first ? invitation : this.#originOf(from, request, first);
       this.#pending = [...others, { change, endorsedBy, waitingFor, origin, prev, at }];
       if (change.kind !== 'admit') return;
       const { peer: peerId, name, role } = change;

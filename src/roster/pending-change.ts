@@ -8,15 +8,15 @@ import { BzzzError } from '../base/errors.ts';
 import type { Change } from './entry.ts';
 
 /** Why a host wants a change. Times are Unix times in ms. */
-export type ChangeOrigin = {
-  readonly host: PeerId;
-} /** Its operator approved. Other hosts have only its word for the caller and the expiry. */ & (
+export type ChangeOrigin = { readonly host: PeerId } & Reason;
+
+type Reason =
+  /** Its operator approved. Other hosts cannot verify the caller and the expiry. */
   | { readonly kind: 'approval'; readonly by: string | undefined; readonly expiresAt: number }
   /** It signed the new host's invitation. */
   | { readonly kind: 'invitation'; readonly id: string; readonly expiresAt: number }
   /** Its daemon adjusts the voters, or completes a rollback. */
-  | { readonly kind: 'automatic' }
-);
+  | { readonly kind: 'automatic' };
 
 export interface PendingChange {
   readonly change: Change;

@@ -427,6 +427,21 @@ describe('a host', () => {
     ]);
   });
 
+  it('does not let a host pass its request off as automatic, or as that of an inviter', async () => {
+    const { a, b, facts, directOf, joinOf } = await setUp();
+    const proposal = { prev: HARDENED.view.head, change: remove(dov) };
+    const endorsements = [signEndorsement(HARDENED.view.clusterId, ada, proposal)];
+    const request = { v: 1, ...proposal, endorsements, approval: null } as const;
+    await endorseRpc.call(directOf(ada.peerId), ben.peerId, request);
+    facts.offline = [cyd.peerId];
+    await a.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(a.roster.propose(...joinOf(cyd, eve)));
+    expect(b.endorsements.pending().map(({ origin }) => origin)).toMatchObject([
+      undefined,
+      { kind: 'approval', host: ada.peerId },
+    ]);
+  });
+
   it('ignores a voter that does not commit its own removal, while the others have a quorum', async () => {
     const { b, clock, facts, directOf } = await setUp();
     const proposal = { prev: HARDENED.view.head, change: remove(cyd) };
