@@ -108,6 +108,18 @@ describe('the source tree', () => {
     expect(reached).toContain('src/base/errors.ts');
     expect([...reached].filter((name) => !allowed.test(name) || isShell(name))).toEqual([]);
 
+    // These would get around the imports.
+    const escapes = [...reached]
+      .filter((name) => name.startsWith('src/'))
+      .flatMap(
+        (file) =>
+          read(file).match(/\b(?:createRequire|getBuiltinModule|fetch|WebSocket)\(\S*/g) ?? [],
+      );
+    expect(escapes.sort()).toEqual([
+      "createRequire(import.meta.url)('sodium-native')",
+      "createRequire(import.meta.url)('tiny-secp256k1')",
+    ]);
+
     const ports = sources('src/threshold').flatMap(
       (file) => read(file).match(/(?<=\{ )[^{}]*(?= \} from '[./]+base\/ports\.ts')/g) ?? [],
     );
