@@ -17,10 +17,16 @@ interface Traits {
   readonly clusterWide?: true;
   /** `node.ignore_warnings` accepts the ID, as it does that of every note. */
   readonly ignorable?: true;
-  /** The webhook sends it as `warning.raised`. Omit it if the warning has an event of its own. */
-  readonly notify?: true;
-  /** Replaces the colon before the remedy, in the sentences that were released that way. */
+  /**
+   * Who sends it to the webhook as `warning.raised`: each affected host, or one for all. A compromised
+   * host can be that one and stay silent, so use `each` for anything that concerns security. Omit it
+   * if the warning has an event of its own, or is part of normal operation.
+   */
+  readonly notify?: 'each' | 'one';
+  /** Replaces the colon before the remedy in a sentence. Released sentences must keep theirs. */
   readonly joiner?: '; ';
+  /** Its string in the API's `warnings` was released without a remedy, and programs may compare it. */
+  readonly releasedBare?: true;
 }
 
 const TABLE = {
@@ -32,7 +38,7 @@ const TABLE = {
   'disk-full': { severity: 'error' },
   passphrase: { severity: 'error' },
   permissions: { severity: 'error' },
-  'no-address-to-listen': { severity: 'error' },
+  'no-address-to-listen': { severity: 'error', releasedBare: true },
   'port-taken': { severity: 'error' },
   'start-failed': { severity: 'error' },
   'daemon-killed': { severity: 'error' },
@@ -40,15 +46,15 @@ const TABLE = {
   'daemon-silent': { severity: 'error' },
   'daemon-old': { severity: 'warning' },
   'no-cluster': { severity: 'warning' },
-  disk: { severity: 'error', notify: true },
-  'election-stopped': { severity: 'error', notify: true, joiner: '; ' },
+  disk: { severity: 'error', notify: 'each', releasedBare: true },
+  'election-stopped': { severity: 'error', notify: 'each', joiner: '; ' },
 
   // Identity and membership
   'identity-copied': { severity: 'error' },
   'old-release': { severity: 'error', joiner: '; ' },
   removed: { severity: 'error', joiner: '; ' },
   invitation: { severity: 'error', joiner: '; ' },
-  clock: { severity: 'error', notify: true, joiner: '; ' },
+  clock: { severity: 'error', notify: 'each', joiner: '; ' },
 
   // The network
   'no-network': { severity: 'error' },
@@ -58,9 +64,9 @@ const TABLE = {
   'mdns-port': { severity: 'error' },
   'no-multicast': { severity: 'error' },
   'small-packets': { severity: 'error' },
-  'cut-off': { severity: 'error' },
+  'cut-off': { severity: 'error', releasedBare: true },
   'no-majority': { severity: 'error' },
-  'not-admitted': { severity: 'error' },
+  'not-admitted': { severity: 'error', releasedBare: true },
   'awaiting-approval': { severity: 'error' },
   'closed-port': { severity: 'warning' },
   'member-away': { severity: 'warning', clusterWide: true },
@@ -69,9 +75,9 @@ const TABLE = {
 
   // Signing, users and the cluster
   'key-cannot-sign': { severity: 'error', clusterWide: true },
-  'policy-program': { severity: 'error', notify: true, joiner: '; ' },
-  'self-accused': { severity: 'error', notify: true },
-  'key-overdue': { severity: 'error', notify: true, joiner: '; ' },
+  'policy-program': { severity: 'error', notify: 'each', joiner: '; ', releasedBare: true },
+  'self-accused': { severity: 'error', notify: 'each', releasedBare: true },
+  'key-overdue': { severity: 'error', notify: 'each', joiner: '; ' },
   'steps-remain': { severity: 'warning', clusterWide: true },
   'key-share': { severity: 'warning', clusterWide: true },
   'key-no-spare': { severity: 'warning', clusterWide: true },
@@ -80,8 +86,8 @@ const TABLE = {
   'access-fork': { severity: 'error' },
   'access-missing': { severity: 'warning' },
   'access-suspended': { severity: 'warning' },
-  'slow-disk': { severity: 'warning', notify: true },
-  'clock-elsewhere': { severity: 'warning', clusterWide: true },
+  'slow-disk': { severity: 'warning', notify: 'each', releasedBare: true },
+  'clock-elsewhere': { severity: 'warning', clusterWide: true, releasedBare: true },
   'equal-names': { severity: 'warning', clusterWide: true },
   versions: { severity: 'warning' },
   voters: { severity: 'warning', clusterWide: true, ignorable: true, joiner: '; ' },
@@ -96,8 +102,8 @@ const TABLE = {
   'snapshot-failed': { severity: 'warning' },
   'no-snapshot': { severity: 'warning', clusterWide: true, ignorable: true },
   'snapshot-old': { severity: 'warning', clusterWide: true, ignorable: true },
-  'snapshot-tokens': { severity: 'warning', notify: true },
-  'files-unreadable': { severity: 'warning', clusterWide: true, ignorable: true, notify: true },
+  'snapshot-tokens': { severity: 'warning', notify: 'each' },
+  'files-unreadable': { severity: 'warning', clusterWide: true, ignorable: true, notify: 'one' },
 
   // Certificate authorities
   'ca-certificate': { severity: 'warning', clusterWide: true },
@@ -108,52 +114,52 @@ const TABLE = {
   'ca-overdue': { severity: 'warning', clusterWide: true, ignorable: true },
 
   // Listeners and settings
-  'http-listener': { severity: 'warning', notify: true, joiner: '; ' },
-  'user-listener': { severity: 'warning', notify: true, joiner: '; ' },
-  'tls-reload': { severity: 'warning', notify: true, joiner: '; ' },
-  'tls-expiry': { severity: 'warning', notify: true },
+  'http-listener': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'user-listener': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'tls-reload': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'tls-expiry': { severity: 'warning', notify: 'each' },
   'decryption-token': { severity: 'warning', joiner: '; ' },
   'settings-differ': {
     severity: 'warning',
     clusterWide: true,
     ignorable: true,
-    notify: true,
+    notify: 'one',
     joiner: '; ',
   },
-  'local-backend': { severity: 'warning', ignorable: true, notify: true },
+  'local-backend': { severity: 'warning', ignorable: true, notify: 'each' },
   'policy-shebang': { severity: 'warning', joiner: '; ' },
   'notify-failing': { severity: 'warning' },
 
   // Elections and the roster
-  'election-term': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
-  'leader-program': { severity: 'warning', clusterWide: true, notify: true },
-  'roster-recovery-refused': { severity: 'warning', notify: true, joiner: '; ' },
+  'election-term': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
+  'leader-program': { severity: 'warning', clusterWide: true, notify: 'one' },
+  'roster-recovery-refused': { severity: 'warning', notify: 'each', joiner: '; ' },
   'roster-recovery-waiting': { severity: 'warning', clusterWide: true },
   'member-change': { severity: 'warning' },
-  'sole-endorser': { severity: 'warning', clusterWide: true, notify: true },
+  'sole-endorser': { severity: 'warning', clusterWide: true, notify: 'each' },
 
   // The history of keys
-  'key-holder-removed': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
-  'key-refresh-due': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
+  'key-holder-removed': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
+  'key-refresh-due': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
   'leader-refresh': { severity: 'warning' },
-  'key-expiring': { severity: 'warning', notify: true, joiner: '; ' },
-  'key-conflict': { severity: 'warning', notify: true, joiner: '; ' },
-  'key-unconfirmed': { severity: 'warning', notify: true, joiner: '; ' },
-  'key-unreviewed': { severity: 'warning', notify: true, joiner: '; ' },
-  'key-reshare-undecided': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
-  'key-history-full': { severity: 'warning', clusterWide: true, notify: true, joiner: '; ' },
-  'key-duplicate': { severity: 'warning', notify: true, joiner: '; ' },
+  'key-expiring': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'key-conflict': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'key-unconfirmed': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'key-unreviewed': { severity: 'warning', notify: 'each', joiner: '; ' },
+  'key-reshare-undecided': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
+  'key-history-full': { severity: 'warning', clusterWide: true, notify: 'one', joiner: '; ' },
+  'key-duplicate': { severity: 'warning', notify: 'each', joiner: '; ' },
 
   // Storage and the audit log
-  'record-store-full': { severity: 'warning', ignorable: true },
-  'storage-full': { severity: 'warning', notify: true },
-  'quota-full': { severity: 'warning', notify: true },
-  'files-below-quorum': { severity: 'warning', notify: true },
+  'record-store-full': { severity: 'warning', ignorable: true, notify: 'each', releasedBare: true },
+  'storage-full': { severity: 'warning', notify: 'each' },
+  'quota-full': { severity: 'warning', notify: 'each' },
+  'files-below-quorum': { severity: 'warning', notify: 'each' },
   'files-under-replicated': { severity: 'warning' },
-  'audit-full': { severity: 'warning', ignorable: true, notify: true },
-  'audit-dropped': { severity: 'warning', ignorable: true, notify: true },
-  'audit-lost': { severity: 'error', notify: true, joiner: '; ' },
-  'audit-unwritable': { severity: 'error', notify: true, joiner: '; ' },
+  'audit-full': { severity: 'warning', ignorable: true, notify: 'each' },
+  'audit-dropped': { severity: 'warning', ignorable: true, notify: 'each' },
+  'audit-lost': { severity: 'error', notify: 'each', joiner: '; ' },
+  'audit-unwritable': { severity: 'error', notify: 'each', joiner: '; ' },
 
   // The production checklist
   'user-without-owner': { severity: 'note', clusterWide: true },
@@ -180,14 +186,14 @@ const TABLE = {
   'access-stale-key': { severity: 'note', clusterWide: true },
   'access-no-listener': { severity: 'note', clusterWide: true },
   'fixed-timing': { severity: 'note' },
-  'not-ready': { severity: 'note' },
+  'not-ready': { severity: 'note', releasedBare: true },
   'approval-pending': { severity: 'note' },
-  'no-leader': { severity: 'note', clusterWide: true, notify: true },
-  'peer-violations': { severity: 'note', notify: true, joiner: '; ' },
+  'no-leader': { severity: 'note', clusterWide: true, notify: 'each', releasedBare: true },
+  'peer-violations': { severity: 'note', notify: 'each', joiner: '; ' },
   'slow-handshake': { severity: 'note', joiner: '; ' },
   'high-latency': { severity: 'note', joiner: '; ' },
-  'empty-setting': { severity: 'note', notify: true, joiner: '; ' },
-  'log-lost': { severity: 'note', notify: true, joiner: '; ' },
+  'empty-setting': { severity: 'note', notify: 'each', joiner: '; ' },
+  'log-lost': { severity: 'note', notify: 'each', joiner: '; ' },
 } as const satisfies Record<string, Traits>;
 
 export type WarningId = keyof typeof TABLE;

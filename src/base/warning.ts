@@ -17,7 +17,12 @@ export interface Warning extends Fix {
   readonly severity: Severity;
   /** The problem and its effect, without a final period. */
   readonly text: string;
+  /** The affected keys, if the webhook should report each further one. */
+  readonly keyIds?: readonly string[];
 }
+
+/** The fields for responses and notifications. `keyIds` can have thousands of entries. */
+export const publicFields = ({ keyIds: _keyIds, ...rest }: Warning): Warning => rest;
 
 /** @param fix a string is a remedy without a command. */
 export function warning(id: WarningId, text: string, fix: Fix | string): Warning {
@@ -31,6 +36,7 @@ export const quoting = (before: string, command: string, after = ''): Fix => ({
   command,
 });
 
+/** A remedy that tells the operator to run a command. */
 export const run = (command: string, after = ''): Fix => quoting('run', command, after);
 
 /** Renders a warning, which may come from another release, as one sentence. */
@@ -44,3 +50,7 @@ export function sentenceOf({
   if (id === 'steps-remain' && command === undefined) return text;
   return `${text}${traitsOf(id)?.joiner ?? ': '}${remedy}`;
 }
+
+/** Renders a warning for the field `warnings` of `GET /v1/status`, as earlier releases did. */
+export const releasedString = (warning: Warning): string =>
+  WARNINGS[warning.id].releasedBare ? warning.text : sentenceOf(warning);

@@ -184,7 +184,8 @@ export function headline(overview: Overview & { readonly user?: User | null }): 
   const { tone, text } = summary(overview) ?? { tone: 'good', text: none };
   const { length } = overview.warnings;
   if (length === 0) return { tone, text };
-  return { tone: tone === 'bad' ? 'bad' : 'warn', text: `${text}, ${counted(length, 'warning')}` };
+  const isBad = tone === 'bad' || overview.warnings.some(({ severity }) => severity === 'error');
+  return { tone: isBad ? 'bad' : 'warn', text: `${text}, ${counted(length, 'warning')}` };
 }
 
 /**

@@ -7,6 +7,7 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
+import type { WarningId } from '../base/warning-ids.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
 import type { DialResult, HostGap, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
@@ -19,7 +20,7 @@ import type { RiskFacts } from './risk-facts.ts';
 import { progressOf } from './step-facts.ts';
 import { type WarningContext, warningsOf } from './warnings.ts';
 
-const KEPT_FINDINGS: readonly string[] = ['access-suspended', 'ca-restored', 'restored'];
+const KEPT_FINDINGS: readonly WarningId[] = ['access-suspended', 'ca-restored', 'restored'];
 const DIAL_MS = 3_000;
 /** The command waits 9 s for the daemon. Keys that are not checked in time keep their last result. */
 const CHECK_MS = 5_000;

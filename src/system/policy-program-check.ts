@@ -164,7 +164,8 @@ async function checkInterpreter(path: string, line: string): Promise<string | un
   }
   const missing = (what: string, where: string): BzzzError =>
     new BzzzError('BAD_CONFIG', `interpreter ${what} for policy program ${path} not found`, {
-      why: `the first line of the program is ${line}, but ${where}`,
+      // Do not quote the line: its arguments may be secret, and this text reaches the webhook.
+      why: `the first line of the program names it, but ${where}`,
       hint: 'install the interpreter, or specify the absolute path of an installed one',
     });
   // A relative interpreter path starts at `/`, because the policy program runs there.

@@ -148,12 +148,16 @@ describe('the labels of the web UI', () => {
   });
 
   it('keep the headline green only without warnings', () => {
-    const of = (cannot: number, length: number) =>
-      headline({ keys: { total: 2, cannot, rows: [] }, warnings: { length } } as never);
-    expect([of(0, 0), of(0, 6), of(1, 1)]).toEqual([
+    const of = (cannot: number, length: number, severity = 'warning') =>
+      headline({
+        keys: { total: 2, cannot, rows: [] },
+        warnings: Array(length).fill({ severity }),
+      } as never);
+    expect([of(0, 0), of(0, 6), of(1, 1), of(0, 1, 'error')]).toEqual([
       { tone: 'good', text: 'All 2 keys can sign' },
       { tone: 'warn', text: 'All 2 keys can sign, 6 warnings' },
       { tone: 'bad', text: '1 key cannot sign, 1 warning' },
+      { tone: 'bad', text: 'All 2 keys can sign, 1 warning' },
     ]);
   });
 

@@ -22,13 +22,14 @@ import { quietLogger } from '../support/world.ts';
 
 describe('warnings', () => {
   /** Returns a function that lets seconds pass with these warnings, and returns what is sent. */
-  function observer(isSender: boolean) {
+  function observer(isSender: boolean | (() => boolean)) {
     const tracker = new WarningTracker();
     let nowMs = 0;
     return (seconds: number, ...warnings: readonly Warning[]) =>
       Array.from({ length: seconds / 15 }).flatMap(() => {
         nowMs += 15_000;
-        return tracker.observe(warnings, nowMs, 30_000, { name: 'shed', isSender });
+        const sends = typeof isSender === 'boolean' ? isSender : isSender();
+        return tracker.observe(warnings, nowMs, 30_000, { name: 'shed', isSender: sends });
       });
   }
   const broken = warning('policy-program', 'program <!channel> is empty', 'restore it');
@@ -59,6 +60,32 @@ describe('warnings', () => {
     expect([...pass(15, drift), ...pass(615)]).toHaveLength(isSender ? 2 : 0);
   });
 
+  it('a new sender reports what it has withheld, because the last one may have been silent', () => {
+    let isSender = false;
+    const pass = observer(() => isSender);
+    const drift = warning('settings-differ', 'a setting differs', 'compare it');
+    expect(pass(1_800, drift)).toEqual([]);
+    isSender = true;
+    expect(pass(1_800, drift)).toMatchObject([{ event: 'warning.raised' }]);
+  });
+
+  it('a sole endorser cannot suppress the warning about itself by being the sender', () => {
+    expect(observer(false)(900, warning('sole-endorser', 'text', 'remedy'))).toHaveLength(1);
+  });
+
+  it('a standing warning about one key does not hide the next key', () => {
+    const pass = observer(false);
+    const overdue = (key: string) => warning('key-overdue', `${key} is overdue`, 'refresh it');
+    const sent = (...keys: string[]) =>
+      pass(600, ...keys.map((key) => ({ ...overdue(key), keyIds: [key] }))).map(
+        ({ event, warnings }) => [event, warnings],
+      );
+    expect(sent('test')).toEqual([['warning.raised', [overdue('test')]]]);
+    expect(sent('test', 'prod')).toEqual([['warning.raised', [overdue('prod')]]]);
+    expect(sent('prod')).toEqual([]);
+    expect(sent()).toEqual([['warning.cleared', [overdue('prod')]]]);
+  });
+
   it('a failed delivery is not sent, nor a warning that has an event of its own', () => {
     const ids = [
       'notify-failing',
@@ -70,18 +97,16 @@ describe('warnings', () => {
   });
 
   it.each([
-    ['Each affected host', undefined],
-    ['One host', true],
-  ])('the manual lists what is sent by: %s', (who, clusterWide) => {
+    ['Each affected host', 'each'],
+    ['One host', 'one'],
+  ])('the manual lists what is sent by: %s', (who, notify) => {
     const page = readFileSync(
       new URL('../../docs/how-to/notifications.md', import.meta.url),
       'utf8',
     );
     const rows = page.split('\n').filter((line) => line.startsWith(`| ${who} |`));
     const listed = [...rows.join().matchAll(/`([a-z-]+)`/g)].map(([, id]) => id);
-    const sent = WARNING_IDS.filter(
-      (id) => WARNINGS[id].notify && WARNINGS[id].clusterWide === clusterWide,
-    );
+    const sent = WARNING_IDS.filter((id) => WARNINGS[id].notify === notify);
     expect(listed.sort()).toEqual(sent.sort());
   });
 });

@@ -206,6 +206,14 @@ describe('an external policy program', () => {
     expect(await hook(question)).toEqual({ ok: false, reason });
   });
 
+  it('has a warning that omits the arguments of its interpreter, which may be secret', async () => {
+    const path = await program('');
+    await writeFile(path, '#!/opt/none/check --api-key=hunter2\n');
+    const warnings = JSON.stringify(await policyProgramWarnings(path));
+    expect(warnings).toContain('/opt/none/check');
+    expect(warnings).not.toContain('hunter2');
+  });
+
   it('that is its own interpreter is refused', async () => {
     const path = await program('');
     await writeFile(path, `#!${path}\n`);

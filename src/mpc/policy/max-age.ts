@@ -73,13 +73,15 @@ export function maxAgeWarnings(
       ? 'is overdue for a refresh and cannot sign on this host'
       : `will stop signing on this host in ${durationText(maxAgeMs - key.ageMs)}`;
     const command = canRefresh(key) ? `bzzz key refresh ${key.name}` : reshareCommand(key);
-    return warning(idOf(key), `key ${key.name} ${state} (sessions.key_max_age)`, run(command));
+    const text = `key ${key.name} ${state} (sessions.key_max_age)`;
+    return { ...warning(idOf(key), text, run(command)), keyIds: [key.keyId] };
   });
   const next = affected[NAMED_KEYS];
   if (next === undefined) return warnings;
   const more = counted(affected.length - NAMED_KEYS, 'more key is', 'more keys are');
-  return [
-    ...warnings,
-    warning(idOf(next), `${more} near or past sessions.key_max_age`, run('bzzz key ls')),
-  ];
+  const rest = warning(idOf(next), `${more} near or past sessions.key_max_age`, run('bzzz key ls'));
+  const keyIds = affected
+    .slice(NAMED_KEYS)
+    .flatMap((key) => (idOf(key) === rest.id ? key.keyId : []));
+  return [...warnings, { ...rest, keyIds }];
 }

@@ -12,7 +12,7 @@ import { requesterText } from '../../base/caller-text.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
-import { sentenceOf, type Warning } from '../../base/warning.ts';
+import { publicFields, sentenceOf, type Warning } from '../../base/warning.ts';
 import type { CaProblem } from '../../ca/health.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
@@ -282,8 +282,10 @@ export function warningNotification(
   all: readonly Warning[],
   host: string,
 ): Notification {
-  // A text can quote an error message or the first line of a file.
-  const warnings = all.slice(0, MAX_LISTED).map((one) => ({ ...one, text: redactText(one.text) }));
+  // A text can quote an error message.
+  const warnings = all
+    .slice(0, MAX_LISTED)
+    .map((one) => ({ ...publicFields(one), text: redactText(one.text) }));
   const lines = warnings
     .slice(0, MAX_DESCRIBED)
     .map((one) =>

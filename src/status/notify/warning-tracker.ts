@@ -1,6 +1,6 @@
 /**
  * Turns successive lists of warnings into the events `warning.raised` and `warning.cleared`. A
- * condition is identified by its ID alone, so a number that changes in a text causes no event. Pure.
+ * condition is identified by its ID and key, so a number that changes in a text causes no event. Pure.
  * @module
  */
 import type { Warning } from '../../base/warning.ts';
@@ -13,13 +13,21 @@ const MINOR_DELAY_MS = 600_000;
 
 interface Observer {
   readonly name: string;
-  /** Whether this host also reports the cluster-wide warnings. */
+  /** Whether this host reports the warnings that only one host sends. */
   readonly isSender: boolean;
 }
+
+/** Each key is a condition too, so that a standing warning about one key does not hide the next. */
+const conditionsOf = ({ id, keyIds = [] }: Warning): readonly string[] => [
+  id,
+  ...keyIds.map((keyId) => `${id} ${keyId}`),
+];
 
 export class WarningTracker {
   readonly #errors = new Debouncer();
   readonly #minor = new Debouncer();
+  /** The raised conditions that this host has reported. A new sender reports the others. */
+  readonly #reported = new Set<string>();
   /** The last warnings seen with each ID, which describe the condition once it has ended. */
   readonly #latest = new Map<WarningId, readonly Warning[]>();
 
@@ -32,16 +40,31 @@ export class WarningTracker {
   ): readonly Notification[] {
     const current = warnings.filter(({ id }) => WARNINGS[id].notify);
     for (const [id, group] of Map.groupBy(current, ({ id }) => id)) this.#latest.set(id, group);
-    const idsOf = (isError: boolean): ReadonlySet<string> =>
-      new Set(current.filter((one) => (one.severity === 'error') === isError).map(({ id }) => id));
-    const errors = this.#errors.observe(idsOf(true), nowMs, delayMs);
-    const minor = this.#minor.observe(idsOf(false), nowMs, Math.max(delayMs, MINOR_DELAY_MS));
-    return (['raised', 'cleared'] as const).flatMap((change) => {
-      const due = [...this.#latest.values()]
+    const holding = (isError: boolean): ReadonlySet<string> =>
+      new Set(
+        current.filter((one) => (one.severity === 'error') === isError).flatMap(conditionsOf),
+      );
+    this.#errors.observe(holding(true), nowMs, delayMs);
+    this.#minor.observe(holding(false), nowMs, Math.max(delayMs, MINOR_DELAY_MS));
+    const isRaised = (condition: string): boolean =>
+      this.#errors.isRaised(condition) || this.#minor.isRaised(condition);
+    const isNew = (condition: string): boolean =>
+      isRaised(condition) && !this.#reported.has(condition);
+
+    const due = {
+      raised: current
+        .filter(({ id }) => isSender || WARNINGS[id].notify === 'each')
+        .filter((one) => conditionsOf(one).some(isNew)),
+      cleared: [...this.#latest.values()]
         .flat()
-        .filter(({ id }) => errors[change].has(id) || minor[change].has(id))
-        .filter(({ id }) => isSender || !WARNINGS[id].clusterWide);
-      return due.length === 0 ? [] : warningNotification(change, due, name);
-    });
+        .filter(({ id }) => this.#reported.has(id) && !isRaised(id)),
+    };
+    for (const condition of due.raised.flatMap(conditionsOf)) this.#reported.add(condition);
+    for (const condition of this.#reported) {
+      if (!isRaised(condition)) this.#reported.delete(condition);
+    }
+    return (['raised', 'cleared'] as const).flatMap((change) =>
+      due[change].length === 0 ? [] : warningNotification(change, due[change], name),
+    );
   }
 }
