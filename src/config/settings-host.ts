@@ -14,6 +14,7 @@ const NOTIFY_FORMATS = ['auto', 'json', 'discord', 'teams', 'google-chat', 'text
 export type NotifyFormat = (typeof NOTIFY_FORMATS)[number];
 
 const IGNORABLE_WARNINGS = WARNING_IDS.filter((id) => WARNINGS[id].ignorable);
+const IGNORABLE_ID = is.oneOf([...IGNORABLE_WARNINGS, ...NOTE_IDS]);
 
 /** Turns the system's host name into a valid node name. */
 const plainHostName = (text: string): string =>
@@ -163,7 +164,10 @@ export const HOST = {
   ignoreWarnings: defineSetting(
     'node.ignore_warnings',
     'BZZZ_IGNORE_WARNINGS',
-    is.listOf(is.oneOf([...IGNORABLE_WARNINGS, ...NOTE_IDS]), 64),
+    is.listOf(
+      { ...IGNORABLE_ID, expects: `an ID that can be ignored, ${IGNORABLE_ID.expects}` },
+      64,
+    ),
     [],
     `Warnings to suppress in status, doctor, the web UI and notifications: ${IGNORABLE_WARNINGS.join(', ')}, or the ID of any note`,
     { live: true },

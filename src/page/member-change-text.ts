@@ -101,7 +101,12 @@ export function keyLines({
   }
   if (lines.length === 0) return [{ text: NO_EFFECT[change] }];
   if (change === 'admit') return lines;
-  return [...lines, { text: "The host's shares stay valid until the keys are reshared." }];
+  return [
+    ...lines,
+    {
+      text: "The host's shares stay valid until the keys are reshared. If you still trust the host, reshare them first.",
+    },
+  ];
 }
 
 function instruction({ via, hosts }: NonNullable<MemberChange['cancel']>, view: Viewpoint): string {

@@ -31,7 +31,9 @@ export async function checkPolicyProgram(path: string): Promise<string | undefin
   });
   if (!info.isFile() || !(await isExecutable(path))) {
     throw new BzzzError('BAD_CONFIG', `policy program ${path} is not an executable file`, {
-      hint: 'specify the absolute path of an executable; shell commands are not supported',
+      hint: info.isFile()
+        ? `let the user that runs bzzz execute it: chmod +x ${shellQuote(path)}`
+        : 'specify the absolute path of an executable; shell commands are not supported',
     });
   }
   if (isForeign(info) || (info.mode & 0o022) !== 0) refuse(path, path, info);

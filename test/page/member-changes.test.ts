@@ -128,7 +128,7 @@ describe('the effect on keys', () => {
       '1 key will be unusable until more of the other holders are available: asleep.',
       '1 key will lose a holder and have no spare: tight.',
       '1 key will lose a holder but still have a spare: wide.',
-      "The host's shares stay valid until the keys are reshared.",
+      "The host's shares stay valid until the keys are reshared. If you still trust the host, reshare them first.",
     ]);
   });
 

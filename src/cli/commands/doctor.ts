@@ -5,6 +5,7 @@
  */
 
 import { counted } from '../../base/counted.ts';
+import { traitsOf } from '../../base/warning-ids.ts';
 import type { Reach } from '../../net/diagnostics/types.ts';
 import { isClientPackage } from '../../system/version.ts';
 import type { Diagnosis } from '../doctor/examine-hosts.ts';
@@ -29,10 +30,16 @@ const SILENCE = 'to silence a note, add its ID to the setting node.ignore_warnin
 const resultText = (reach: Reach | null): string =>
   reach === null ? 'not tested' : CONNECTION_RESULTS[reach];
 
+/** Shows the ID of an entry that `node.ignore_warnings` accepts. */
+const withId = <T extends { readonly id: string; readonly text: string }>(entry: T): T => ({
+  ...entry,
+  text: `${entry.text} [${entry.id}]`,
+});
+
 function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: number): string {
   const entries = [
-    ...findings,
-    ...notes.map((note) => ({ ...note, level: 'note', text: `${note.text} [${note.id}]` })),
+    ...findings.map((one) => (traitsOf(one.id)?.ignorable ? withId(one) : one)),
+    ...notes.map((note) => ({ ...withId(note), level: 'note' })),
   ];
   const rows = entries.flatMap(({ level, text, remedy }, i) => [
     [level, text] as const,
