@@ -286,10 +286,15 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
 
   beforeAll(async () => {
     old = openOldRelease();
-    cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
+    // Without automatic promotion, only the tests change the voters.
+    const env = { ...LONG_TIMEOUTS, BZZZ_AUTO_PROMOTE: 'false' };
+    cluster = await Cluster.start(3, env, undefined, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
-    await haveVoters(cluster.nodes, 3);
+    for (const [i, { peerId }] of [b, c].entries()) {
+      await a.post('/v1/roster/promote', { peer: peerId });
+      await haveVoters(cluster.nodes, i + 2);
+    }
     users = await Users.init(cluster);
     for (const node of [a, b]) await node.json(['harden', '--yes', 'lab']);
     await sameRoster(cluster.nodes, ({ hardened }) => hardened === true);
@@ -372,16 +377,15 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
   });
 
   it('changes the voters only with endorsements from two hosts, one of each version', async () => {
-    const [path, body] = ['/v1/roster/demote', { peer: c.peerId }];
-    await expect(a.post(path, body)).rejects.toMatchObject({ code: 'APPROVAL_REQUIRED' });
-    await b.post(path, body);
-    for (const node of cluster.nodes) {
-      await expect
-        .poll(() => node.get('/v1/roster/history'), POLL)
-        .toContainEqual(expect.objectContaining({ change: 'demote' }));
+    for (const [path, first, second, voters] of [
+      ['/v1/roster/demote', a, b, 2],
+      ['/v1/roster/promote', b, a, 3],
+    ] as const) {
+      const body = { peer: c.peerId };
+      await expect(first.post(path, body)).rejects.toMatchObject({ code: 'APPROVAL_REQUIRED' });
+      await second.post(path, body);
+      await haveVoters(cluster.nodes, voters);
     }
-    await users.admin.json(['roster', 'promote', c.name]);
-    await haveVoters(cluster.nodes, 3);
   });
 
   it('asks hosts of both versions about the use of a key', async () => {
