@@ -80,6 +80,10 @@ describe('a growing cluster', () => {
     expect(leader.term).toBeGreaterThanOrEqual(1);
     expect((await statusOf(founder)).warnings.join()).toMatch(/\b(1|one) voter/);
     expect((await founder.cli(['status'])).stdout).toMatch(/\b(1|one) voter/);
+    const key = 'node.ignore_warnings';
+    await founder.post('/v1/config', { key, value: 'voters' });
+    expect((await statusOf(founder)).warnings.join()).not.toMatch(/\b(1|one) voter/);
+    await founder.post('/v1/config', { key, value: null });
   });
 
   it('five daemons become voters, and a sixth remains a non-voting member', async () => {

@@ -37,6 +37,8 @@ interface ExpectedProblems {
   readonly findings?: readonly string[];
   /** The warnings of `status`, in their order. */
   readonly warnings?: readonly RegExp[];
+  /** The number of rows that `status` prints for them, if some share a remedy. */
+  readonly rows?: number;
   /** The components that `health` does not report as healthy. */
   readonly degraded?: readonly string[];
   /** The only new log messages allowed at the levels warn and error. */
@@ -87,7 +89,7 @@ async function checkCommands(
   const warnings = status.stdout.match(/^warning .*$/gm) ?? [];
   expect([unhealthy.length, warnings.length], health.stdout + status.stdout).toEqual([
     expectedProblems.degraded?.length ?? 0,
-    expectedProblems.warnings?.length ?? 0,
+    expectedProblems.rows ?? expectedProblems.warnings?.length ?? 0,
   ]);
   return [
     `health (exit ${health.code}): ${unhealthy.join('; ') || 'all healthy'}`,
@@ -218,6 +220,7 @@ it('a replaced host leaves no warning', async () => {
   await stage('removed', () => ({
     findings: ['key-no-spare', 'voters', 'key-holder-removed'],
     warnings: [/no spare holder/, /^the cluster has only 2 voters/, /holders that were removed/],
+    rows: 2,
   }));
   const office = await cluster.create();
   await type(office, `INVITATION=${invitation}\n${steps('recovery:join')}`);
