@@ -46,6 +46,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/churn',
   'cluster/client-browser',
   'cluster/clocks',
+  'cluster/compat-suites',
   'cluster/console',
   'cluster/content',
   'cluster/credentials',

@@ -4,7 +4,10 @@ import { describe } from 'vitest';
 import { COMPAT_DIR, recordedReleases, recordingOf } from '../../scripts/release/recordings.ts';
 import { testArchive } from '../support/archive-checks.ts';
 
-describe.each(recordedReleases())('data of release $version', ({ commit }) => {
+/** The recording of 0.4.0 is in compat-suites.test.ts. Its second archive is below. */
+const RELEASES = recordedReleases().filter(({ version }) => version !== '0.4.0');
+
+describe.each(RELEASES)('data of release $version', ({ commit }) => {
   testArchive(recordingOf(commit).data);
 });
 

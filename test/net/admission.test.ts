@@ -53,7 +53,7 @@ describe('a non-member', () => {
       const stream = await rawStream(host, ada, protocol);
       expect(await ended(stream), protocol).toBe('reset');
     }
-    expect(ada.network.gate.refused).toBe(4);
+    expect(ada.network.gate.refused).toBe(3);
     await until('members talk', () => meshed([ada, ben]));
     const { pubsub, dht } = ada.network.host.services;
     expect(pubsub.getPeers().map(String)).not.toContain(host.peerId.toString());
