@@ -59,7 +59,7 @@ const DECODERS: readonly Int8Array[] = [['-_'], ['+/'], ['-_', '+/']].flatMap((a
 
 /**
  * How a decoder may see non-ASCII text: as bytes, or as the low byte of each UTF-16 code unit.
- * Node.js does the latter, and so reads `ť` (U+0165) as `e`.
+ * Node.js 20 does the latter, and so reads `ť` (U+0165) as `e`. Node.js 24.24 skips it.
  */
 const VIEWS: readonly ((bytes: Buffer) => Uint8Array)[] = [
   (bytes) => bytes,

@@ -146,13 +146,16 @@ describe('a token for another audience', () => {
     );
   });
 
-  it('is refused whenever Node.js can decode its header or claims', () => {
-    const filler = fc.string({ unit: fc.constantFrom(...' \n\0!*~%é€'), maxLength: 3 });
+  it.each([
+    ['skips wide characters, as Node.js 24.24 does', 'ťĽ', [0], 'utf8'],
+    ['takes their low byte, as Node.js 20 does', '', [0, 0, 0x100, 0x4e00], 'latin1'],
+  ] as const)('is refused if it decodes for a verifier that %s', (_, skipped, shifts, view) => {
+    const filler = fc.string({ unit: fc.constantFrom(...` \n\0!*~%é€${skipped}`), maxLength: 3 });
     const disguised = (json: string) =>
       fc
         .tuple(
           fc.constantFrom(bytes, utf16, (text: string) => utf16(`\ufeff ${text}`).swap16()),
-          fc.array(fc.tuple(filler, fc.constantFrom(0, 0, 0x100, 0x4e00)), { size: 'large' }),
+          fc.array(fc.tuple(filler, fc.constantFrom<number>(...shifts)), { size: 'large' }),
         )
         .map(([encode, changes]) => {
           const plain = base64(encode(json));
@@ -160,7 +163,8 @@ describe('a token for another audience', () => {
             const [before = '', shift = 0] = changes[i] ?? [];
             return before + String.fromCharCode(digit.charCodeAt(0) + shift);
           });
-          expect(Buffer.from(text.join(''), 'base64url')).toEqual(encode(json));
+          const seen = Buffer.from(text.join(''), view).toString(view);
+          expect(Buffer.from(seen, 'base64url')).toEqual(encode(json));
           return text.join('');
         });
     const property = fc.property(disguised(HEADER), disguised(CLAIMS), (header, claims) => {
