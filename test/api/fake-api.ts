@@ -273,7 +273,8 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     [
       getReadiness,
       async (call: Call<{ verbose?: string }>) => {
-        const context = { node: { unready: () => fake.reasons } };
+        const unready = () => fake.reasons.map((text) => ({ id: 'not-ready', text }));
+        const context = { node: { unready } };
         const result = await getReadiness.run(context, { ...call, query: {} });
         const isVerbose = result.reasons !== undefined && call.query.verbose !== undefined;
         return isVerbose ? { ...result, components: await fake.health() } : result;

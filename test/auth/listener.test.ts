@@ -55,9 +55,12 @@ describe('the HTTP listener', () => {
     const late = listen(port);
     await late.start(() => undefined);
     expect(late.failure).toMatch(`port ${port} is already in use`);
-    // `bzzz doctor` shows the text after the last semicolon as the remedy.
-    expect(late.warnings).toEqual([
-      `${late.failure}; make the address available, or change BZZZ_HTTP_LISTEN`,
+    expect(late.warnings).toMatchObject([
+      {
+        id: 'http-listener',
+        text: late.failure,
+        remedy: 'make the address available, or change BZZZ_HTTP_LISTEN',
+      },
     ]);
     other.close();
     await once(other, 'close');

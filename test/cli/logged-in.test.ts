@@ -97,7 +97,7 @@ describe('doctor', () => {
     const { bzzz, c } = await setUp({ '/v1/doctor': { findings: [backup], ways: [] } });
     c.serve = () => ({ findings: [backup, disk], ways: [] });
     expect((await bzzz('doctor')).stdout).toMatch(
-      /^error +c: writes fail\n.*\nwarning +a, b, c: this host has none\n/,
+      /^error +c: writes fail\n.*\nwarning +a, b, c: this host has none \[no-backup\]\n/,
     );
   });
 
