@@ -5,6 +5,7 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { withSudo } from '../base/hints.ts';
 import type { Change } from './entry.ts';
 
 /** Why a host wants a change. Times are Unix times in ms. */
@@ -41,7 +42,13 @@ const NOUNS = {
 /** The command with which an operator approves a change. It has the peer ID, since names can repeat. */
 export function approvalCommand(change: Change): string {
   if (!('peer' in change)) return 'bzzz harden';
-  return `bzzz roster ${change.kind === 'admit' ? 'approve' : change.kind} ${change.peer}`;
+  const { kind, peer } = change;
+  return {
+    admit: `bzzz roster approve ${peer}`,
+    remove: `bzzz roster remove ${peer}`,
+    promote: `bzzz roster promote ${peer}`,
+    demote: `bzzz roster demote ${peer}`,
+  }[kind];
 }
 
 const othersOf = ({ change, waitingFor }: PendingChange): readonly PeerId[] =>
@@ -99,7 +106,7 @@ export function pendingText(
     };
   }
   const hosts = approversOf(pending).map(nameOf).sort();
-  const command = replacement ?? `sudo ${approvalCommand(change)}`;
+  const command = replacement ?? withSudo(approvalCommand(change));
   const run = `run \`${command}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
   const condition = approvalCondition(change, replacement !== undefined);
   const recovery = recoveryCommand(pending, self, nameOf);

@@ -32,7 +32,7 @@ export async function checkPolicyProgram(path: string): Promise<string | undefin
   if (!info.isFile() || !(await isExecutable(path))) {
     throw new BzzzError('BAD_CONFIG', `policy program ${path} is not an executable file`, {
       hint: info.isFile()
-        ? `let the user that runs bzzz execute it: chmod +x ${shellQuote(path)}`
+        ? 'give the file execute permission for the user that runs bzzz'
         : 'specify the absolute path of an executable; shell commands are not supported',
     });
   }

@@ -182,7 +182,7 @@ it("gives doctor the error's own hint for a policy program that cannot run", asy
       id: 'policy-program',
       level: 'error',
       text: expect.stringContaining('not an executable file; this host refuses to sign'),
-      remedy: expect.stringContaining(`chmod +x ${program}`),
+      remedy: expect.stringContaining('execute permission'),
     },
   ]);
 });

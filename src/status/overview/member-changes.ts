@@ -9,6 +9,7 @@
 import { loginCaller } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
+import { withSudo } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
 import { replaceCommandWithIds } from '../../mpc/replacement/underway.ts';
@@ -136,7 +137,7 @@ function asOperator(command: string, hosts: readonly PeerId[], facts: MemberChan
   const { self, viewer } = facts;
   return hosts.includes(self) && (viewer === 'group' || viewer === 'token')
     ? { command, via: viewer === 'token' ? 'token' : 'shell', hosts: [self] }
-    : asOwner(`sudo ${command}`, hosts, facts);
+    : asOwner(withSudo(command), hosts, facts);
 }
 
 function approvalOf(pending: MemberChange, facts: MemberChanges): MemberChangeDetails['approve'] {
@@ -157,7 +158,7 @@ function approvalOf(pending: MemberChange, facts: MemberChanges): MemberChangeDe
     return { condition, command, via: 'login', hosts };
   return change.kind === 'promote' || change.kind === 'demote'
     ? { condition, ...asOperator(command, hosts, facts) }
-    : { condition, ...asOwner(`sudo ${command}`, hosts, facts) };
+    : { condition, ...asOwner(withSudo(command), hosts, facts) };
 }
 
 /** Other hosts have no veto, so a change can be canceled only on the host that asked for it. */
