@@ -3,8 +3,11 @@
  * connections.
  */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { hostCertificate } from '../../src/auth/listener/certificate.ts';
@@ -103,6 +106,23 @@ function connectWith(options: ConnectOptions): Connector {
   cleanups.push(() => bzzz.close());
   return bzzz;
 }
+
+it("sends the first request although the host's TLS session tickets are still unread", async () => {
+  const { key, certificate } = daemon.access.identity();
+  const cert = certificate(['127.0.0.1'], Date.now());
+  const server = createTlsServer({ key, cert, noDelay: true }, (socket) =>
+    socket.on('error', () => undefined).once('data', () => socket.end('HTTP/1.1 204 OK\r\n\r\n')),
+  );
+  const { place } = await listen(server);
+  const [{ socket }] = await Promise.all([
+    dial(endpointOf([place])),
+    once(server, 'secureConnection'),
+  ]);
+  // By then the server has sent its tickets, but the event loop has not polled for them.
+  await setImmediate();
+  const [response] = await once(request({ createConnection: () => socket }).end(), 'response');
+  expect(response.statusCode).toBe(204);
+});
 
 describe.concurrent('a host with several addresses', () => {
   it.each([3, 30])(

@@ -197,6 +197,7 @@ async function dialAddress(
   const servername = isIP(host) === 0 ? { servername: host } : {};
   const options = { host: address, port, ...servername, rejectUnauthorized: !isPinned };
   const socket = await opened(connectTls(options), 'secureConnect', destination, signal);
+  tolerateSessionTickets(socket);
   if (!isPinned) return success(socket, hostHeader);
   const pin = pinOf(socket);
   // The pin has identified the host, so send `Host: localhost`, which every daemon accepts. It
@@ -215,6 +216,18 @@ async function dialAddress(
     hint: `if the host was reinstalled, create a new token; if it has moved, ${SET_ENDPOINTS}`,
     details: { sent: false, endpoint: hostHeader },
   });
+}
+
+/**
+ * Node.js 24.24 fails a request with "socket hang up" if its socket has unread bytes, because they
+ * could be a stray response to an earlier request. It looks below TLS, so it also counts the session
+ * tickets that a TLS 1.3 server sends after the handshake. They can arrive at any time, and no public
+ * API turns the check off. This skips it until the connection has carried a response.
+ */
+function tolerateSessionTickets(socket: TLSSocket): void {
+  const handle: { hasPendingRead?: () => boolean } | null = Reflect.get(socket, '_handle');
+  const check = handle?.hasPendingRead?.bind(handle);
+  if (handle && check) handle.hasPendingRead = () => socket.bytesRead > 0 && check();
 }
 
 /** Returns the SHA-256 hash of the peer's public key, in the format of `curl --pinnedpubkey`. */
