@@ -3,9 +3,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { stepWarnings } from '../../src/base/step-text.ts';
 import { sentenceOf, warning } from '../../src/base/warning.ts';
+import { waitForAdmission } from '../../src/cli/commands/admission.ts';
 import { statusText } from '../../src/cli/commands/node.ts';
 import { overviewScreen, overviewText } from '../../src/cli/commands/texts/overview-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
@@ -204,6 +205,32 @@ describe('the text of status', () => {
     expect(text.match(/unlock it|sad/g)).toEqual(['sad', 'unlock it']);
     const ofOldDaemon = await textWith({ steps, warnings, warningDetails: undefined });
     expect(ofOldDaemon.match(/unlock it|sad: smile/g)).toEqual(['unlock it', 'sad: smile']);
+  });
+});
+
+describe('the wait for admission', () => {
+  const waiting = warning('awaiting-approval', 'waiting', 'approve it');
+  async function outcome(fields: object) {
+    const status = { role: null, components: [], warnings: [sentenceOf(waiting)], ...fields };
+    using now = vi.spyOn(performance, 'now').mockReturnValue(0);
+    const invoke = async () => {
+      now.mockReturnValue(60_000);
+      return status;
+    };
+    const printed: string[] = [];
+    const { signal } = new AbortController();
+    return [
+      await waitForAdmission({ invoke } as never, signal, (text) => printed.push(text)),
+      printed,
+    ];
+  }
+
+  it('recognizes a missing approval by its ID', async () => {
+    expect(await outcome({ warningDetails: [waiting] })).toEqual(['approval', []]);
+  });
+
+  it('prints the sentences of a 0.5 daemon after the timeout', async () => {
+    expect(await outcome({})).toEqual(['waiting', ['waiting: approve it']]);
   });
 });
 
