@@ -103,6 +103,8 @@ describe('doctor', () => {
 
   it('reports a user without permission once', async () => {
     const { stdout } = await (await setUp({})).bzzz('doctor --json');
-    expect(JSON.parse(stdout).findings).toMatchObject([{ id: 'no-access' }]);
+    expect(JSON.parse(stdout).findings).toMatchObject([
+      { id: 'no-access', text: expect.stringMatching(/^no diagnosis/) },
+    ]);
   });
 });

@@ -69,9 +69,13 @@ function failureOf(error: BzzzError): Finding {
   return { id: 'member-away', level: 'warning', text, remedy: 'run `bzzz doctor` on that host' };
 }
 
+/** With a login, `no-access` and `settings` are about the client. See {@link failureOf}. */
+const isAboutHost = (id: string): boolean =>
+  !traitsOf(id)?.clusterWide && id !== 'no-access' && id !== 'settings';
+
 /**
  * Merges equal entries. Entries that differ are all kept, even under one id, because a faulty host
- * could send a milder text. An entry starts with its hosts unless it is cluster-wide and all agree.
+ * could send a milder text. An entry starts with its hosts if it is about them, or if not all agree.
  */
 function union<T extends Entry>(
   reports: readonly (readonly [host: string, entries: readonly T[]])[],
@@ -85,7 +89,7 @@ function union<T extends Entry>(
     }
   }
   return [...merged.values()].map(({ entry: one, reporters }) => {
-    const isShared = reporters.size === reports.length && traitsOf(one.id)?.clusterWide;
+    const isShared = reporters.size === reports.length && !isAboutHost(one.id);
     if (isShared) return one;
     const hosts = reports.flatMap(([host], index) => (reporters.has(index) ? host : []));
     return { ...one, text: `${hosts.sort().join(', ')}: ${one.text}` };
