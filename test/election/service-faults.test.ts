@@ -151,9 +151,13 @@ it('reports the election as failed if emitting an event throws', async () => {
     if (event?.kind === 'leader.changed') throw new Error('no event log');
     return 0;
   });
+  expect(election.failures()).toEqual([]);
   await election.start();
   await until('the election has failed', () => election.health().status === 'failed');
   expect(election.health().reason).toContain('no event log');
+  expect(election.failures()).toMatchObject([
+    { id: 'election-stopped', text: expect.stringContaining('no event log') },
+  ]);
   expect(election.isLeader).toBe(false);
 });
 
