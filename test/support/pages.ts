@@ -40,17 +40,21 @@ export function typedOf(block: string): string {
     : `${prompted.map((l) => l.replace(PROMPT, '')).join('\n')}\n`;
 }
 
-/**
- * Returns the commands in the block that follows `<!-- name -->`, on any page. Pass the name as a
- * string literal, because `test/docs/commands.test.ts` searches for these calls.
- * @param filled maps placeholders in the page to the test's values.
- */
-export function steps(name: string, filled: Readonly<Record<string, string>> = {}): string {
+/** The lines of the form `MACHINE$ COMMAND`, without their comments. */
+export const promptedLines = (text: string): readonly { machine: string; command: string }[] =>
+  [...text.matchAll(/^ *([\w-]+)\$ +(.*?)(?: +# .*)?$/gm)].map(
+    ([, machine = '', command = '']) => ({ machine, command }),
+  );
+
+/** Maps words in a page to a test's values. */
+type Filled = Readonly<Record<string, string>>;
+
+function fill(name: string, filled: Filled, select: (text: string) => string): string {
   const block = pages()
     .flatMap(blocksOf)
     .find((one) => one.name === name);
   if (block === undefined) throw new Error(`no page has a block named ${name}`);
-  let typed = typedOf(block.text);
+  let typed = select(block.text);
   for (const [word, value] of Object.entries(filled)) {
     const exactly = word.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
     const whole = new RegExp(`(?<![\\w-])${exactly}(?![\\w-])`, 'g');
@@ -59,3 +63,13 @@ export function steps(name: string, filled: Readonly<Record<string, string>> = {
   }
   return typed;
 }
+
+/**
+ * Returns the commands in the block that follows `<!-- name -->`, on any page. Pass the name as a
+ * string literal, because `test/docs/commands.test.ts` searches for these calls.
+ */
+export const steps = (name: string, filled: Filled = {}): string => fill(name, filled, typedOf);
+
+/** Like {@link steps}, but keeps the prompts and `ssh`, for the machines of guide-machines.ts. */
+export const guide = (name: string, filled: Filled = {}): string =>
+  fill(name, filled, (text) => text);
