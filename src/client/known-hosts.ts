@@ -25,7 +25,7 @@ export interface HostReport {
   readonly removed?: readonly string[];
 }
 
-const ENDPOINTS_PER_HOST = 64;
+export const ENDPOINTS_PER_HOST = 64;
 const NAME = /^\P{Cc}{1,256}$/u;
 
 export const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> => Object(value);
@@ -184,7 +184,10 @@ export const selectableHosts = (
 /** No TLS key has this hash. */
 const NO_PIN = `${'A'.repeat(43)}=`;
 
-const withPlaceholders = (
+export const isPlaceholder = ({ pin }: HostAddress): boolean => pin === NO_PIN;
+
+/** Fills up a short link with `lost` hosts, under a pin that no host can match. */
+export const withPlaceholders = (
   hosts: readonly HostAddress[],
   lost: readonly HostAddress[],
 ): readonly HostAddress[] => [

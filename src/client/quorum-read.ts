@@ -39,6 +39,37 @@ export const tooFewWitnesses = (login: LoginHosts | undefined): BzzzError =>
     hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
   });
 
+/** Asks all hosts at once, and cancels the other requests when two agree. @throws INTERRUPTED. */
+async function untilTwoAgree<Client extends Witnessed<Client>, T>(
+  hosts: readonly Client[],
+  read: (host: Client) => Promise<T>,
+  factOf: (response: T) => unknown,
+): Promise<{
+  readonly agreed: T | undefined;
+  readonly responses: readonly { readonly name: string; readonly value: T }[];
+  readonly errors: readonly BzzzError[];
+}> {
+  const responses = new Map<string, { readonly name: string; readonly value: T }>();
+  const errors: BzzzError[] = [];
+  const decided = new AbortController();
+  let agreed: T | undefined;
+  const ask = async (host: Client): Promise<void> => {
+    const value = await read(host.until(decided.signal));
+    const fact = canonicalJson(factOf(value));
+    if (responses.has(fact)) {
+      agreed ??= value;
+      decided.abort();
+    }
+    responses.set(fact, { name: host.name, value });
+  };
+  await Promise.all(
+    hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
+  );
+  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
+  if (interruption && agreed === undefined) throw interruption;
+  return { agreed, responses: [...responses.values()], errors };
+}
+
 /**
  * A host that the user has chosen is trusted. So is the only available host, with a warning, if
  * the link has too few hosts to tolerate an outage otherwise.
@@ -58,26 +89,9 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
 ): Promise<T> {
   const hosts = await client.witnesses();
   if (hosts === undefined) return read(client);
-  const responses = new Map<string, { readonly name: string; readonly value: T }>();
-  const errors: BzzzError[] = [];
-  const decided = new AbortController();
-  let agreed: T | undefined;
-  const ask = async (host: Client): Promise<void> => {
-    const value = await read(host.until(decided.signal));
-    const fact = canonicalJson(factOf(value));
-    if (responses.has(fact)) {
-      agreed ??= value;
-      decided.abort();
-    }
-    responses.set(fact, { name: host.name, value });
-  };
-  await Promise.all(
-    hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
-  );
+  const { agreed, responses, errors } = await untilTwoAgree(hosts, read, factOf);
   if (agreed !== undefined) return agreed;
-  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
-  if (interruption) throw interruption;
-  const [only, other] = responses.values();
+  const [only, other] = responses;
   if (only && other) {
     throw new BzzzError('CONFLICT', `${only.name} and ${other.name} gave different responses`, {
       why: 'one of them is outdated or compromised, and no other host confirms either',
@@ -94,6 +108,30 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   if (!isTrusted && !isRemembered) throw tooFewWitnesses(client.login);
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;
+}
+
+/**
+ * Like {@link quorumRead}, for a read that one host must not be able to block, and that must also work
+ * with a single host. Two witnesses decide, with the same response or the same refusal.
+ * @returns the response that two witnesses gave, or else all responses.
+ * @throws the refusal of two witnesses; the most telling error if no host responds; INTERRUPTED.
+ */
+export async function bestEffortRead<Client extends Witnessed<Client>, T>(
+  client: Client,
+  read: (host: Client) => Promise<T>,
+  factOf: (response: T) => unknown = (response) => response,
+): Promise<readonly [T, ...T[]]> {
+  const hosts = await client.witnesses();
+  if (hosts === undefined || hosts.length < 2) return [await read(client)];
+  const { agreed, responses, errors } = await untilTwoAgree(hosts, read, factOf);
+  if (agreed !== undefined) return [agreed];
+  const refusals = errors.filter((error) => !isUnavailable(error));
+  const shared = refusals.find(
+    (one) => refusals.filter(({ code }) => code === one.code).length > 1,
+  );
+  const [first, ...others] = responses.map(({ value }) => value);
+  if (shared !== undefined || first === undefined) throw shared ?? mostTelling(errors);
+  return [first, ...others];
 }
 
 /** After two complete responses, the other hosts get as long again, plus this time. */

@@ -15,11 +15,19 @@ import {
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { hasSavedLogin } from '../../base/home-shell.ts';
-import { hasHost, isLink, MIN_WITNESSES, trustedLink } from '../../client/known-hosts.ts';
+import {
+  hasHost,
+  isLink,
+  isPlaceholder,
+  MIN_WITNESSES,
+  trustedLink,
+} from '../../client/known-hosts.ts';
+import { mergeLinks } from '../../client/merge-links.ts';
 import { Login, witnessEntry } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
 import type { CredentialSource } from '../../client/node/login-keys.ts';
 import { idOf, LoginStore } from '../../client/node/login-store.ts';
+import { bestEffortRead } from '../../client/quorum-read.ts';
 import { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { loginFailover } from '../terminal/failover.ts';
@@ -37,6 +45,7 @@ export interface LoginOptions {
   readonly clientSecretFile?: string;
   readonly tokenCommand?: string;
   readonly out?: string;
+  readonly without?: string;
 }
 
 interface Accepted {
@@ -102,7 +111,12 @@ async function authenticate(
   await login.select(selected);
   const failover = loginFailover(login, selected);
   const client = new ControlClient({ socketPath: '', failover, timeoutMs, signal });
-  const isAdmin = (await client.invoke('GET /v1/whoami')).user?.admin === true;
+  const readIsAdmin = async (host: ControlClient): Promise<boolean> =>
+    (await host.invoke('GET /v1/whoami')).user?.admin === true;
+  // In an ordinary cluster, only one host may have installed the access list so far.
+  const [isAdmin] = link.hardened
+    ? await bestEffortRead(client, readIsAdmin)
+    : [await readIsAdmin(client)];
   return { login, store, user: (await login.signer()).user, isAdmin };
 }
 
@@ -214,14 +228,18 @@ function printLogin(context: Context, { login, user }: Accepted, warnings: strin
   const { clusterId, clusterName, hosts } = login.link;
   const { credential } = login;
   const sshKey = credential.type === 'ssh' ? (credential.file ?? credential.fingerprint) : null;
+  const witnesses = trustedLink(login)
+    .hosts.filter((host) => !isPlaceholder(host))
+    .map(({ peerId, name }) => ({ peerId, name }));
   context.warn(warnings);
   context.result(
-    { user, clusterId, clusterName, hosts, sshKey, warnings },
+    { user, clusterId, clusterName, hosts, witnesses, sshKey, warnings },
     () =>
       fields([
         ['logged in as', user],
         ['cluster', clusterName],
         ['hosts', hosts.map(({ name }) => name).join(', ')],
+        ...witnesses.map(({ peerId, name }) => ['trusts', `${peerId} (${name})`] as const),
         ...(sshKey === null ? [] : [['SSH key', sshKey] as const]),
       ]),
     () => [user],
@@ -245,16 +263,51 @@ async function copyLoginFile(context: Context, link: Link | undefined, out: stri
   printLogin(context, accepted, []);
 }
 
+function readLink(text: string): Link {
+  const link = parseLink(text);
+  if (isLink(link)) return link;
+  const hint = 'ask an administrator for the output of `bzzz access link`';
+  throw new BzzzError('BAD_REQUEST', 'the link has no host with a valid address', { hint });
+}
+
+function readOneOfTwo(position: 'first' | 'second', text: string): Link {
+  try {
+    return readLink(text);
+  } catch (thrown) {
+    const { code, hint } = toBzzzError(thrown);
+    throw new BzzzError(code, `cannot use the ${position} link`, { why: errorText(thrown), hint });
+  }
+}
+
+function givenLink(
+  context: Context,
+  first: string | undefined,
+  second: string | undefined,
+  without: string | undefined,
+): Link | undefined {
+  if (first !== undefined && second !== undefined)
+    return mergeLinks(readOneOfTwo('first', first), readOneOfTwo('second', second), without);
+  if (without !== undefined) {
+    throw new BzzzError('BAD_USAGE', '--without requires two links', {
+      hint: 'run `bzzz access link` on two hosts, and specify both links',
+    });
+  }
+  const link = first === undefined ? undefined : readLink(first);
+  if (link?.hardened && link.hosts.length > 1) {
+    context.inform(
+      "note: if a host printed this link, confirm it with another host's: `bzzz login LINK LINK`; a link from an administrator's own machine is enough",
+    );
+  }
+  return link;
+}
+
 export async function logIn(
   context: Context,
-  text: string | undefined,
+  first: string | undefined,
+  second: string | undefined,
   options: LoginOptions,
 ): Promise<void> {
-  const given = text === undefined ? undefined : parseLink(text);
-  if (given !== undefined && !isLink(given)) {
-    const hint = 'ask an administrator for the output of `bzzz access link`';
-    throw new BzzzError('BAD_REQUEST', 'the link has no host with a valid address', { hint });
-  }
+  const given = givenLink(context, first, second, options.without);
   if ((options.out ?? context.options.tokenFile) !== undefined)
     return copyLoginFile(context, given, options.out);
   const { env } = context.io;
@@ -290,7 +343,7 @@ export async function logIn(
   const lost = hosts.filter((host) => !hasHost(login.knownHosts, host)).map(({ name }) => name);
   if (lost.length > 0) {
     warnings.push(
-      `your link includes ${lost.join(', ')}, which the cluster has removed or replaced, so commands may need all its other hosts; ask for the output of \`bzzz access link\` on a host`,
+      `your link includes ${lost.join(', ')}, which the cluster has removed or replaced, so commands may need all its other hosts; log in with the output of \`bzzz access link\` on ${link.hardened ? 'two hosts' : 'a host'}`,
     );
   }
   if (!(await context.usesSavedLogin())) {

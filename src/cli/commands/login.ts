@@ -39,12 +39,14 @@ export function addLogin(program: Command, act: Act): void {
     .command('login')
     .description('Log in to a cluster, for all its hosts')
     .examples(
-      'bzzz login LINK',
+      'bzzz login LINK LINK',
       'bzzz login LINK --ssh-key ~/.ssh/id_ed25519',
       'bzzz login LINK --browser',
       'bzzz login --token-file wiki.login --out wiki.login',
     )
     .argument('[link]', 'Output of `bzzz access link` (default: the link of the saved login)')
+    .argument('[second-link]', 'The link of another host, which must agree with the first')
+    .option('--without <host>', 'Do not trust the one host about which the two links differ')
     .option('--ssh-key <file>', 'Private or public SSH key (default: search ssh-agent and ~/.ssh)')
     .addOption(credential('--browser', 'Sign in at the identity provider', 'sshKey'))
     .addOption(credential('--issuer <url>', 'Sign in at this identity provider', 'sshKey'))
@@ -66,8 +68,8 @@ export function addLogin(program: Command, act: Act): void {
       ),
     )
     .action(
-      act<LoginOptions>(async (context, options, [link]) =>
-        (await import('./login-flow.ts')).logIn(context, link, options),
+      act<LoginOptions>(async (context, options, [link, second]) =>
+        (await import('./login-flow.ts')).logIn(context, link, second, options),
       ),
     );
   program

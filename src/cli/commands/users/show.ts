@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHistory } from '../../../access/history-file.ts';
-import { formatLink } from '../../../access/link.ts';
+import { formatLink, parseLink } from '../../../access/link.ts';
 import { credentialText } from '../../../access/list-rules.ts';
 import { isExpired } from '../../../access/permissions.ts';
 import type { User } from '../../../access/types.ts';
@@ -129,21 +129,40 @@ export function omittedHosts({ members, hosts }: AccessResponse): readonly strin
 
 const LINK_WAIT = { ms: 15_000, pollMs: 250 } as const;
 
+const isMember = ({ members, host }: AccessResponse): boolean =>
+  members.some(({ peerId }) => peerId === host);
+
+const isComplete = (access: AccessResponse): boolean =>
+  isMember(access) && access.list !== null && omittedHosts(access).length === 0;
+
 /**
- * A host accepts logins a moment after its admission. In a hardened cluster, wait for that, because a
- * user whose link lacks a host cannot give it a share of a new key.
+ * A new host learns of its admission, gets the access list and accepts logins a moment after
+ * `roster approve` has returned. Wait for that, because the links of two hosts must agree. A member
+ * that never announces an address causes only a warning, or it could prevent every login.
+ * @throws NOT_A_MEMBER.
  */
 async function accessWithAllHosts(context: Context): Promise<AccessResponse> {
   let { client, access } = await connectOne(context);
-  const isIncomplete = (): boolean => access.list !== null && omittedHosts(access).length > 0;
-  if (!isIncomplete() || !(await client.invoke('GET /v1/roster')).hardened) return access;
-  context.inform('waiting for all hosts to accept logins...');
-  const end = performance.now() + LINK_WAIT.ms;
-  while (isIncomplete() && performance.now() < end) {
+  const isSettled = async (): Promise<boolean> => {
+    if (isComplete(access)) return true;
+    const { hardened, removed = [] } = await client.invoke('GET /v1/roster');
+    return isMember(access) ? !hardened : removed.some(({ peerId }) => peerId === access.host);
+  };
+  const end = performance.now() + Math.min(LINK_WAIT.ms, context.timeoutMs ?? LINK_WAIT.ms);
+  for (let polls = 0; performance.now() < end && !(await isSettled()); polls++) {
+    if (polls === 0) context.inform('waiting for all hosts to accept logins...');
     await sleep(LINK_WAIT.pollMs, undefined, { signal: context.signal });
     access = await client.invoke('GET /v1/access');
   }
-  return access;
+  if (isMember(access)) return access;
+  throw new BzzzError(
+    'NOT_A_MEMBER',
+    'this host is not a member of the cluster, so it has no link',
+    {
+      why: 'it has not been admitted yet, or it was removed',
+      hint: 'run `bzzz status` for the next step',
+    },
+  );
 }
 
 export async function printLink(context: Context): Promise<void> {
@@ -169,5 +188,10 @@ export async function printLink(context: Context): Promise<void> {
   const warnings = [...access.warnings, ...omittedHosts(access)];
   context.warn(warnings);
   print(access.link, warnings);
-  context.inform('next: on your own machine, run `bzzz login LINK` with this link');
+  const { hardened, hosts } = parseLink(access.link);
+  context.inform(
+    hardened && hosts.length > 1
+      ? "next: on your own machine, run `bzzz login LINK LINK` with this link and another host's"
+      : 'next: on your own machine, run `bzzz login LINK` with this link',
+  );
 }
