@@ -3,20 +3,25 @@
  * idempotent, and leaves the pending setup only once it is durable, so a restart completes it.
  *
  * A line of the recovery list takes effect when its host joins, which can be much later. The API
- * therefore also reads and replaces the list through this class.
+ * therefore also reads and changes the list through this class.
  * @module
  */
 import type { SignedList } from '../access/list.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { RecoveryEntry, RecoveryLine } from '../mpc/protection/recovery-list.ts';
+import {
+  checkRecoveryLines,
+  type RecoveryEntry,
+  type RecoveryLine,
+} from '../mpc/protection/recovery-list.ts';
 import type { RecoveryListView } from '../schemas/recovery-schemas.ts';
 import { type DataDirPaths, dataDirPaths } from '../storage/datadir.ts';
 import {
   type Administrator,
   firstAccessList,
   loadPendingSetup,
+  type PendingSetup,
   savePendingSetup,
 } from '../storage/pending-setup.ts';
 import { OWNER, runAs } from '../system/limits/sender.ts';
@@ -25,13 +30,16 @@ import {
   extendRecoveryList,
   type ListOwner,
   recoveryListView,
+  refuseClusterKeys,
   setRecoveryList,
 } from './recovery-list.ts';
-import { bindNames } from './recovery-names.ts';
+import { bindNames, mergeLines } from './recovery-names.ts';
 
 interface Host extends ListOwner, Pick<NodeComponents, 'accessLists' | 'endorsements'> {
   installAccessList(list: SignedList): Promise<void>;
 }
+
+const NO_SETUP: PendingSetup = { digest: '', admins: [], recovery: [] };
 
 export class InitialSetup {
   /** Names the lines of the recovery list that are not in use yet. */
@@ -75,9 +83,32 @@ export class InitialSetup {
 
   /** The recovery list, once it reflects the current roster. */
   recoveryList(): Promise<RecoveryListView> {
-    return this.#queue.run(() => {
-      const view = recoveryListView(this.#node);
-      return { ...view, warnings: [...this.#warnings, ...view.warnings] };
+    return this.#queue.run(() => this.#view());
+  }
+
+  async #view(): Promise<RecoveryListView> {
+    const view = recoveryListView(this.#node);
+    const waiting = (await loadPendingSetup(this.#paths))?.recovery ?? [];
+    const warnings = [...this.#warnings, ...view.warnings];
+    return { ...view, ...(waiting.length > 0 && { waiting }), warnings };
+  }
+
+  /**
+   * Adds all the lines that this host lacks, or none. A line waits until its host has joined.
+   * @throws BAD_REQUEST, CONFLICT, DISK_FAILED.
+   */
+  addRecoveryLines(lines: readonly RecoveryLine[]): Promise<RecoveryListView> {
+    return this.#queue.run(async () => {
+      const { roster, party } = this.#node;
+      const { list } = party.protection;
+      const pending = (await loadPendingSetup(this.#paths)) ?? NO_SETUP;
+      const recovery = mergeLines(lines, pending.recovery, list, roster.view);
+      checkRecoveryLines([...list.map((one) => ({ ...one, host: one.peerId })), ...recovery]);
+      refuseClusterKeys(this.#node, recovery);
+      // This write commits the addition. After a crash, the next start binds the lines.
+      await savePendingSetup(this.#paths, { ...pending, recovery });
+      await this.#bind(lines);
+      return this.#view();
     });
   }
 
@@ -127,14 +158,20 @@ export class InitialSetup {
     }
   }
 
-  async #bind(): Promise<void> {
+  async #bind(attended: readonly RecoveryLine[] = []): Promise<void> {
     const { roster, party } = this.#node;
     if (roster.status !== 'member' || !roster.checkpointReached) return;
     // Read the file only now, because `join` can replace it until the host is admitted.
     const pending = await loadPendingSetup(this.#paths);
-    if (!pending?.recovery.length) return this.#unsubscribe?.();
+    if (pending === undefined) return;
     const { list } = party.protection;
-    const { added, unbound } = bindNames(pending.recovery, list, roster.view, roster.self);
+    const { added, unbound } = bindNames(
+      pending.recovery,
+      list,
+      roster.view,
+      roster.self,
+      attended,
+    );
     await this.#extend(added);
     this.#warnings = unbound.map(({ warning }) => warning);
     if (unbound.length === pending.recovery.length) return;

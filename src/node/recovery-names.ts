@@ -1,16 +1,27 @@
 /**
- * Binds the names in a recovery list from `init` or `join` to peer IDs. Pure.
+ * Binds the names in the owners' recovery list to peer IDs. Pure.
  *
- * Only the name in the roster counts, because a host can announce any other. A name is bound once,
- * and only if exactly one host has ever had it, so a host never inherits the line of a namesake. A
- * host that joined after this one must have been admitted by a hardened cluster, since otherwise one
- * voter could have chosen it. The line with this host's own name is always its own.
+ * A recovery key that is already listed stays with its host. For a new key, the name in the roster
+ * counts, because a host can announce any other. Owners append to their file, so lines that share a
+ * name belong to the hosts of that name in the order of their admission. If the numbers differ,
+ * nothing is bound, so that a host does not inherit the line of a namesake.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
-import type { RecoveryEntry, RecoveryLine } from '../mpc/protection/recovery-list.ts';
-import { isPeerId } from '../roster/reference.ts';
-import type { RosterView } from '../roster/types.ts';
+import { BzzzError } from '../base/errors.ts';
+import {
+  isSameKey,
+  type RecoveryEntry,
+  type RecoveryLine,
+  sharesKey,
+} from '../mpc/protection/recovery-list.ts';
+import {
+  isPeerId,
+  matchesMember,
+  type Named,
+  resolveCurrentOrFormer,
+} from '../roster/reference.ts';
+import type { Member, RosterView } from '../roster/types.ts';
 
 type View = Pick<RosterView, 'members' | 'formerMembers' | 'hardenedAt'>;
 
@@ -21,46 +32,148 @@ export interface Binding {
   readonly unbound: readonly { readonly line: RecoveryLine; readonly warning: string }[];
 }
 
-/** Returns the line's peer ID, or why it has none. */
-function resolve(host: string, view: View, self: PeerId): { peerId: PeerId } | string {
-  if (isPeerId(host)) return { peerId: host as PeerId };
-  const { members, formerMembers, hardenedAt } = view;
-  if (members.get(self)?.name === host) return { peerId: self };
-  const everyone = new Map([...formerMembers, ...members]);
-  const [found, namesake] = [...everyone.values()].filter(({ name }) => name === host);
-  const remedy = 'run `bzzz recovery set FILE` on this host';
-  if (found === undefined) {
-    return hardenedAt === undefined
-      ? `it has not joined yet; ${remedy} once it has`
-      : 'it has not joined yet';
-  }
-  if (namesake !== undefined)
-    return `several hosts have had that name; ${remedy}, with the peer ID`;
-  const isEarlier = found.since <= (members.get(self)?.since ?? -1);
-  if (isEarlier || found.since > (hardenedAt ?? Infinity)) return found;
-  return `it joined while the cluster was not hardened; check \`bzzz roster\`, and ${remedy}`;
-}
+/** The present and former members that were admitted with a name, oldest first. */
+export const admittedAs = (name: string, { members, formerMembers }: View): readonly Member[] =>
+  [...new Map([...formerMembers, ...members]).values()]
+    .filter((member) => member.name === name)
+    .sort((a, b) => a.since - b.since);
 
-/** @param list the current list, whose entries never change. */
+const entryOf = (peerId: string, { recipient, passKey }: RecoveryLine): RecoveryEntry => ({
+  peerId: peerId as PeerId,
+  recipient,
+  passKey,
+});
+
+const ADD = 'run `bzzz recovery add hosts.txt` on this host';
+const HAS_KEY = 'that host has another recovery key; replace it with `bzzz recovery set hosts.txt`';
+
+/**
+ * @param list the current list, whose entries never change.
+ * @param attended the lines that the owner is giving right now. For any other, a host that joined after
+ * this one must have been admitted by a hardened cluster, since one voter could otherwise choose it.
+ */
 export function bindNames(
   lines: readonly RecoveryLine[],
   list: readonly RecoveryEntry[],
   view: View,
   self: PeerId,
+  attended: readonly RecoveryLine[] = [],
 ): Binding {
+  const { members, hardenedAt } = view;
+  const fresh = lines.filter((line) => !list.some((one) => sharesKey(one, line)));
+  const listed = new Set<string>(list.map(({ peerId }) => peerId));
+  const taken = new Set([...listed, ...fresh.map(({ host }) => host)]);
+
+  /** Returns the line's peer ID, or why it has none. */
+  const resolve = (line: RecoveryLine): { peerId: string } | string => {
+    const { host } = line;
+    if (isPeerId(host)) return listed.has(host) ? HAS_KEY : { peerId: host };
+    const named = admittedAs(host, view);
+    const free = named.filter(({ peerId }) => !taken.has(peerId));
+    if (free.length === 0) {
+      if (named.some(({ peerId }) => members.has(peerId))) return HAS_KEY;
+      return `it has not joined yet${hardenedAt === undefined ? `; ${ADD} once it has` : ''}`;
+    }
+    const rivals = fresh.filter((other) => other.host === host);
+    const found =
+      rivals.length === free.length
+        ? free[rivals.indexOf(line)]
+        : free.find(({ peerId }) => peerId === self && line === rivals.at(-1));
+    if (found === undefined) {
+      const several = free.length > rivals.length ? 'hosts have had' : 'lines have';
+      return `several ${several} that name; write the peer ID in its place, and ${ADD}`;
+    }
+    const isEarlier = found.since <= (members.get(self)?.since ?? -1);
+    const isAttended = attended.some((one) => isSameKey(one, line));
+    if (isAttended || isEarlier || found.since > (hardenedAt ?? Infinity)) return found;
+    return `it joined while the cluster was not hardened; check \`bzzz roster\`, and ${ADD}`;
+  };
+
   const added: RecoveryEntry[] = [];
   const unbound: Binding['unbound'][number][] = [];
-  const skip = (line: RecoveryLine, why: string): void =>
-    void unbound.push({ line, warning: `the line for ${line.host} is not in use, because ${why}` });
-  for (const line of lines) {
-    const { host, recipient, passKey } = line;
-    // The line was bound just before a crash.
-    if (list.some((one) => one.recipient === recipient || one.passKey === passKey)) continue;
-    const found = resolve(host, view, self);
-    if (typeof found === 'string') skip(line, found);
-    else if ([...list, ...added].some(({ peerId }) => peerId === found.peerId))
-      skip(line, 'that host has another recovery key; replace it with `bzzz recovery set FILE`');
-    else added.push({ peerId: found.peerId, recipient, passKey });
+  for (const line of fresh) {
+    const found = resolve(line);
+    if (typeof found !== 'string') added.push(entryOf(found.peerId, line));
+    else
+      unbound.push({ line, warning: `the line for ${line.host} is not in use, because ${found}` });
   }
   return { added, unbound };
+}
+
+/**
+ * Returns the lines to bind for `recovery add`: those that were waiting, and the new ones.
+ * @throws CONFLICT if a line contradicts one that this host has.
+ */
+export function mergeLines(
+  lines: readonly RecoveryLine[],
+  waiting: readonly RecoveryLine[],
+  list: readonly RecoveryEntry[],
+  view: View,
+): readonly RecoveryLine[] {
+  const kept = waiting.filter((old) => !lines.some((line) => isSameKey(old, line)));
+  const current = [...list.map((one) => ({ ...one, host: one.peerId })), ...kept];
+  for (const line of lines) {
+    const { host } = line;
+    const peers = isPeerId(host) ? [host] : admittedAs(host, view).map(({ peerId }) => peerId);
+    const present = peers.filter((peer) => peer === host || view.members.has(peer as PeerId));
+    const owner = current.find((one) => sharesKey(one, line));
+    // A renamed host may appear under a name that no member was admitted with.
+    const isOwn = owner && (peers.includes(owner.host) || present.length === 0);
+    if (isOwn && isSameKey(owner, line)) continue;
+    const theirs = present.map((peer) => current.find((one) => one.host === peer));
+    const other =
+      owner ??
+      kept.find((one) => one.host === host) ??
+      (theirs.includes(undefined) ? undefined : theirs.at(-1));
+    if (other === undefined) continue;
+    throw new BzzzError('CONFLICT', `the line for ${host} differs from this host's recovery list`, {
+      why: `this host has "${other.host} ${other.recipient} ${other.passKey}", so nothing was added`,
+      hint: 'compare both with the comment in the recovery key file. To change a line, run `bzzz recovery set hosts.txt`; to list a new host of the same name, admit it first',
+    });
+  }
+  return [...kept, ...lines].filter((line) => !list.some((one) => sharesKey(one, line)));
+}
+
+/**
+ * Resolves every line of a list that replaces `list`. An announced name counts last, and only for a
+ * host that has no other line, so that no host can capture or block a line by renaming itself.
+ * @param members the members with the names that they announce.
+ * @throws NOT_FOUND, CONFLICT.
+ */
+export function resolveLines(
+  lines: readonly RecoveryLine[],
+  list: readonly RecoveryEntry[],
+  view: View,
+  members: readonly Named[],
+): readonly RecoveryEntry[] {
+  const bound = new Map<RecoveryLine, string>();
+  const isFree = ({ peerId }: Named): boolean => ![...bound.values()].includes(peerId);
+  const isMember = ({ peerId }: Member): boolean => view.members.has(peerId);
+  for (const line of lines) {
+    const owner = list.find((one) => sharesKey(one, line))?.peerId;
+    if (isPeerId(line.host)) bound.set(line, line.host);
+    else if (owner && admittedAs(line.host, view).some(({ peerId }) => peerId === owner))
+      bound.set(line, owner);
+  }
+  const open = lines.filter((line) => !bound.has(line));
+  for (const [host, rivals] of Map.groupBy(open, (line) => line.host)) {
+    const free = admittedAs(host, view).filter(isFree);
+    const isRepeated = lines.filter((line) => line.host === host).length > 1;
+    const found = isRepeated ? free : free.filter(isMember);
+    if (found.length === rivals.length)
+      for (const [i, line] of rivals.entries()) bound.set(line, (found[i] as Member).peerId);
+    else if (isRepeated) {
+      throw new BzzzError('BAD_REQUEST', `recovery list: ${host} is listed twice`, {
+        why: 'a name needs exactly one line for each host that joined with it',
+        hint: 'delete the line of a replaced recovery key, or write peer IDs in place of the name',
+      });
+    }
+  }
+  // A removed host can stay on the list. Snapshots then keep its identity, which opens its files.
+  const former = [...view.formerMembers.values()];
+  const unlisted = members.filter(isFree);
+  return lines.map((line) => {
+    const among = matchesMember([...unlisted, ...former], line.host) ? unlisted : members;
+    return entryOf(bound.get(line) ?? resolveCurrentOrFormer(among, former, line.host), line);
+  });
 }

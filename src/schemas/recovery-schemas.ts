@@ -8,16 +8,23 @@ import { LIMITS } from '../base/limits.ts';
 
 const short = z.string().min(1).max(256);
 const publicKey = { recipient: short, passKey: short };
+const line = z.strictObject({ host: short, ...publicKey });
 
 export const recoveryListRequest = z.strictObject({
   /** An empty list ends the protection of all keys on this host. */
-  hosts: z.array(z.strictObject({ host: short, ...publicKey })).max(LIMITS.rosterMembers),
+  hosts: z.array(line).max(LIMITS.rosterMembers),
+});
+
+export const recoveryLinesRequest = z.strictObject({
+  hosts: z.array(line).min(1).max(LIMITS.rosterMembers),
 });
 
 export const recoveryListResponse = z.strictObject({
   clusterId: z.string(),
   self: z.string(),
   hosts: z.array(z.strictObject({ peerId: z.string(), name: z.string().nullable(), ...publicKey })),
+  /** The lines that are not in use yet, such as those of hosts that have not joined. */
+  waiting: z.array(line).exactOptional(),
   /** When this host's pass expires. */
   unlockedUntil: z.string().nullable(),
   warnings: z.array(z.string()),

@@ -110,7 +110,8 @@ export async function ownPendingKey(
   peerId: string,
 ): Promise<RecoveryPublicKey | undefined> {
   const lines = (await loadPendingSetup(paths))?.recovery ?? [];
-  const own = lines.find(({ host }) => host === peerId) ?? lines.find(({ host }) => host === name);
+  const own =
+    lines.find(({ host }) => host === peerId) ?? lines.findLast(({ host }) => host === name);
   return own && { recipient: own.recipient, passKey: own.passKey };
 }
 
@@ -125,6 +126,6 @@ export async function checkRepeated(paths: DataDirPaths, setup: PendingSetup): P
     why: `${isInit ? '--admin and --recovery apply' : '--recovery applies'} only to a new host, so nothing was changed`,
     hint: isInit
       ? 'use `bzzz access init` or `bzzz user add` for administrators, `bzzz harden`, and `bzzz recovery set FILE`'
-      : 'omit --recovery, and run `bzzz recovery set FILE` on this host',
+      : 'omit --recovery, and run `bzzz recovery add hosts.txt` on this host',
   });
 }

@@ -225,6 +225,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'DELETE /v1/roster/rollback': () => ({ epoch: 2 }),
     'GET /v1/recovery': () => recoveryList,
     'POST /v1/recovery': () => recoveryList,
+    'POST /v1/recovery/add': () => recoveryList,
     'POST /v1/recovery/unlock': () => ({ unlockedUntil: '2026-01-01T01:00:00.000Z', keys: [] }),
     'GET /v1/keys/:name/seals': () => ({ sets: [] }),
     'POST /v1/keys/:name/seals': () => ({ state: 'intact' }),

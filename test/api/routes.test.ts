@@ -172,6 +172,10 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   ],
   'GET /v1/recovery': ['/v1/recovery'],
   'POST /v1/recovery': ['/v1/recovery', { hosts: [] }],
+  'POST /v1/recovery/add': [
+    '/v1/recovery/add',
+    { hosts: [{ host: 'shed', recipient: 'a', passKey: 'b' }] },
+  ],
   'POST /v1/recovery/unlock': ['/v1/recovery/unlock', { pass: '', oneTimeSecret: 'ab'.repeat(32) }],
   'GET /v1/keys/:name/seals': ['/v1/keys/release/seals'],
   'POST /v1/keys/:name/seals': ['/v1/keys/release/seals', { shares: ['AA=='] }],
@@ -290,6 +294,7 @@ const OWNER_ONLY = [
   'POST /v1/records/purge',
   'POST /v1/records/rm',
   'POST /v1/recovery',
+  'POST /v1/recovery/add',
   'POST /v1/recovery/unlock',
   'POST /v1/replacements',
   'POST /v1/resume',

@@ -134,6 +134,9 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
     planHash: 'ab'.repeat(32),
   })),
   'GET /v1/recovery': plain,
+  'POST /v1/recovery/add': body((n) => ({
+    hosts: [{ host: `host-${n}`, recipient: 'a', passKey: 'b' }],
+  })),
   'POST /v1/recovery': body((n) => ({
     hosts: [{ host: `host-${n}`, recipient: 'a', passKey: 'b' }],
   })),

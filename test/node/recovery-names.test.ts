@@ -1,11 +1,19 @@
-/** Which host gets a line of the recovery list that `init` or `join` was given. */
-import { expect, it } from 'vitest';
+/** Which host gets a line of the recovery list that the owners keep. */
+import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { bindNames } from '../../src/node/recovery-names.ts';
+import { bindNames, mergeLines, resolveLines } from '../../src/node/recovery-names.ts';
 
 const id = (since: number): PeerId => `12D3KooW${'abcdefgh'[since]?.repeat(44)}` as PeerId;
 const keyOf = (host: string) => ({ recipient: `age-${host}`, passKey: `pass-${host}` });
-const line = (host: string) => ({ host, ...keyOf(host) });
+/** `office:new` is a line for office with the key `new`. */
+function line(text: string) {
+  const [host = '', key = host] = text.split(':');
+  return { host, ...keyOf(key) };
+}
+const linesOf = (text: string) => text.split(' ').filter(Boolean).map(line);
+/** The list in which the hosts have these keys, in the order of their admission. */
+const listOf = (keys: string) =>
+  keys.split(' ').map((key, i) => ({ peerId: id(i), ...keyOf(key) }));
 
 interface World {
   /** The hosts in the order of their admission. A name that starts with `-` was removed. */
@@ -14,8 +22,7 @@ interface World {
   readonly list?: Parameters<typeof bindNames>[1];
 }
 
-/** Binds the lines on the second host. */
-function bind(names: readonly string[], { hosts, hardenedAt, list = [] }: World) {
+function viewOf({ hosts, hardenedAt }: World): Parameters<typeof bindNames>[2] {
   const all = hosts.split(' ').map((word, since) => ({ word, since, peerId: id(since) }));
   const byPeer = (isRemoved: boolean) =>
     new Map(
@@ -23,8 +30,12 @@ function bind(names: readonly string[], { hosts, hardenedAt, list = [] }: World)
         .filter(({ word }) => word.startsWith('-') === isRemoved)
         .map((one) => [one.peerId, { ...one, name: one.word.replace('-', '') }]),
     );
-  const view = { members: byPeer(false), formerMembers: byPeer(true), hardenedAt };
-  const { added, unbound } = bindNames(names.map(line), list, view as never, id(1));
+  return { members: byPeer(false), formerMembers: byPeer(true), hardenedAt } as never;
+}
+
+/** Binds the lines on the second host. */
+function bind(names: readonly string[], world: World) {
+  const { added, unbound } = bindNames(names.map(line), world.list ?? [], viewOf(world), id(1));
   return { added, warnings: unbound.map(({ warning }) => warning).join('\n') };
 }
 
@@ -78,5 +89,90 @@ it('gives a host the line with its own name, although the host that it replaces 
   expect(bind(['office'], { hosts: '-office office', hardenedAt: 0 })).toEqual({
     added: [{ peerId: id(1), ...keyOf('office') }],
     warnings: '',
+  });
+});
+
+it('gives the lines of one name to its hosts in the order of their admission', () => {
+  const lines = ['attic', 'cellar', 'office:old', 'office:new'];
+  expect(bind(lines, { hosts: 'attic cellar -office office', hardenedAt: 0 })).toEqual({
+    added: listOf('attic cellar old new'),
+    warnings: '',
+  });
+  expect(bind(lines, { hosts: 'attic cellar office', hardenedAt: 0 })).toEqual({
+    added: listOf('attic cellar'),
+    warnings: expect.stringContaining('several lines'),
+  });
+});
+
+describe('recovery add', () => {
+  const list = listOf('attic cellar office');
+  function add(file: string, hosts: string, waiting = '') {
+    const view = viewOf({ hosts });
+    const merged = mergeLines(linesOf(file), linesOf(waiting), list, view);
+    const { added, unbound } = bindNames(merged, list, view, id(1), linesOf(file));
+    return { added, waiting: unbound.map((one) => one.line.host).join(' ') };
+  }
+
+  it.each([
+    ['one line', 'shed:new', 'office shed'],
+    ['the whole list', 'attic cellar office shed:new', 'office shed'],
+    ['a list with a renamed host', 'loft:attic shed:new', 'office shed'],
+    ['a list with a removed host', 'office shed:new', '-office shed'],
+    ['two lines of one name', 'office office:new', '-office office'],
+    ['only the second line of a name', 'office:new', '-office office'],
+    ['a peer ID', `${id(3)}:new`, 'office'],
+  ])('adds the new host from %s, and keeps the waiting lines', (_, file, hosts) => {
+    expect(add(file, `attic cellar ${hosts}`, 'barn')).toEqual({
+      added: [{ peerId: id(3), ...keyOf('new') }],
+      waiting: 'barn',
+    });
+  });
+
+  it('keeps a line until its host joins', () => {
+    expect(add('barn shed', 'attic cellar office', 'barn')).toEqual({
+      added: [],
+      waiting: 'barn shed',
+    });
+  });
+
+  it.each(['cellar:thief', 'cellar cellar:thief', `${id(1)}:thief`, 'cellar:attic', 'barn:thief'])(
+    'refuses "%s"',
+    (file) => expect(() => add(file, 'attic cellar office', 'barn')).toThrow('differs from'),
+  );
+
+  it.each(['passKey', 'recipient'])('refuses a line with another %s', (field) => {
+    const lines = [{ ...line('cellar'), [field]: 'thief' }];
+    expect(() => mergeLines(lines, [], list, viewOf({ hosts: 'attic cellar' }))).toThrow('differs');
+  });
+});
+
+describe('recovery set', () => {
+  /** @param name the name that attic announces. */
+  function set(file: string, hosts: string, name = 'attic', list = listOf('attic')) {
+    const view = viewOf({ hosts });
+    const [first, ...others] = view.members.values();
+    const members = [{ ...first!, name, formerName: 'attic' }, ...others];
+    return resolveLines(linesOf(file), list, view, members);
+  }
+
+  it.each(['cellar', 'office'])('ignores that another host announces the name %s', (name) => {
+    const file = 'attic cellar office';
+    expect(set(file, 'attic cellar -office', name)).toEqual(listOf(file));
+  });
+
+  it('accepts the new name of a renamed host', () => {
+    expect(set('loft cellar', 'attic cellar', 'loft')).toEqual(listOf('loft cellar'));
+  });
+
+  it('needs one line for each host of a repeated name', () => {
+    const file = 'attic office:old office:new';
+    expect(set(file, 'attic -office office')).toEqual(listOf('attic old new'));
+    expect(() => set(file, 'attic office')).toThrow('office is listed twice');
+  });
+
+  it('gives the only line of a name to the member, unless its predecessor has that key', () => {
+    const peerOf = (file: string) =>
+      set(file, 'attic -office office', 'attic', listOf('attic old'))[0]?.peerId;
+    expect([peerOf('office:new'), peerOf('office:old')]).toEqual([id(2), id(1)]);
   });
 });

@@ -8,10 +8,11 @@ import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { expiryOf } from '../../mpc/protection/pass.ts';
+import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import { sealSetCodec } from '../../mpc/redundancy/seal-set.ts';
 import * as s from '../../schemas/recovery-schemas.ts';
 import { Secret } from '../../threshold/secret.ts';
-import { operation, type RouteTable } from '../core/operation.ts';
+import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
 
 /** How long `unlock` waits for receipts, which reveal a share that was damaged unnoticed. */
 const CHECK_MS = 20_000;
@@ -26,18 +27,31 @@ const showList = operation({
   run: ({ node }) => node.initialSetup.recoveryList(),
 });
 
+const describeLines = (
+  call: { readonly body: { readonly hosts: readonly RecoveryLine[] } } | undefined,
+): AuditDescription => ({
+  details: { hosts: call?.body.hosts.map((line) => `${line.host} ${line.recipient}`) ?? [] },
+});
+
+const addLines = operation({
+  summary: "Add lines to this host's recovery list, without changing or dropping any",
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'owner' },
+  audit: { action: 'recovery.add', describe: describeLines },
+  body: s.recoveryLinesRequest,
+  response: s.recoveryListResponse,
+  run: ({ node }, { body }) => node.initialSetup.addRecoveryLines(body.hosts),
+});
+
 const setList = operation({
   summary: "Replace this host's recovery list; an empty list ends the protection of its keys",
   scope: 'owner',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
-  audit: {
-    action: 'recovery.set',
-    describe: (call) => ({
-      details: { hosts: call?.body.hosts.map((line) => `${line.host} ${line.recipient}`) ?? [] },
-    }),
-  },
+  audit: { action: 'recovery.set', describe: describeLines },
   body: s.recoveryListRequest,
   response: s.recoveryListResponse,
   run: ({ node }, { body }) => node.initialSetup.setRecoveryList(body.hosts),
@@ -91,6 +105,7 @@ const installShares = operation({
 export const recoveryRoutes = {
   'GET /v1/recovery': { operation: showList },
   'POST /v1/recovery': { operation: setList },
+  'POST /v1/recovery/add': { operation: addLines },
   'POST /v1/recovery/unlock': { operation: unlock },
   'GET /v1/keys/:name/seals': { operation: listSeals },
   'POST /v1/keys/:name/seals': { operation: installShares },

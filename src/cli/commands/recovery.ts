@@ -12,7 +12,7 @@ import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
 import { removePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
-import { requireName, YES } from '../terminal/confirm.ts';
+import { confirm, requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { repeated } from '../terminal/input.ts';
@@ -92,7 +92,7 @@ async function keygen(
   await warnIfCreatedOnHost(context, written);
   if (outDir === undefined) return;
   context.inform(
-    'next: copy the list to each host, and run `sudo bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` on the first; in an existing cluster, run `sudo bzzz recovery set LIST` on each',
+    'next: keep the list, copy it from here to each host, and run `sudo bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` on the first; in an existing cluster, run `sudo bzzz recovery add LIST` on each',
   );
 }
 
@@ -117,10 +117,37 @@ async function refuseClusterKeys(context: Context, recipients: readonly string[]
   });
 }
 
-async function set(context: Context, file: string): Promise<void> {
+async function add(context: Context, file: string): Promise<void> {
   const { readRecoveryListFile } = await import('../terminal/recovery-list-file.ts');
-  const hosts = await readRecoveryListFile(file, context.io.stdin);
+  const hosts = await readRecoveryListFile(file, context);
   const client = await context.client({ waitForStart: true });
+  printList(context, await client.invoke('POST /v1/recovery/add', { json: { hosts } }));
+  context.inform(
+    'next: copy the file from your own machine to every other host, and add it there too',
+  );
+}
+
+async function set(context: Context, file: string, yes: string | undefined): Promise<void> {
+  const { readRecoveryListFile } = await import('../terminal/recovery-list-file.ts');
+  const hosts = await readRecoveryListFile(file, context);
+  const client = await context.client({ waitForStart: true });
+  await confirm(context, yes, async () => {
+    const { listChangesText } = await import('./texts/recovery-changes.ts');
+    const changes = listChangesText(await client.invoke('GET /v1/recovery'), hosts);
+    if (changes === '') return undefined;
+    const { cluster } = await client.invoke('GET /v1/roster');
+    if (file === '-' && yes === undefined) {
+      context.io.err.write(changes);
+      throw new BzzzError('BAD_USAGE', 'the changes to the recovery list were not confirmed', {
+        why: 'the list has used up standard input, so nothing was changed',
+        hint: `specify a file, or add --yes ${cluster}`,
+      });
+    }
+    const text =
+      `${changes}Whoever has a listed key can obtain that host's shares in cluster ${visible(cluster)}.\n` +
+      'Continue only if you made these changes, with lines from your own `bzzz recovery keygen`.\n';
+    return { text, subject: 'cluster', names: [cluster] };
+  });
   printList(context, await client.invoke('POST /v1/recovery', { json: { hosts } }));
   context.inform(
     'next: set the same list on every other host, refresh any keys that are not yet protected, and run `bzzz snapshot save FILE`',
@@ -162,7 +189,7 @@ export function addRecovery(program: Command, act: Act): void {
   const recovery = program
     .command('recovery')
     .description('Manage the offline recovery keys that open snapshots and protect keys')
-    .examples('bzzz recovery keygen attic --out attic.key', 'bzzz recovery set hosts.txt');
+    .examples('bzzz recovery keygen attic --out attic.key', 'bzzz recovery add hosts.txt');
   recovery
     .command('keygen')
     .description("Create hosts' recovery keys, and print their lines for the recovery list")
@@ -186,11 +213,18 @@ export function addRecovery(program: Command, act: Act): void {
       ),
     );
   recovery
+    .command('add')
+    .description("Add new hosts to this host's recovery list (run it on every host)")
+    .examples('bzzz recovery add hosts.txt')
+    .argument('<file>', 'File with lines from `bzzz recovery keygen`, or - for stdin')
+    .action(act((context, _options, [file = '']) => add(context, file)));
+  recovery
     .command('set')
     .description("Replace this host's recovery list (run it on every host)")
     .examples('bzzz recovery set hosts.txt')
     .argument('<file>', 'File with one line from `bzzz recovery keygen` per host, or - for stdin')
-    .action(act((context, _options, [file = '']) => set(context, file)));
+    .option(...YES)
+    .action(act<{ yes?: string }>((context, { yes }, [file = '']) => set(context, file, yes)));
   recovery
     .command('show')
     .description("Print this host's recovery list")

@@ -96,7 +96,7 @@ export async function replace(
       ? undefined
       : await (await import('../terminal/recovery-list-file.ts')).readRecoveryListFile(
           recovery,
-          context.io.stdin,
+          context,
         );
   const plans = await askAll(context, await allHosts(context), (one) =>
     fetchReview(one, hosts, yes === undefined, expected),

@@ -38,7 +38,7 @@ export async function readChoices(
   return {
     ...(keys.size > 0 && { admins: [...keys].map(([name, sshKeys]) => ({ name, sshKeys })) }),
     ...(recovery !== undefined && {
-      recovery: await readRecoveryListFile(recovery, context.io.stdin),
+      recovery: await readRecoveryListFile(recovery, context),
     }),
   };
 }

@@ -76,11 +76,11 @@ function resolveHosts(snapshot: Snapshot, names: readonly string[], self: PeerId
 }
 
 export async function readList(
-  { io }: Context,
+  context: Context,
   snapshot: Snapshot,
   file: string,
 ): Promise<RecoveryEntry[]> {
-  const lines = await readRecoveryListFile(file, io.stdin);
+  const lines = await readRecoveryListFile(file, context);
   return lines.map(({ host, ...key }) => ({ peerId: resolveHost(snapshot, host), ...key }));
 }
 

@@ -1,5 +1,5 @@
 /**
- * Reads the owner's copy of the recovery list, for `recovery set` and `snapshot restore`.
+ * Reads the owners' copy of the recovery list.
  * @module
  */
 
@@ -7,11 +7,12 @@ import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
 import {
+  commentedKeyLines,
   MAX_RECOVERY_LIST_BYTES,
   parseRecoveryList,
   type RecoveryLine,
 } from '../../mpc/protection/recovery-list.ts';
-import type { Io } from './context.ts';
+import type { Context } from './context.ts';
 import { readFileOrStdin } from './input.ts';
 
 /**
@@ -20,16 +21,23 @@ import { readFileOrStdin } from './input.ts';
  */
 export async function readRecoveryListFile(
   path: string,
-  stdin: Io['stdin'],
+  context: Context,
 ): Promise<RecoveryLine[]> {
   const hint = 'specify a file with the line that `bzzz recovery keygen` printed for each host';
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is larger than ${limitText(MAX_RECOVERY_LIST_BYTES)}`, {
       hint,
     });
-  const bytes = await readFileOrStdin(path, stdin, MAX_RECOVERY_LIST_BYTES, tooLarge);
+  const bytes = await readFileOrStdin(path, context.io.stdin, MAX_RECOVERY_LIST_BYTES, tooLarge);
   const source = path === '-' ? 'standard input' : path;
-  const lines = parseRecoveryList(fileText(bytes), source);
+  const text = fileText(bytes);
+  const lines = parseRecoveryList(text, source);
+  context.warnAlways(
+    commentedKeyLines(text, lines).map(
+      (line) =>
+        `${source}, line ${line}: a host's line is inside a comment, and is ignored; move it to a line of its own, or delete it`,
+    ),
+  );
   if (lines.length === 0) throw new BzzzError('BAD_USAGE', `${source} lists no hosts`, { hint });
   return lines;
 }

@@ -89,6 +89,7 @@ export const DECLARED = {
   'POST /v1/ca/{key}/import': ['if-unsent', 'one-host'],
   'GET /v1/recovery': ['always', 'one-host'],
   'POST /v1/recovery': ['if-unsent', 'one-host'],
+  'POST /v1/recovery/add': ['if-unsent', 'one-host'],
   'POST /v1/recovery/unlock': ['if-unsent', 'one-host'],
   'GET /v1/keys/{name}/seals': ['always', 'one-host'],
   'POST /v1/keys/{name}/seals': ['if-unsent', 'one-host'],

@@ -475,6 +475,7 @@ export interface NodeRoutes {
       clusterId: string;
       self: string;
       hosts: { peerId: string; name: string | null; recipient: string; passKey: string }[];
+      waiting?: { host: string; recipient: string; passKey: string }[];
       unlockedUntil: string | null;
       warnings: string[];
     };
@@ -485,6 +486,18 @@ export interface NodeRoutes {
       clusterId: string;
       self: string;
       hosts: { peerId: string; name: string | null; recipient: string; passKey: string }[];
+      waiting?: { host: string; recipient: string; passKey: string }[];
+      unlockedUntil: string | null;
+      warnings: string[];
+    };
+  };
+  'POST /v1/recovery/add': {
+    body: { hosts: { host: string; recipient: string; passKey: string }[] };
+    result: {
+      clusterId: string;
+      self: string;
+      hosts: { peerId: string; name: string | null; recipient: string; passKey: string }[];
+      waiting?: { host: string; recipient: string; passKey: string }[];
       unlockedUntil: string | null;
       warnings: string[];
     };

@@ -7,6 +7,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { isPeerId } from '../../roster/reference.ts';
 import { isSafeX25519Key } from './curve25519.ts';
 import {
   decodeKey,
@@ -30,6 +31,13 @@ export interface RecoveryEntry extends RecoveryPublicKey {
 export const formatRecoveryLine = (host: string, key: RecoveryPublicKey): string =>
   `${host} ${key.recipient} ${key.passKey}`;
 
+export const isSameKey = (a: RecoveryPublicKey, b: RecoveryPublicKey): boolean =>
+  a.recipient === b.recipient && a.passKey === b.passKey;
+
+/** Whether two lines have the recipient or the pass key in common. */
+export const sharesKey = (a: RecoveryPublicKey, b: RecoveryPublicKey): boolean =>
+  a.recipient === b.recipient || a.passKey === b.passKey;
+
 const invalid = (where: string, problem: string): BzzzError =>
   new BzzzError('BAD_REQUEST', `${where}: ${problem}`, {
     why: 'a recovery list has one line per host, in the form HOST age1... bzzzpass1...',
@@ -37,7 +45,8 @@ const invalid = (where: string, problem: string): BzzzError =>
   });
 
 /**
- * Parses and validates a list. A line that repeats an earlier one is ignored.
+ * Parses and validates a list. A line that repeats an earlier one is ignored. A name can have
+ * several lines, because a new host can take the name of the one that it replaces.
  * @throws BAD_REQUEST, with the line number.
  */
 export function parseRecoveryList(text: string, source = 'recovery list'): RecoveryLine[] {
@@ -49,6 +58,8 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
     const where = `${source}, line ${i + 1}`;
     if (/AGE-SECRET-KEY-/i.test(content)) throw invalid(where, 'this is a private key');
     const fields = content.split(/\s+/);
+    if (fields.filter((field) => field.startsWith(`${PASS_KEY_PREFIX}1`)).length > 1)
+      throw invalid(where, 'two lines are joined; insert a line break before the second host');
     if (fields.length !== 3) throw invalid(where, `expected 3 fields, but found ${fields.length}`);
     if (lines.has(fields.join(' '))) continue;
     const [host = '', recipient = '', passKey = ''] = fields;
@@ -59,6 +70,16 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
   }
   return [...lines.values()];
 }
+
+/**
+ * Returns the numbers of the lines whose comment has a key that `parsed` lacks. `>>` causes that if
+ * the file ends in a comment without a line break.
+ */
+export const commentedKeyLines = (text: string, parsed: readonly RecoveryLine[]): number[] =>
+  text.split(/\r\n?|\n/).flatMap((line, i) => {
+    const keys = line.match(/\bbzzzpass1\w{58}/g) ?? [];
+    return keys.every((key) => parsed.some(({ passKey }) => passKey === key)) ? [] : i + 1;
+  });
 
 /**
  * Validates a list whose names have been resolved.
@@ -83,9 +104,9 @@ function problemWith(
   if (host.length > LIMITS.nameBytes || /\p{C}/u.test(host)) return 'invalid host name';
   if (!isValid('age', recipient, isSafeX25519Key)) return `invalid age recipient for ${host}`;
   if (!isValid(PASS_KEY_PREFIX, passKey, isSafePassKey)) return `invalid pass key for ${host}`;
-  if (earlier.some((other) => other.host === host))
+  if (isPeerId(host) && earlier.some((other) => other.host === host))
     return `${host} is listed twice; delete its old line`;
-  const twin = earlier.find((other) => other.recipient === recipient || other.passKey === passKey);
+  const twin = earlier.find((other) => sharesKey(other, { recipient, passKey }));
   return twin && `${twin.host} and ${host} have the same recovery key, which would open two shares`;
 }
 

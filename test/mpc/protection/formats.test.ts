@@ -86,7 +86,7 @@ describe('a recovery list', () => {
     ['expected 3 fields', `cellar ${other.recipient}`],
     ['this is a private key', vector.identity],
     ['invalid host name', formatRecoveryLine('\u001b[2J', other)],
-    ['attic is listed twice', formatRecoveryLine('attic', other)],
+    ['two lines are joined', attic + cellar()],
     ['attic and cellar have the same', cellar({ recipient: key.recipient })],
     ['attic and cellar have the same', cellar({ passKey: key.passKey })],
     ['invalid age recipient', cellar({ recipient: key.recipient.toUpperCase() })],
