@@ -7,9 +7,12 @@
  * @module
  */
 import type { SignedList } from '../access/list.ts';
+import { joinNames } from '../base/counted.ts';
 import { toBzzzError } from '../base/errors.ts';
+import { ADD_LINES_COMMAND } from '../base/hints.ts';
 import type { Cancel } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
+import { quoting, sentenceOf, type Warning, warning } from '../base/warning.ts';
 import {
   checkRecoveryLines,
   type RecoveryEntry,
@@ -33,7 +36,7 @@ import {
   refuseClusterKeys,
   setRecoveryList,
 } from './recovery-list.ts';
-import { bindNames, mergeLines } from './recovery-names.ts';
+import { bindNames, mergeLines, omittedMembers } from './recovery-names.ts';
 
 interface Host extends ListOwner, Pick<NodeComponents, 'accessLists' | 'endorsements'> {
   installAccessList(list: SignedList): Promise<void>;
@@ -86,10 +89,22 @@ export class InitialSetup {
     return this.#queue.run(() => this.#view());
   }
 
+  /** Until this host is admitted, warns about the members that its list in `--recovery` omits. */
+  async omissions(): Promise<readonly Warning[]> {
+    const { status, view } = this.#node.roster;
+    if (status !== 'stranger') return [];
+    const omitted = omittedMembers((await loadPendingSetup(this.#paths))?.recovery ?? [], view);
+    if (omitted.length === 0) return [];
+    const text = `the recovery list omits ${joinNames(omitted.map(({ name, peerId }) => name ?? peerId))}, so this host cannot receive shares of their protected keys`;
+    const fix = quoting('copy your own, complete list to this host, and run', ADD_LINES_COMMAND);
+    return [warning('key-unprotected', text, fix)];
+  }
+
   async #view(): Promise<RecoveryListView> {
     const view = recoveryListView(this.#node);
     const waiting = (await loadPendingSetup(this.#paths))?.recovery ?? [];
-    const warnings = [...this.#warnings, ...view.warnings];
+    const omissions = (await this.omissions()).map(sentenceOf);
+    const warnings = [...this.#warnings, ...omissions, ...view.warnings];
     return { ...view, ...(waiting.length > 0 && { waiting }), warnings };
   }
 

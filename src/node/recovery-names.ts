@@ -38,6 +38,18 @@ export const admittedAs = (name: string, { members, formerMembers }: View): read
     .filter((member) => member.name === name)
     .sort((a, b) => a.since - b.since);
 
+/** The persistent members that have no line. A host without any list omits nobody. */
+export const omittedMembers = (
+  lines: readonly RecoveryLine[],
+  { members }: View,
+): readonly Member[] =>
+  [...members.values()].filter(
+    ({ role, name, peerId }) =>
+      role === 'persistent' &&
+      lines.length > 0 &&
+      !lines.some(({ host }) => host === name || host === peerId),
+  );
+
 const entryOf = (peerId: string, { recipient, passKey }: RecoveryLine): RecoveryEntry => ({
   peerId: peerId as PeerId,
   recipient,

@@ -8,17 +8,18 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { counted, joinNames } from '../base/counted.ts';
-import { UNLOCK_COMMAND } from '../base/hints.ts';
+import { ADD_LINES_COMMAND, UNLOCK_COMMAND } from '../base/hints.ts';
 import type { Step } from '../base/step-text.ts';
 import type { WarningId } from '../base/warning-ids.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
 import {
   isUnderway,
   memberChangesOf,
-  preparationCommand,
+  OWN_LIST,
   replaceCommand,
   replaceCommandWithIds,
 } from '../mpc/replacement/underway.ts';
+import { isPeerId } from '../roster/reference.ts';
 
 interface StepHost {
   readonly peerId: PeerId;
@@ -35,6 +36,7 @@ export interface StepFacts {
   /** Returns a host's name in a form that commands accept. */
   readonly nameOf: (peer: string) => string;
   readonly isHardened: boolean;
+  readonly hasUsers: boolean;
   readonly hasRecoveryList: boolean;
   readonly isSnapshotAutomatic: boolean;
   /** The members, and any removed host that is declared lost. */
@@ -74,6 +76,8 @@ export interface RemainingSteps {
 }
 
 const NEW_HOST = 'the new host';
+/** The machine with the owners' files. No step takes a file from one host to another. */
+const TRUSTED = ['a trusted machine'];
 /** A compromised host can propose a replacement, and can give a host of its own any name. */
 const CHECK_ID = 'if `bzzz join` printed this peer ID on your new host';
 const BACKUP_RISKS = ['no-backup', 'backup', 'key-backups', 'no-snapshot'] as const;
@@ -86,6 +90,20 @@ const step = (hosts: readonly string[], text: string, command: string | null = n
 
 const namesOf = (peers: readonly string[], { nameOf }: StepFacts): string[] =>
   [...new Set(peers)].map(nameOf).sort();
+
+/** A host's name as a destination for ssh, or a placeholder if it is not a plain host name. */
+const sshName = (host: string): string =>
+  /^\w[\w.-]*$/.test(host) && !isPeerId(host) ? host : 'NAME';
+
+const copyListStep = (host: string): Step =>
+  step(TRUSTED, `copy your own recovery list to ${host}`, `scp hosts.txt ${sshName(host)}:`);
+
+const unlockStep = (host: string, condition = ''): Step =>
+  step(
+    TRUSTED,
+    `${condition}unlock ${host} with its own recovery key, so that it can receive shares`,
+    `ssh ${sshName(host)} ${UNLOCK_COMMAND}`,
+  );
 
 export function remainingSteps(facts: StepFacts): RemainingSteps {
   const { self, hosts, roster, keys, replacements, abstention } = facts;
@@ -132,11 +150,18 @@ function rosterSteps(facts: StepFacts): readonly Step[] {
   const voters = namesOf(facts.roster.voters, facts);
   const all = namesOf([...facts.roster.voters, ...(facts.keys?.participants ?? [])], facts);
   return [
-    step(
-      waiting,
-      `the restore of the roster is waiting for ${waiting.join(', ')}. If the host was lost, restore it from the same snapshot (add --force to repeat a restore) and start its daemon; if the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES`,
-      `sudo bzzz snapshot restore FILE -i - --hosts ${all.join(',')} --yes CLUSTER < KEY`,
-    ),
+    ...waiting.flatMap((host) => [
+      step(
+        TRUSTED,
+        `the restore of the roster is waiting for ${host}. If the host was lost, copy the same snapshot and your own recovery list to it`,
+        `scp FILE hosts.txt ${sshName(host)}:`,
+      ),
+      step(
+        TRUSTED,
+        `if the host was lost, restore ${host} (add --force to repeat a restore) and start its daemon; if the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES`,
+        `ssh ${sshName(host)} sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - --hosts ${all.join(',')} --yes CLUSTER < KEY`,
+      ),
+    ]),
     step(
       waiting,
       'if the host survived, accept the restore',
@@ -155,13 +180,11 @@ function keySteps(facts: StepFacts): readonly Step[] {
   );
   const recover = `sudo bzzz key recover --all --participants ${namesOf(keys.participants, facts).join(',')}`;
   const survivors = [
-    step(others, 'if the host survived, unlock it with its recovery key', UNLOCK_COMMAND),
+    ...others.map((host) => unlockStep(host, 'if the host survived, ')),
     step(others, 'if the host survived, consent to the recovery of the keys', recover),
   ];
   return [
-    ...(keys.needsUnlock
-      ? [step([nameOf(self)], 'unlock the host with its recovery key', UNLOCK_COMMAND)]
-      : []),
+    ...(keys.needsUnlock ? [unlockStep(nameOf(self))] : []),
     ...(others.length > 0 ? survivors : []),
     // Until then, the keys only wait for the steps above.
     ...(roster === undefined && !keys.needsUnlock ? keys.waits.map((text) => step([], text)) : []),
@@ -202,31 +225,35 @@ function ownersFor(old: readonly string[], facts: StepFacts): readonly PeerId[] 
 function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[] {
   const { self, nameOf, hosts, newcomers, hasRecoveryList } = facts;
   const old = namesOf(lost, facts);
-  const newHosts = [lost.length === 1 ? NEW_HOST : 'each new host'];
+  const newHost = lost.length === 1 ? NEW_HOST : 'each new host';
   const voter = hosts.find(({ isVoter, isOnline, isLost }) => isVoter && isOnline && !isLost);
-  const list = [
-    step(
-      [nameOf(self)],
-      `copy the recovery list, for the replacement of ${joinNames(old)}`,
-      'sudo bzzz recovery show > hosts.txt',
-    ),
-    step(
-      ['a trusted machine'],
-      `create a recovery key for ${newHosts[0]}, in a new file KEY, and add it to that list`,
-      'bzzz recovery keygen NAME --out KEY >> hosts.txt',
-    ),
-  ];
+  const hasAdmins = facts.isHardened && facts.hasUsers;
+  const keygen = step(
+    TRUSTED,
+    `create a recovery key for ${newHost}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment`,
+    'bzzz recovery keygen NAME --out KEY >> hosts.txt',
+  );
+  const files = [
+    { isUsed: hasRecoveryList, file: 'hosts.txt', what: 'that list' },
+    { isUsed: hasAdmins, file: 'ADMIN.pub', what: "each administrator's SSH public key" },
+  ].filter(({ isUsed }) => isUsed);
+  const copy = step(
+    TRUSTED,
+    `copy ${joinNames(files.map(({ what }) => what))} to ${newHost}`,
+    `scp ${files.map(({ file }) => file).join(' ')} NAME:`,
+  );
   const joining = [
-    ...(hasRecoveryList ? list : []),
+    ...(hasRecoveryList ? [keygen] : []),
+    ...(files.length > 0 ? [copy] : []),
     step(
       [nameOf(voter?.peerId ?? self)],
-      `create an invitation, for the replacement of ${joinNames(old)}`,
-      lost.length === 1 ? 'bzzz invite' : `bzzz invite --hosts ${lost.length}`,
+      `create an invitation for ${newHost}, for the replacement of ${joinNames(old)}`,
+      'bzzz invite',
     ),
     step(
-      newHosts,
-      'join the cluster, and start the daemon if it is not running',
-      `sudo bzzz join INVITATION${hasRecoveryList ? ' --recovery hosts.txt' : ''}`,
+      [newHost],
+      `join the cluster${hasAdmins ? ' with one --admin for each administrator' : ''}, and start the daemon if it is not running`,
+      `sudo bzzz join INVITATION${hasAdmins ? ' --admin ADMIN=ADMIN.pub' : ''}${hasRecoveryList ? OWN_LIST : ''}`,
     ),
   ];
   const hasJoined = newcomers.length === lost.length;
@@ -234,21 +261,26 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
   const check = hasJoined ? CHECK_ID : 'with the peer ID that the new host printed';
   return [
     ...(hasJoined ? [] : joining),
-    step(
-      namesOf(ownersFor(lost, facts), facts),
+    ...approvalSteps(
+      ownersFor(lost, facts),
       `approve the replacement of ${joinNames(old)}, ${check}`,
-      `sudo bzzz roster replace ${old.join(',')} ${ids.join(',')} --no-wait`,
+      `sudo bzzz roster replace ${old.join(',')} ${ids.join(',')}`,
+      facts,
     ),
-    ...(hasRecoveryList && hosts.some(({ isHolder }) => isHolder) ? [unlockStep(newHosts)] : []),
+    ...(hasRecoveryList && hosts.some(({ isHolder }) => isHolder) ? [unlockStep(newHost)] : []),
   ];
 }
 
-const unlockStep = (hosts: readonly string[]): Step =>
-  step(
-    hosts,
-    'unlock the host with its recovery key, so that it can receive shares',
-    UNLOCK_COMMAND,
-  );
+function approvalSteps(
+  owners: readonly string[],
+  text: string,
+  command: string,
+  facts: StepFacts,
+): readonly Step[] {
+  const hosts = namesOf(owners, facts);
+  if (!facts.hasRecoveryList) return [step(hosts, text, `${command} --no-wait`)];
+  return [...hosts.map(copyListStep), step(hosts, text, `${command}${OWN_LIST} --no-wait`)];
+}
 
 const approversOf = ({ decisions }: ReplacementView): readonly string[] =>
   decisions.flatMap(({ peerId, state }) => (state === 'approved' ? peerId : []));
@@ -269,30 +301,26 @@ function replacementSteps(view: ReplacementView, facts: StepFacts): readonly Ste
     approversOf(view).includes(facts.self) ||
     oldPeers.every((peer) => facts.hosts.some((one) => one.peerId === peer && one.isLost));
   const doubt = isWanted ? '' : `another host asks to replace ${old}; only if you agree, `;
-  const approve = step(
-    namesOf(owners, facts),
+  const approve = approvalSteps(
+    owners,
     `${doubt}approve the replacement of ${old}, ${CHECK_ID}`,
-    `${replaceCommandWithIds(view, nameOf)} --no-wait`,
+    replaceCommandWithIds(view, nameOf),
+    facts,
   );
-  const approval = owners.length > 0 ? [approve] : [];
+  const approval = owners.length > 0 ? approve : [];
   if (!requested) {
     const wait = step([], `wait until the roster has removed ${old} and admitted the new host`);
-    const unlock = hasRecoveryList && left.length > 0 ? [unlockStep([NEW_HOST])] : [];
+    const unlock = hasRecoveryList && left.length > 0 ? [unlockStep(NEW_HOST)] : [];
     return [...(owners.length > 0 ? approval : [wait]), ...unlock];
   }
-  const byCommand = Map.groupBy(
-    preparations.filter(({ byApproval }) => !byApproval),
-    (one) => preparationCommand(one, view, nameOf),
+  const prepare = preparations.flatMap(
+    ({ peerId, command, unlisted: omitted = [], byApproval }) => {
+      const host = nameOf(peerId);
+      if (command === 'recovery unlock') return unlockStep(host);
+      const text = `complete the recovery list, which omits ${joinNames(namesOf(omitted, facts))}`;
+      return byApproval ? [] : [copyListStep(host), step([host], text, ADD_LINES_COMMAND)];
+    },
   );
-  const prepare = [...byCommand].map(([command, all]) => {
-    const hosts = namesOf(
-      all.map(({ peerId }) => peerId),
-      facts,
-    );
-    return all[0]?.command === 'recovery unlock'
-      ? unlockStep(hosts)
-      : step(hosts, "set the recovery list with the new host's line", command);
-  });
   const progress = step(
     [nameOf(facts.self)],
     `the replacement of ${old} has ${counted(left.length, 'key')} left to move; to see why a key is waiting`,

@@ -4,6 +4,7 @@
  * @module
  */
 import { durationText } from '../base/duration-text.ts';
+import { ADD_LINES_COMMAND } from '../base/hints.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { quoting, run, type Warning, warning } from '../base/warning.ts';
 import { hostNames, keysAtRisk } from './key-risks.ts';
@@ -44,9 +45,9 @@ const cacheOf = memoizeWeak((_keys: RiskFacts['keys']) => memoizeLast<readonly W
 
 const SET = 'bzzz recovery set hosts.txt';
 export const ADD_TO_LIST = quoting(
-  'add each with',
-  'bzzz recovery keygen HOST --out HOST.key >> hosts.txt',
-  `, then run \`${SET}\` on every host`,
+  'copy your own list to this host, and run',
+  ADD_LINES_COMMAND,
+  '. Only a host that has no recovery key yet needs a new line from `bzzz recovery keygen`',
 );
 
 /** Reports the members that hold no key yet. A holder is reported with its keys. */
@@ -78,7 +79,7 @@ function listRisks(facts: RiskFacts): readonly Warning[] {
         quoting(
           'if you changed the list, run',
           SET,
-          ` with the same file on every host. Otherwise, treat ${hosts} as compromised`,
+          ` with your own copy on every host. Otherwise, treat ${hosts} as compromised`,
         ),
       ),
     ),
@@ -86,7 +87,7 @@ function listRisks(facts: RiskFacts): readonly Warning[] {
       warning(
         'key-unprotected',
         `${keys} shares on ${hosts} that are not sealed to a recovery key`,
-        run(SET, ` on ${hosts}`),
+        run(SET, ` on ${hosts}, with your own copy of the list`),
       ),
     ),
     ...report('unlisted', (hosts, keys) =>

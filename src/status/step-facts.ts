@@ -95,6 +95,7 @@ function stepFacts(node: Node, risks: RiskFacts, declared: readonly PeerId[]): S
         ? network.names.reference(peer as PeerId)
         : shortNameOf(names, peer),
     isHardened: view.hardenedAt !== undefined,
+    hasUsers: node.accessLists.current !== undefined,
     hasRecoveryList: risks.hasRecoveryList === true,
     isSnapshotAutomatic: risks.isSnapshotAutomatic === true,
     hosts: [...new Set([self, ...view.members.keys(), ...lost])].map((peerId) => ({

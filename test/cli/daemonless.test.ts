@@ -161,7 +161,7 @@ describe('the choices for a new cluster', () => {
     await as('cellar', 'cellar', ...JOIN, ...list());
     await rm(at('cellar/invitation'));
     const late = await as('cellar', 'cellar', ...JOIN, ...list('two.txt'));
-    expectFailure(late, 8, /recovery set/, 'ALREADY_INITIALISED');
+    expectFailure(late, 8, /recovery add/, 'ALREADY_INITIALISED');
     expect((await as('cellar', 'cellar', ...JOIN, ...list())).code).toBe(0);
     expect((await pending('cellar'))?.recovery).toHaveLength(3);
   });

@@ -103,6 +103,20 @@ describe('hints', () => {
     );
   });
 
+  it('never install the output of `recovery show`, nor do the steps and the docs', () => {
+    const reused = /recovery show(?: --?\w+)*['"]? *[>|)]|output\s+of\s+\\?`[^`]*recovery show/g;
+    const docs = [...pages(), 'SECURITY.md'].map((file) => ({ file, code: readPage(file) }));
+    expect(
+      [...texts, ...docs].filter(({ code }) => code.match(reused)).map(({ file }) => file),
+    ).toEqual([]);
+    for (const text of [
+      'sudo bzzz recovery show > hosts.txt',
+      "ssh attic 'bzzz recovery show' | bzzz recovery set -",
+      'Use the saved output of\n`bzzz recovery show`',
+    ])
+      expect(text.match(reused), text).toHaveLength(1);
+  });
+
   it('use sudo only in the form that is adapted to a temporary cluster', () => {
     const remaining = texts.flatMap(({ file, code }) =>
       (withoutSudo(code).match(/\bsudo\W+(?:-\w+ )*bzzz\b/g) ?? []).map(() => file),

@@ -26,6 +26,7 @@ const factsOf = (changes: Partial<StepFacts> = {}, ...lost: readonly PeerId[]): 
   self: attic,
   nameOf: String,
   isHardened: true,
+  hasUsers: true,
   hasRecoveryList: true,
   isSnapshotAutomatic: true,
   hosts: [attic, cellar, shed].map((peerId) => ({
@@ -60,8 +61,10 @@ function replacement(
 const commandsOf = (facts: StepFacts): readonly string[] =>
   remainingSteps(facts).steps.map(({ hosts, command }) => `${hosts.join()}$ ${command}`);
 
-const UNLOCK = 'sudo bzzz recovery unlock -i - < KEY';
-const APPROVE = 'sudo bzzz roster replace shed loft --no-wait';
+const unlock = (host: string) =>
+  `a trusted machine$ ssh ${host} sudo bzzz recovery unlock -i - < KEY`;
+const copy = (host: string) => `a trusted machine$ scp hosts.txt ${host}:`;
+const APPROVE = 'sudo bzzz roster replace shed loft --recovery hosts.txt --no-wait';
 const keys = { participants: [attic, cellar], needsUnlock: false, waits: ['a key waits'] };
 const RESTORING = factsOf(
   { roster: { voters: [attic, cellar], waitingFor: [cellar] }, keys, suspended: ['2 tokens'] },
@@ -80,18 +83,21 @@ it('lists nothing for a host that is merely offline', () => {
 describe('a restore', () => {
   it('lists every step with its host, for a lost and for a surviving partner', () => {
     expect(commandsOf(RESTORING)).toEqual([
-      'cellar$ sudo bzzz snapshot restore FILE -i - --hosts attic,cellar --yes CLUSTER < KEY',
+      'a trusted machine$ scp FILE hosts.txt cellar:',
+      'a trusted machine$ ssh cellar sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - --hosts attic,cellar --yes CLUSTER < KEY',
       'cellar$ sudo bzzz roster recover --voters attic,cellar',
       '$ null',
-      `cellar$ ${UNLOCK}`,
+      unlock(cellar),
       'cellar$ sudo bzzz key recover --all --participants attic,cellar',
       'attic$ sudo bzzz resume',
-      'attic$ sudo bzzz recovery show > hosts.txt',
       'a trusted machine$ bzzz recovery keygen NAME --out KEY >> hosts.txt',
+      'a trusted machine$ scp hosts.txt ADMIN.pub NAME:',
       'attic$ bzzz invite',
-      'the new host$ sudo bzzz join INVITATION --recovery hosts.txt',
-      'attic,cellar$ sudo bzzz roster replace shed PEER-ID --no-wait',
-      `the new host$ ${UNLOCK}`,
+      'the new host$ sudo bzzz join INVITATION --admin ADMIN=ADMIN.pub --recovery hosts.txt',
+      copy(attic),
+      copy(cellar),
+      'attic,cellar$ sudo bzzz roster replace shed PEER-ID --recovery hosts.txt --no-wait',
+      unlock('NAME'),
     ]);
   });
 
@@ -101,7 +107,7 @@ describe('a restore', () => {
 
   it('of one host asks for its recovery key and its demotion, and for no backup', () => {
     expect(commandsOf(REJOINING)).toEqual([
-      `attic$ ${UNLOCK}`,
+      unlock(attic),
       'another voter$ sudo bzzz roster demote attic',
       'attic$ null',
     ]);
@@ -123,8 +129,13 @@ describe('a restore', () => {
 describe('a replacement', () => {
   it('takes the peer ID of a single applicant, with a caveat', () => {
     const one = factsOf({ newcomers: [loft] }, shed);
-    expect(commandsOf(one)).toEqual([`attic,cellar$ ${APPROVE}`, `the new host$ ${UNLOCK}`]);
-    expect(remainingSteps(one).steps[0]?.text).toContain('if `bzzz join` printed this peer ID');
+    expect(commandsOf(one)).toEqual([
+      copy(attic),
+      copy(cellar),
+      `attic,cellar$ ${APPROVE}`,
+      unlock('NAME'),
+    ]);
+    expect(remainingSteps(one).steps[2]?.text).toContain('if `bzzz join` printed this peer ID');
     const two = factsOf({ newcomers: [loft, 'rogue' as PeerId] }, shed);
     expect(commandsOf(two).join()).toContain('shed PEER-ID');
     expect(remainingSteps(two).covered).toEqual([]);
@@ -132,30 +143,41 @@ describe('a replacement', () => {
 
   it('asks only the owners who have not approved, and then for the unlock', () => {
     const first = factsOf(replacement([attic], {}, { requested: false }), shed);
-    expect(commandsOf(first)).toEqual([`cellar$ ${APPROVE}`, `the new host$ ${UNLOCK}`]);
+    expect(commandsOf(first)).toEqual([copy(cellar), `cellar$ ${APPROVE}`, unlock('NAME')]);
     const preparations = [{ peerId: loft, command: 'recovery unlock' as const }];
     const agreed = replacement([attic, cellar], { state: 'offline' }, { preparations });
-    expect(commandsOf(factsOf(agreed))).toEqual([`loft$ ${UNLOCK}`]);
+    expect(commandsOf(factsOf(agreed))).toEqual([unlock(loft)]);
     const moving = remainingSteps(factsOf(replacement([attic, cellar], { state: 'moving' })));
     expect(moving.steps).toMatchObject([{ text: expect.stringContaining('1 key left to move') }]);
   });
 
+  it("names the lines that the new host lacks, and takes them from the owners' list", () => {
+    const preparations = [
+      { peerId: loft, command: 'recovery set' as const, unlisted: [attic, cellar] },
+    ];
+    const facts = factsOf(replacement([attic, cellar], { state: 'offline' }, { preparations }));
+    expect(commandsOf(facts)).toEqual([copy(loft), 'loft$ sudo bzzz recovery add hosts.txt']);
+    expect(remainingSteps(facts).steps[1]?.text).toContain('omits attic and cellar');
+    expect(commandsOf({ ...facts, nameOf: () => '-F' })[0]).toBe(copy('NAME'));
+  });
+
   it("hides no warning about a host on another member's word", () => {
     const reported = factsOf(replacement([cellar], {}, { requested: false }));
-    expect(commandsOf(reported)[0]).toBe(`attic$ ${APPROVE}`);
+    expect(commandsOf(reported)[1]).toBe(`attic$ ${APPROVE}`);
     expect(remainingSteps(reported)).toMatchObject({ absent: [], arriving: [], risks: [] });
-    expect(remainingSteps(reported).steps[0]?.text).toContain('replace shed; only if you agree');
+    expect(remainingSteps(reported).steps[1]?.text).toContain('replace shed; only if you agree');
   });
 });
 
 it('prints only valid commands, and repeats them in warnings', async () => {
   const steps = [RESTORING, REJOINING, ORDINARY].flatMap((facts) => remainingSteps(facts).steps);
   for (const command of steps.flatMap((step) => step.command ?? [])) {
-    const words = command.replace(/^(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
+    if (command.startsWith('scp ')) continue;
+    const words = command.replace(/^(?:ssh \S+ )?(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
     expect(await usageError(words), command).toBeUndefined();
   }
   const warnings = stepWarnings(steps).map(sentenceOf);
-  expect(warnings[5]).toMatch(/^step 6 of \d+, on attic: .*2 tokens.*: run `sudo bzzz resume`$/);
+  expect(warnings[6]).toMatch(/^step 7 of \d+, on attic: .*2 tokens.*: run `sudo bzzz resume`$/);
 });
 
 it('replaces the warnings about a lost host, but not those about another outage', () => {

@@ -91,7 +91,7 @@ function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: 
   const own = hosts.find(({ peerId }) => peerId === self);
   if (own === undefined) {
     throw new BzzzError('NOT_FOUND', 'no recovery key is listed for this host', {
-      hint: 'add this host to the list, and run `bzzz recovery set FILE` on every host',
+      hint: 'add this host to your own list, and run `bzzz recovery add hosts.txt` on every host',
     });
   }
   if (own.recipient === key.recipient) return;

@@ -19,7 +19,13 @@ import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../termin
 import { denyOnAll } from './approval-hosts.ts';
 import { lostFilesText } from './content/unreadable.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
-import { commandText, planText, progressText, resultText } from './texts/replacement-text.ts';
+import {
+  commandText,
+  omissionWarnings,
+  planText,
+  progressText,
+  resultText,
+} from './texts/replacement-text.ts';
 
 export interface ReplaceOptions {
   readonly dryRun?: boolean;
@@ -41,6 +47,9 @@ const CONFIRMATION = { everyMs: 500, polls: 10 } as const;
 
 /** While waiting, the command tolerates these errors for this long, as during a restart. */
 const OUTAGE = { ms: 120_000, codes: ['DAEMON_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'] };
+
+/** Loaded on demand, because it would slow down the start of every `roster` command. */
+const listChecks = () => import('./replace-list.ts');
 
 const fetchPlan = (client: ControlClient, query: Hosts): Promise<ReplacementView> =>
   client.invoke('GET /v1/replacements/plan', { query });
@@ -67,17 +76,10 @@ async function fetchReview(
   expected: readonly RecoveryLine[] | undefined,
 ): Promise<ReplacementView> {
   const { additions = [], ...plan } = await fetchPlan(client, hosts);
+  const { checkPresentedLine } = await listChecks();
   const covered = additions.flatMap(({ recoveryKey: key, ...rest }) => {
-    const isListed = expected?.some(
-      ({ recipient, passKey }) => recipient === key?.recipient && passKey === key.passKey,
-    );
-    if (key !== undefined && isListed === false) {
-      throw new BzzzError('CONFLICT', `the recovery key of ${rest.peerId} is not in your list`, {
-        why: `that host presents ${key.recipient}`,
-        hint: 'compare your list with the one that you gave to `bzzz join` on the new host',
-      });
-    }
-    if (key !== undefined && (isListed || isReviewed)) return { ...rest, recoveryKey: key };
+    if (key !== undefined && expected !== undefined) checkPresentedLine(rest, key, expected);
+    if (key !== undefined && (expected || isReviewed)) return { ...rest, recoveryKey: key };
     return rest.admit ? rest : [];
   });
   return { ...plan, ...(covered.length > 0 && { additions: covered }) };
@@ -103,10 +105,17 @@ export async function replace(
   );
   // An approval goes to only one host, because each approval counts toward a key's threshold.
   const { client, value: plan } = plans.find(({ value }) => needsApproval(value)) ?? plans[0];
+  if (expected !== undefined) {
+    const list = await client.invoke('GET /v1/recovery');
+    context.warnAlways((await listChecks()).ownListWarnings(expected, plan, list));
+  }
   if (options.dryRun) {
     const known = await fetchMembers(context, client);
     const files = context.json ? '' : await lostFilesText(client, oldHostsOf(plan));
-    await show(context, client, plan, (view, nameOf) => reviewText(view, known, nameOf) + files);
+    await show(context, client, plan, (view, nameOf) => {
+      const progress = view.requested ? `${progressText(view, nameOf)}\n` : '';
+      return reviewText(view, known, nameOf) + files + progress;
+    });
     return 0;
   }
   let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
@@ -166,6 +175,7 @@ async function show(
 ): Promise<void> {
   const nameOf = await fetchNames(context, client);
   context.result(view, () => format(view, nameOf));
+  context.warn(omissionWarnings(view, nameOf));
 }
 
 /** The list of key changes, followed by the old hosts that are still members. */
@@ -238,6 +248,7 @@ async function waitForKeys(
     const text = progressText(view, nameOf);
     if (text !== lastText) {
       if (!context.json && !context.quiet) context.io.err.write(`${text}\n`);
+      context.warn(omissionWarnings(view, nameOf));
       if (timeoutMs === undefined) untilMs = performance.now() + patienceMs;
       lastText = text;
     }

@@ -75,7 +75,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
   );
   if (epoch !== undefined) {
     context.inform(
-      'next: if the recovery list lacks this host, add its line and run `sudo bzzz recovery set LIST` on every host',
+      'next: if the recovery list lacks this host, copy your own list with its line to every host, and run `sudo bzzz recovery add hosts.txt` there',
     );
     if (!client.login)
       context.inform('      run `bzzz access link` to print the link with which users log in');

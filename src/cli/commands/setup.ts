@@ -173,7 +173,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
   } else if (running === 'guest') {
     context.inform('the daemon is requesting admission with the new invitation');
   }
-  if (isAdmitted && daemon !== undefined && recovery !== undefined)
+  if (daemon !== undefined && recovery !== undefined)
     context.warn((await daemon.invoke('GET /v1/recovery')).warnings);
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
     if (isAdmitted && hasUsers)

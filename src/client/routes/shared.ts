@@ -318,6 +318,7 @@ export type Replacement = {
   preparations?: {
     peerId: string;
     command: 'recovery set' | 'recovery unlock';
+    unlisted?: string[];
     byApproval?: boolean;
   }[];
   additions?: {

@@ -70,6 +70,10 @@ export type ReplacementKeyView = ViewOf<typeof key>;
 const preparation = z.strictObject({
   peerId,
   command: z.enum(['recovery set', 'recovery unlock']),
+  unlisted: z
+    .array(peerId)
+    .exactOptional()
+    .meta({ description: "The holders that the host's recovery list omits" }),
   byApproval: z
     .boolean()
     .exactOptional()

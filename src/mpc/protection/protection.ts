@@ -96,7 +96,7 @@ export const passRequired = (host: string): BzzzError =>
 export const notAuthenticated = (host: string, by: string, problem: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', `${by} cannot authenticate ${host}: ${problem}`, {
     why: 'the key is protected, so an identity key alone cannot obtain a share',
-    hint: `run \`bzzz recovery set FILE\` with the same list on both hosts, and then \`${UNLOCK_COMMAND}\` on ${host}`,
+    hint: `run \`bzzz recovery set FILE\` with your own list on both hosts, and then \`${UNLOCK_COMMAND}\` on ${host}`,
   });
 
 export class Protection {
@@ -158,10 +158,10 @@ export class Protection {
     if (missing === undefined) return;
     throw new BzzzError(
       'REFUSED_BY_POLICY',
-      `${nameOf(missing)} is not on the recovery list of ${nameOf(this.#deps.self)}; add it with \`bzzz recovery set FILE\``,
+      `${nameOf(missing)} is not on the recovery list of ${nameOf(this.#deps.self)}; add it with \`bzzz recovery add FILE\``,
       {
         why: 'only listed hosts can receive a share of a protected key',
-        hint: 'create its recovery key with `bzzz recovery keygen`, and set the new list on every host',
+        hint: 'copy your own list, with its line from `bzzz recovery keygen`, to every host, and add it there',
       },
     );
   }

@@ -3,7 +3,7 @@
  * so it must not load any library.
  * @module
  */
-import { UNLOCK_COMMAND } from '../../base/hints.ts';
+import { ADD_LINES_COMMAND, UNLOCK_COMMAND } from '../../base/hints.ts';
 import type { Preparation, ReplacementKeyView, ReplacementView } from '../api/replacements.ts';
 
 /** Whether the key will move if operators approve and hosts come online. */
@@ -34,12 +34,15 @@ export const replaceCommand = (view: Hosts, nameOf: NameLookup): string =>
 export const replaceCommandWithIds = (view: Hosts, nameOf: NameLookup): string =>
   `sudo bzzz roster replace ${listOf(view, 'old', nameOf)} ${listOf(view, 'new', String)}`;
 
+/** The option with which a command takes the owners' copy of the recovery list. */
+export const OWN_LIST = ' --recovery hosts.txt';
+
 /** The command that the owner of a host must run before protected keys can move. */
 export function preparationCommand(
   { command, byApproval }: Preparation,
   view: Hosts,
   nameOf: NameLookup,
 ): string {
-  if (byApproval) return replaceCommandWithIds(view, nameOf);
-  return command === 'recovery set' ? 'sudo bzzz recovery set LIST' : UNLOCK_COMMAND;
+  if (byApproval) return replaceCommandWithIds(view, nameOf) + OWN_LIST;
+  return command === 'recovery set' ? ADD_LINES_COMMAND : UNLOCK_COMMAND;
 }

@@ -185,7 +185,7 @@ export class Channel {
     const own = new Map(this.#passKeys());
     return passKeys.every(([peer, passKey]) => passKey === (own.get(peer) ?? passKey))
       ? undefined
-      : 'it lists another recovery key for a holder; run `bzzz recovery set FILE` with the same list on both hosts';
+      : 'it lists another recovery key for a holder; run `bzzz recovery set FILE` with your own list on both hosts';
   }
 
   #passKeys(): NonNullable<Hello['passKeys']> {

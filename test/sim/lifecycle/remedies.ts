@@ -30,7 +30,9 @@ export function readKeyShow(world: World, hosts: readonly Host[]): void {
     const shown = world.viewOf(host)?.redundancy?.protection;
     return shown && [...shown.unlisted, ...shown.mismatched, ...shown.unsealed].length > 0;
   });
-  world.printed = hasProblem ? ['run `bzzz recovery set FILE` with one list on every host'] : [];
+  world.printed = hasProblem
+    ? ['run `bzzz recovery set FILE` with your own list on every host']
+    : [];
 }
 
 const isPrinted = ({ printed }: World, advice: string): boolean =>
@@ -42,7 +44,8 @@ export async function setListIfAdvised(world: World): Promise<boolean> {
   const outdated = list.filter(
     (host) => host.up && world.isMember(host) && !recovery.hasCurrentList(host),
   );
-  if (!isPrinted(world, 'bzzz recovery set') || outdated.length === 0) return false;
+  const isAdvised = isPrinted(world, 'bzzz recovery set') || isPrinted(world, 'bzzz recovery add');
+  if (!isAdvised || outdated.length === 0) return false;
   world.stats['lists set on advice']++;
   await recovery.set(outdated);
   return true;

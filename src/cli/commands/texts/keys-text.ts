@@ -142,7 +142,8 @@ function recoveryRows(
     ...(unsealed.length > 0 ? [`no seal from ${list(unsealed)}`] : []),
   ];
   const notes = [PROTECTION_TEXTS[state], ...problems];
-  if (problems.length > 0) notes.push('run `bzzz recovery set FILE` with one list on every host');
+  if (problems.length > 0)
+    notes.push('run `bzzz recovery set FILE` with your own list on every host');
   else if (state === 'needs-refresh') notes.push(`run \`bzzz key refresh ${name}\``);
   const saved = snapshot?.isCurrent
     ? `current, saved at ${snapshot.createdAt}`

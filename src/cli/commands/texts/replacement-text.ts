@@ -5,6 +5,7 @@
  */
 import { deciderText } from '../../../base/caller-text.ts';
 import { counted } from '../../../base/counted.ts';
+import { ADD_LINES_COMMAND } from '../../../base/hints.ts';
 import type {
   Addition,
   ReplacementKeyView,
@@ -12,6 +13,7 @@ import type {
 } from '../../../mpc/api/replacements.ts';
 import {
   isUnderway,
+  OWN_LIST,
   preparationCommand,
   replaceCommand,
   replaceCommandWithIds,
@@ -25,9 +27,9 @@ const NAMES_WIDTH = 76;
 /** The command with which other operators approve. It needs the owner if it adds the new host. */
 export function commandText(view: ReplacementView, known: readonly Named[]): string {
   const nameOf = (peerId: string): string => shortNameOf(known, peerId);
-  return !view.requested || view.preparations?.some(({ byApproval }) => byApproval)
-    ? replaceCommandWithIds(view, nameOf)
-    : replaceCommand(view, nameOf);
+  if (view.preparations?.some(({ byApproval }) => byApproval))
+    return replaceCommandWithIds(view, nameOf) + OWN_LIST;
+  return (view.requested ? replaceCommand : replaceCommandWithIds)(view, nameOf);
 }
 
 /** Lists the names of the keys under the heading that `headingOf` gives each of them. */
@@ -96,9 +98,17 @@ function preparationsText(view: ReplacementView, nameOf: NameLookup): string {
       )}: ${command}\n`,
   );
   if (needed.some(({ command }) => command === 'recovery set'))
-    lines.push("LIST is the recovery list with the new host's line from `bzzz recovery keygen`.\n");
+    lines.push('Copy hosts.txt there from your own machine, never from another host.\n');
   return lines.length === 0 ? '' : `Protected keys will move once you have run\n${lines.join('')}`;
 }
+
+/** Names the lines that each host's recovery list lacks, unless its approval adds them. */
+export const omissionWarnings = (view: ReplacementView, nameOf: NameLookup): readonly string[] =>
+  (view.preparations ?? []).flatMap(({ peerId, unlisted, byApproval }) =>
+    unlisted === undefined || byApproval
+      ? []
+      : `the recovery list of ${nameOf(peerId)} omits ${hostList(unlisted, nameOf)}, so protected keys cannot move; copy your complete list there, and run \`${ADD_LINES_COMMAND}\``,
+  );
 
 function additionText({ peerId, name, admit, recoveryKey }: Addition, nameOf: NameLookup): string {
   const host = visible(name ?? nameOf(peerId));
