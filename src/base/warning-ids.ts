@@ -67,6 +67,7 @@ const TABLE = {
   'cut-off': { severity: 'error', releasedBare: true },
   'no-majority': { severity: 'error' },
   'not-admitted': { severity: 'error', releasedBare: true },
+  'cluster-mismatch': { severity: 'error', joiner: '; ' },
   'awaiting-approval': { severity: 'error' },
   'closed-port': { severity: 'warning' },
   'member-away': { severity: 'warning', clusterWide: true },

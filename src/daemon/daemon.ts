@@ -203,7 +203,7 @@ async function run(
       if (wait) await waitToListen(node, config.listen, end.signal);
       stopNotifications = startNotifications(context);
       if (!end.signal.aborted) await start(node, effective);
-      if (!(await hasNewInvitation(files, node.roster, end.signal))) break;
+      if (!(await hasNewInvitation(files, node, end.signal))) break;
       log.info({}, 'restarting with a new invitation');
       running = Promise.withResolvers();
       stopNotifications();

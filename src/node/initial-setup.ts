@@ -26,6 +26,7 @@ import {
   loadPendingSetup,
   type PendingSetup,
   savePendingSetup,
+  setupAfterAdmission,
 } from '../storage/pending-setup.ts';
 import { OWNER, runAs } from '../system/limits/sender.ts';
 import type { NodeComponents } from './assembly.ts';
@@ -177,7 +178,7 @@ export class InitialSetup {
     const { roster, party } = this.#node;
     if (roster.status !== 'member' || !roster.checkpointReached) return;
     // Read the file only now, because `join` can replace it until the host is admitted.
-    const pending = await loadPendingSetup(this.#paths);
+    const pending = await setupAfterAdmission(this.#paths);
     if (pending === undefined) return;
     const { list } = party.protection;
     const { added, unbound } = bindNames(

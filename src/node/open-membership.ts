@@ -6,12 +6,15 @@ import { loadAbstention } from '../backup/abstention.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
+import { ownName } from '../net/members/own-name.ts';
 import { InvitationStore } from '../roster/invitation-store.ts';
 import { pinAnchors, unpinAnchors, withPinnedAnchors } from '../roster/pinned-anchors.ts';
 import { RosterService } from '../roster/service.ts';
 import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { formatFile, raiseFormat } from '../storage/format.ts';
+import { loadPendingSetup } from '../storage/pending-setup.ts';
 import type { LocalCore, Run } from './core.ts';
+import { ClusterCheck } from './setup/cluster-check.ts';
 
 /** The store's namespace for the anchors that a joining host has pinned. */
 const JOINING = 'joining';
@@ -25,7 +28,11 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
     invitation: await withPinnedAnchors(joining, given.invitation),
   });
   const roster = await openRoster(run, await pinned());
-  await pinAnchors(joining, given.invitation, roster);
+  const isJoining = given.invitation && !(roster.status === 'member' && roster.checkpointReached);
+  const expected = isJoining ? (await loadPendingSetup(given.paths))?.expected : undefined;
+  // A new host that checks the cluster pins only the anchors that pass.
+  if (expected === undefined || roster.status !== 'stranger')
+    await pinAnchors(joining, given.invitation, roster);
   const files = await pinned();
   await guardHardenedRoster(
     roster,
@@ -45,7 +52,24 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
     random,
     clock,
   });
-  return { ...run, files, roster, invitations, abstention, isElecting };
+  const admittedAs = roster.view.members.get(roster.self)?.name;
+  const name = await ownName(run.effective, store.root.sub('network'), admittedAs);
+  return { ...run, files, name, expected, roster, invitations, abstention, isElecting };
+}
+
+/** Returns undefined unless this host is joining with `--admin`. Call it before the network starts. */
+export function openClusterCheck(
+  { store, roster, files: { invitation }, name, expected, logOf }: LocalCore,
+  accessList: () => string | undefined,
+): ClusterCheck | undefined {
+  if (invitation === undefined || expected === undefined) return undefined;
+  const listed = expected.hosts;
+  const self = { peerId: roster.self, name, role: invitation.token.role, listed };
+  const pin = (): Promise<void> => pinAnchors(store.root.sub(JOINING), invitation, roster);
+  return new ClusterCheck(
+    { admins: expected.admins, self, invitation },
+    { roster, accessList, pin, log: logOf('roster') },
+  );
 }
 
 async function openRoster(run: Run, { genesis, invitation }: NodeFiles): Promise<RosterService> {

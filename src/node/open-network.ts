@@ -3,7 +3,7 @@
  * @module
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
-import { ownName } from '../net/members/own-name.ts';
+import type { JoinVetting } from '../net/members/ports.ts';
 import { Network, type NetworkDeps } from '../net/network.ts';
 import { ownPendingKey } from '../storage/pending-setup.ts';
 import { SUITE_TABLE } from '../threshold/suites/index.ts';
@@ -12,7 +12,9 @@ import type { LocalCore } from './core.ts';
 import { type Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
 import { ownTags } from './own-tags.ts';
 
-interface Deps extends Pick<NetworkDeps, 'kad' | 'datastore' | 'sandbox' | 'onJoinRefused'> {
+interface Deps
+  extends Pick<NetworkDeps, 'kad' | 'datastore' | 'sandbox' | 'onJoinRefused' | 'readAccessList'> {
+  readonly vetting: JoinVetting | undefined;
   readonly version: string;
   /** Returns the hash of the access list that this host has or is waiting for. */
   readonly accessList: () => string | undefined;
@@ -24,7 +26,6 @@ export async function openNetwork(local: LocalCore, deps: Deps): Promise<Network
   const { store, files, signer, roster, invitations, isElecting, recorder } = local;
   const { effective, config, settings, boot, clock, random, logOf, emit } = local;
   const networkStore = store.root.sub('network');
-  const admittedAs = roster.view.members.get(roster.self)?.name;
   const bootstrap = await loadPeers(
     { nodes: config.bootstrapNodes, file: config.bootstrapFile },
     { log: logOf('bootstrap') },
@@ -37,12 +38,13 @@ export async function openNetwork(local: LocalCore, deps: Deps): Promise<Network
         recoveryKey:
           files.invitation && (await ownPendingKey(files.paths, config.nodeName, signer.peerId)),
         accessList: deps.accessList,
+        vetting: deps.vetting,
       },
       version: deps.version,
       bootstrapPeers: bootstrap.peers,
       srvNames: bootstrap.services,
       boot,
-      name: await ownName(effective, networkStore, admittedAs),
+      name: local.name,
       state: {
         partyReady: false,
         draining: false,
@@ -67,6 +69,7 @@ export async function openNetwork(local: LocalCore, deps: Deps): Promise<Network
       onHttp: () => local.access()?.acceptShared,
       emit,
       onJoinRefused: deps.onJoinRefused,
+      readAccessList: deps.readAccessList,
       ...(isElecting ? { election: lateElection(deps.leadership) } : {}),
     },
   );

@@ -65,6 +65,17 @@ export class MembershipDecider {
     return { ok: true, epoch, entries: entriesFrom(roster.chain, request.have + 1) };
   }
 
+  /** Any member may call this. @throws the reason why the invitation would not admit the host. */
+  async checkInvitation(request: JoinRequest): Promise<void> {
+    const { roster, invitations } = this.#deps;
+    if (this.#decideJoin(request, 'issued').kind === 'already') return;
+    const isOwn = request.issuer === roster.self;
+    const status = await (isOwn
+      ? invitations.statusOf(request.token.id)
+      : this.#askIssuer(request));
+    this.#decideJoin(request, status);
+  }
+
   /**
    * Whether the request's invitation string has another ticket that the host can use. Any member
    * may call this. It returns false if the issuer cannot be asked, and never rejects.

@@ -6,12 +6,14 @@
  *
  * | message  | fields                                            | signed by                     |
  * | -------- | ------------------------------------------------- | ----------------------------- |
- * | request  | {v, clusterId, sealed}, wrapping a join or leave  |                               |
+ * | request  | {v, clusterId, sealed}, wrapping one of the next  |                               |
  * | join     | {kind, token, proof, have, hardened?, recovery?,  | the requesting host           |
  * |          | anchors?}                                         |                               |
  * | leave    | {kind, since, have, endorsement?}                 | the requesting host           |
+ * | list     | {kind, token, proof, hash}                        | the requesting host           |
  * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
- * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
+ * | response | {v, ok: true, epoch, entries, accessList?}        |                               |
+ * |          | or {v, ok: false, error}                          |                               |
  *
  * The signatures on the join and on the proof both reach the voter that decides the request, so
  * that voter need not trust a member that forwards the request. The proof names the peer that may
@@ -85,10 +87,24 @@ export interface LeaveRequest {
   readonly endorsement?: Uint8Array;
 }
 
+/**
+ * An invited host's request for the access list that its invitation names. It is a kind of its own,
+ * so that nobody can present it as a request to join. Release 0.5 answers with BAD_MESSAGE.
+ */
+export interface ListRequest extends Omit<JoinRequest, 'kind'> {
+  readonly kind: 'list';
+  readonly hash: string;
+}
+
 export type MembershipRequest = JoinRequest | LeaveRequest;
 
 export type MembershipResponse =
-  | { readonly ok: true; readonly epoch: Epoch; readonly entries: readonly Uint8Array[] }
+  | {
+      readonly ok: true;
+      readonly epoch: Epoch;
+      readonly entries: readonly Uint8Array[];
+      readonly accessList?: Uint8Array;
+    }
   | { readonly ok: false; readonly error: ErrorShape };
 
 /** Maximum size of the signed part of a request. */
@@ -114,6 +130,12 @@ const requestSchema = z.discriminatedUnion('kind', [
     }).exactOptional(),
   }),
   wireObject({
+    kind: z.literal('list'),
+    token: field.bytesUpTo(SIGNED_BYTES),
+    proof: field.bytesUpTo(SIGNED_BYTES),
+    hash: field.hash(),
+  }),
+  wireObject({
     kind: z.literal('leave'),
     since: field.epoch,
     have: field.epoch,
@@ -134,6 +156,7 @@ const responseSchema = z.discriminatedUnion('ok', [
     ok: z.literal(true),
     epoch: field.epoch,
     entries: z.array(field.bytesUpTo(LIMITS.rosterEntryBytes)).max(LIMITS.rosterEntriesPerFrame),
+    accessList: field.bytesUpTo(LIMITS.rosterFrameBytes).exactOptional(),
   }),
   wireObject({
     v: z.literal(1),
@@ -150,7 +173,7 @@ const proofDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join/1`
  * @throws BAD_USAGE if `name` is not a valid host name.
  */
 export function encodeJoin(
-  { token, signedToken, secret }: Ticket,
+  ticket: Ticket,
   signer: Signer,
   options: {
     readonly name?: string;
@@ -160,24 +183,37 @@ export function encodeJoin(
     readonly anchors?: Anchors;
   },
 ): Uint8Array {
-  const { clusterId } = token;
   const { have, name, hardened, recovery, anchors } = options;
   assertMemberName(name);
-  const proof = { v: 1, id: token.id, peer: signer.peerId };
-  const signedProof = signerOfSecret(secret).seal(
-    proofDomain(clusterId),
-    encode(name === undefined ? proof : { ...proof, name }),
-  );
   const join = {
     kind: 'join',
-    token: signedToken,
-    proof: signedProof,
+    ...present(ticket, signer.peerId, name),
     have,
     ...(hardened && { hardened }),
     ...(hardened && recovery && { recovery }),
     ...(hardened && anchors && { anchors }),
   };
-  return encodeRequest(clusterId, signer, join);
+  return encodeRequest(ticket.token.clusterId, signer, join);
+}
+
+export const encodeListRequest = (ticket: Ticket, signer: Signer, hash: string): Uint8Array =>
+  encodeRequest(ticket.token.clusterId, signer, {
+    kind: 'list',
+    ...present(ticket, signer.peerId),
+    hash,
+  });
+
+/** Returns a ticket's token, and the proof that `peer` has its secret. */
+function present(
+  { token, signedToken, secret }: Ticket,
+  peer: PeerId,
+  name?: string,
+): { token: Uint8Array; proof: Uint8Array } {
+  const proof = encode({ v: 1, id: token.id, peer, ...(name !== undefined && { name }) });
+  return {
+    token: signedToken,
+    proof: signerOfSecret(secret).seal(proofDomain(token.clusterId), proof),
+  };
 }
 
 /** @param signer the identity of the leaving member. */
@@ -200,7 +236,7 @@ function encodeRequest(clusterId: ClusterId, signer: Signer, request: object): U
 export function decodeMembershipRequest(
   clusterId: ClusterId,
   bytes: Uint8Array,
-): MembershipRequest {
+): MembershipRequest | ListRequest {
   const outer = decode('membership request', outerSchema, bytes, LIMITS.rosterFrameBytes);
   if (outer.clusterId !== clusterId) {
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for a different cluster', {
@@ -211,7 +247,9 @@ export function decodeMembershipRequest(
   const { signer, payload } = openEnvelope(requestDomain(clusterId), outer.sealed);
   const request = decode('membership request', requestSchema, payload, SIGNED_BYTES);
   if (request.kind === 'leave') return { ...request, peer: signer };
-  return openJoin(clusterId, signer, request);
+  if (request.kind === 'join') return openJoin(clusterId, signer, request);
+  const join = { ...request, kind: 'join', have: 0 as Epoch, hardened: true } as const;
+  return { ...openJoin(clusterId, signer, join), kind: 'list', hash: request.hash };
 }
 
 function openJoin(
@@ -245,8 +283,9 @@ export function encodeMembershipResponse(response: MembershipResponse): Uint8Arr
 /** @throws BAD_MESSAGE. */
 export function decodeMembershipResponse(bytes: Uint8Array): MembershipResponse {
   const response = decode('membership response', responseSchema, bytes, LIMITS.rosterFrameBytes);
-  if (response.ok) return { ok: true, epoch: response.epoch, entries: response.entries };
-  return { ok: false, error: BzzzError.fromShape(response.error).toShape() };
+  if (!response.ok) return { ok: false, error: BzzzError.fromShape(response.error).toShape() };
+  const { epoch, entries, accessList } = response;
+  return { ok: true, epoch, entries, ...(accessList && { accessList }) };
 }
 
 function orInvalid<T>(what: string, work: () => T): T {

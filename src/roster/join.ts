@@ -22,6 +22,7 @@ import {
   decodeMembershipResponse,
   encodeLeave,
   encodeMembershipResponse,
+  type ListRequest,
   type MembershipRequest,
   type MembershipResponse,
 } from './join-wire.ts';
@@ -35,6 +36,8 @@ export interface JoinDeps extends DeciderDeps {
    * rejects if the peer is unreachable.
    */
   readonly forward: (to: PeerId, request: Uint8Array) => Promise<Uint8Array>;
+  /** Returns an encoded access list with its signatures, if this host has it. */
+  readonly readAccessList?: ((hash: string) => Promise<Uint8Array | undefined>) | undefined;
   /** Returns the current leader, if known. Absent when elections are disabled. */
   readonly leader?: () => PeerId | undefined;
   /** Called before a request to the leader, so that a silent leader is replaced promptly. */
@@ -110,8 +113,18 @@ export class MembershipRequests {
           hint: 'run `bzzz invite` on a voter to create an invitation for this host',
         });
       }
-      return this.#decideOrForward(bytes, request);
+      return request.kind === 'list'
+        ? this.#serveList(request)
+        : this.#decideOrForward(bytes, request);
     });
+  }
+
+  /** The list names all users, so only a host with a usable invitation may read it. */
+  async #serveList(request: ListRequest): Promise<MembershipResponse> {
+    const { roster, readAccessList } = this.#deps;
+    await this.#decider.checkInvitation({ ...request, kind: 'join' });
+    const accessList = await readAccessList?.(request.hash);
+    return { ok: true, epoch: roster.view.epoch, entries: [], ...(accessList && { accessList }) };
   }
 
   /**
@@ -124,6 +137,8 @@ export class MembershipRequests {
       if (roster.view.statusOf(from) !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', `${from} is not a member of the cluster`);
       }
+      if (request.kind === 'list')
+        throw new BzzzError('BAD_MESSAGE', 'a request for the access list cannot be forwarded');
       if (roster.canCertify) return this.#decider.decide(request, bytes);
       const electing = roster.hasCertifier && roster.view.voters.includes(roster.self);
       throw new BzzzError(
@@ -300,10 +315,10 @@ export class MembershipRequests {
     peer: PeerId | undefined,
     via: PeerId | undefined,
     bytes: Uint8Array,
-    serve: (request: MembershipRequest) => Promise<MembershipResponse>,
+    serve: (request: MembershipRequest | ListRequest) => Promise<MembershipResponse>,
   ): Promise<Uint8Array> {
     const { roster, log } = this.#deps;
-    let request: MembershipRequest | undefined;
+    let request: MembershipRequest | ListRequest | undefined;
     try {
       request = decodeMembershipRequest(roster.view.clusterId, bytes);
       const response = await serve(request);
@@ -328,16 +343,20 @@ export class MembershipRequests {
    * string cannot know which of its tickets are used, so they try one after another. The check runs
    * in the background, so that an unresponsive issuer does not delay the response.
    */
-  #logRefusal(request: MembershipRequest | undefined, code: ErrorCode, warn: () => void): void {
+  #logRefusal(
+    request: MembershipRequest | ListRequest | undefined,
+    code: ErrorCode,
+    warn: () => void,
+  ): void {
     // The host repeats its request until then, and `bzzz status` reports it.
     if (code === 'APPROVAL_REQUIRED') return;
-    if (code !== 'INVITATION_USED' || request?.kind !== 'join') {
+    if (code !== 'INVITATION_USED' || request === undefined || request.kind === 'leave') {
       warn();
       return;
     }
     const { log } = this.#deps;
     const { peer } = request;
-    void this.#decider.hasTicketLeft(request).then((isLeft) => {
+    void this.#decider.hasTicketLeft({ ...request, kind: 'join' }).then((isLeft) => {
       if (isLeft) log.info({ peer }, 'a joining host tried a used ticket; another one is left');
       else warn();
     });

@@ -116,6 +116,7 @@ export class RosterService {
   #consent: Consent | undefined;
   #certifier: Certifier | undefined;
   #collect: Collector = async () => [];
+  #admissionGuard: ((chain: Chain) => Promise<void>) | undefined;
   #refusal: (() => BzzzError) | undefined;
   readonly #writes = new SerialQueue();
   #pastConsents: readonly string[];
@@ -191,6 +192,14 @@ export class RosterService {
 
   useCollector(collect: Collector): void {
     this.#collect = collect;
+  }
+
+  /**
+   * Lets a joining host veto its own admission. Until it is a member at its checkpoint, `guard` sees
+   * each roster that admits it, before that is stored. If `guard` throws, nothing is appended.
+   */
+  guardAdmission(guard: (chain: Chain) => Promise<void>): void {
+    this.#admissionGuard = guard;
   }
 
   /** The pending recovery to which the operator has consented, if any (see recovery.ts). */
@@ -537,6 +546,9 @@ export class RosterService {
     const trusted = this.#trustedEpoch;
     const { chain, added, dropped } = extendWithRollback(before, entries, consented, trusted);
     if (added.length === 0) return added;
+    const status = chain.view.statusOf(this.self);
+    if (this.#admissionGuard && (status === 'member' || status !== this.status))
+      await this.#admissionGuard(chain);
     await this.#saveEndingConsent({
       entries: added,
       drop: dropped,
@@ -548,6 +560,7 @@ export class RosterService {
     this.#consent = undefined;
     this.#refused = undefined;
     this.#chain = chain;
+    if (status === 'member' && this.checkpointReached) this.#admissionGuard = undefined;
     this.#trustedEpoch = Math.min(trusted, chain.view.epoch - added.length);
     this.#signed = before.abandoned === undefined ? (signed ?? this.#signed) : undefined;
     this.#logNotableChanges(before, added, dropped, consent);

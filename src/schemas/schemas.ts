@@ -214,6 +214,8 @@ export type InitResponse = ViewOf<typeof initResponse>;
 
 export const joinRequest = z.strictObject({
   invitation: z.string().max(65_536),
+  /** Only for the daemon's owner. The host refuses a cluster with other administrators. */
+  admins: initRequest.shape.admins,
   recovery: setupRecovery,
 });
 export const joinResponse = z.strictObject({
@@ -428,6 +430,8 @@ export const inviteResponse = z.strictObject({
   id: z.string().optional(),
   /** Present if this host has a recovery list, which the new hosts need too. */
   hasRecoveryList: z.literal(true).optional(),
+  /** Present in a hardened cluster with administrators, whom the new hosts should check. */
+  hasAdmins: z.literal(true).optional(),
 });
 export const invitation = z.strictObject({
   id: z.string(),

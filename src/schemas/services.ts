@@ -38,7 +38,10 @@ export interface SetupServices {
   /** @throws BAD_USAGE without a cluster name; BAD_CONFIG, ALREADY_INITIALISED. */
   init(request: InitRequest): Promise<InitResponse>;
   /** @throws INVALID_INVITATION, BAD_CONFIG, ALREADY_INITIALISED. */
-  join(invitation: string, recovery?: InitRequest['recovery']): Promise<JoinResponse>;
+  join(
+    invitation: string,
+    choices?: Pick<InitRequest, 'admins' | 'recovery'>,
+  ): Promise<JoinResponse>;
 }
 
 /** The options of a write or a deletion. */

@@ -123,6 +123,7 @@ interface AnnounceView {
 /** These states last until an operator acts, so their reasons include the remedy. */
 const PERMANENT: readonly WarningId[] = [
   'invitation',
+  'cluster-mismatch',
   'awaiting-approval',
   'removed',
   'election-stopped',
@@ -135,7 +136,7 @@ export const unreadyReasons = (node: Node): readonly string[] =>
 function roster(node: Node): Finding {
   const { status } = node.roster;
   if (status === 'member') return HEALTHY;
-  const failed = status === 'removed' || node.joinRefusal !== undefined;
+  const failed = status === 'removed' || (node.clusterMismatch ?? node.joinRefusal) !== undefined;
   return { status: failed ? 'failed' : 'degraded', reason: unreadyReasons(node).join('; ') };
 }
 

@@ -23,24 +23,35 @@ export interface Administrator {
 }
 
 export interface SetupChoices {
-  /** With administrators, the founder installs an access list and hardens the cluster. */
+  /** With administrators, the founder creates a hardened cluster, and a joining host requires one. */
   readonly admins?: readonly Administrator[] | undefined;
   readonly recovery?: readonly RecoveryLine[] | undefined;
+}
+
+export interface ExpectedCluster {
+  readonly admins: readonly Administrator[];
+  /** The names and peer IDs in `--recovery`. A later `recovery set` does not change them. */
+  readonly hosts: readonly string[];
 }
 
 /** The choices that the daemon has not applied yet. */
 export interface PendingSetup {
   readonly digest: string;
   readonly admins: readonly Administrator[];
+  /** What the cluster must match for this host to join. Deleted on admission. */
+  readonly expected?: ExpectedCluster;
   readonly recovery: readonly RecoveryLine[];
 }
 
 /** More than the largest access list and recovery list together. */
 const MAX_BYTES = 262_144;
 
+const adminsSchema = z.array(z.object({ name: z.string(), sshKeys: z.array(z.string()) }));
+
 const fileSchema = z.object({
   digest: z.string(),
-  admins: z.array(z.object({ name: z.string(), sshKeys: z.array(z.string()) })),
+  admins: adminsSchema.default([]),
+  expected: z.object({ admins: adminsSchema, hosts: z.array(z.string()) }).exactOptional(),
   recovery: z.array(z.object({ host: z.string(), recipient: z.string(), passKey: z.string() })),
 });
 
@@ -93,6 +104,13 @@ export function planSetup(
   return { digest, admins, recovery };
 }
 
+/** A joining host checks the administrators instead of installing them. */
+export function forJoining(setup: PendingSetup): PendingSetup {
+  const { admins, recovery } = setup;
+  if (admins.length === 0) return setup;
+  return { ...setup, admins: [], expected: { admins, hosts: recovery.map(({ host }) => host) } };
+}
+
 /** @throws BAD_MESSAGE if the file is corrupt; DISK_FAILED. */
 export async function loadPendingSetup(paths: DataDirPaths): Promise<PendingSetup | undefined> {
   const bytes = await readPrivateFile(paths.setup, MAX_BYTES);
@@ -115,12 +133,30 @@ export async function ownPendingKey(
   return own && { recipient: own.recipient, passKey: own.passKey };
 }
 
-export const savePendingSetup = (paths: DataDirPaths, setup: PendingSetup): Promise<void> =>
-  writePrivateFile(paths.setup, encode(setup), 'replace');
+/** Release 0.5 would ignore `expected` and join unchecked, but does not start without `admins`. */
+export function savePendingSetup(paths: DataDirPaths, setup: PendingSetup): Promise<void> {
+  const { admins: _, ...rest } = setup;
+  return writePrivateFile(paths.setup, encode(setup.expected ? rest : setup), 'replace');
+}
+
+/** Loads the setup of an admitted host, and deletes the part that applied only to its admission. */
+export async function setupAfterAdmission(paths: DataDirPaths): Promise<PendingSetup | undefined> {
+  const setup = await loadPendingSetup(paths);
+  if (setup?.expected === undefined) return setup;
+  const { expected: _, ...rest } = setup;
+  await savePendingSetup(paths, rest);
+  return rest;
+}
 
 /** @throws ALREADY_INITIALISED unless the host was set up with the same choices. */
 export async function checkRepeated(paths: DataDirPaths, setup: PendingSetup): Promise<void> {
   if ((await loadPendingSetup(paths))?.digest === setup.digest) return;
+  if (setup.expected !== undefined) {
+    throw new BzzzError('ALREADY_INITIALISED', 'this host has already joined with other options', {
+      why: '--admin and --recovery apply only to a new host, so nothing was checked or changed',
+      hint: 'omit them, and compare the fingerprints in `bzzz user ls` with `ssh-keygen -l -f FILE`',
+    });
+  }
   const isInit = setup.admins.length > 0;
   throw new BzzzError('ALREADY_INITIALISED', 'this host was already set up with other options', {
     why: `${isInit ? '--admin and --recovery apply' : '--recovery applies'} only to a new host, so nothing was changed`,

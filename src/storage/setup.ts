@@ -16,6 +16,7 @@ import { dataDirPaths, exists, prepareDataDir } from './datadir.ts';
 import { loadPeerId } from './identity.ts';
 import {
   checkRepeated,
+  forJoining,
   type PendingSetup,
   planSetup,
   type SetupChoices,
@@ -70,13 +71,14 @@ export async function initNode(
 
 /**
  * Creates the data directory of an invited host.
- * @param list the recovery list, and the name that this host must have in it.
+ * @param options the choices, the name that this host must have in the recovery list, and whether
+ * it is known to be a member.
  */
 export async function joinNode(
   dir: string,
   text: string,
   passphraseFile?: string,
-  list?: { readonly recovery: SetupChoices['recovery']; readonly nodeName: string },
+  options?: SetupChoices & { readonly nodeName: string; readonly isMember?: boolean },
 ): Promise<{
   readonly peerId: string;
   readonly cluster: string;
@@ -89,12 +91,14 @@ export async function joinNode(
 }> {
   // Parse first, so that an invalid invitation leaves no partial node behind.
   const { genesis, token } = parseInvitation(text);
-  const setup = list && (await plan(dir, list.nodeName, { recovery: list.recovery }));
+  const planned = options && (await plan(dir, options.nodeName, options));
+  const setup = planned && forJoining(planned);
   const paths = await prepareDataDir(dir);
   const existed = (await loadPeerId(paths)) !== undefined;
   const writeCluster = async (): Promise<void> => {
-    // The list can be corrected until the host is admitted, which deletes the invitation.
-    const wasAdmitted = (await exists(paths.genesis)) && !(await exists(paths.invitation));
+    // The options can be corrected until the host is admitted, which deletes the invitation.
+    const wasAdmitted =
+      options?.isMember || ((await exists(paths.genesis)) && !(await exists(paths.invitation)));
     if (setup && wasAdmitted) await checkRepeated(paths, setup);
     await acceptInvitation(paths, text);
     if (setup && !wasAdmitted) await savePendingSetup(paths, setup);

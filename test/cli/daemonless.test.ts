@@ -133,7 +133,7 @@ describe('the choices for a new cluster', () => {
 
   it('init can be repeated, but not with other choices', async () => {
     const first = await as('attic', 'attic', ...INIT, ...ADMIN, ...list());
-    expect(first.stdout).toMatch(/^administrators +ada$.*`bzzz invite --hosts 2`/ms);
+    expect(first.stdout).toMatch(/^administrators +ada$.*`bzzz invite` once for each other host/ms);
     const stored = await pending('attic');
     expect(stored?.admins).toEqual([{ name: 'ada', sshKeys: [FINGERPRINT] }]);
     expect((await as('attic', 'attic', ...INIT, ...ADMIN, ...list())).code).toBe(0);

@@ -183,6 +183,7 @@ const createInvitation = operation({
       invitation: text,
       expiresAt: new Date(expiresAt).toISOString(),
       id,
+      ...(accessList && node.roster.view.hardenedAt && { hasAdmins: true as const }),
       ...(node.party.protection.list.length > 0 && { hasRecoveryList: true as const }),
     };
   },

@@ -38,7 +38,9 @@ const joinCluster = operation({
   response: s.joinResponse,
   run: ({ setup }, { body, grant }) => {
     if (body.recovery) checkScope('owner', grant, 'choosing recovery keys');
-    return setup.join(body.invitation, body.recovery);
+    if (body.admins) checkScope('owner', grant, 'choosing administrators');
+    const { invitation, ...choices } = body;
+    return setup.join(invitation, choices);
   },
 });
 

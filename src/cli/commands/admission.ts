@@ -17,7 +17,7 @@ const POLL_MS = 200;
  * Returns `member` once the host is admitted, `approval` if an operator must approve it first, and
  * `waiting` after the timeout.
  * @param warn is called for each host that runs too old a release, which also ends the wait.
- * @throws NOT_A_MEMBER if the join was refused.
+ * @throws NOT_A_MEMBER if the cluster refused this host, or this host refused the cluster.
  */
 export async function waitForAdmission(
   daemon: ControlClient,
@@ -31,9 +31,12 @@ export async function waitForAdmission(
     if (status.role !== null) return 'member';
     const { warningDetails = [] } = status;
     if (status.warningDetails === undefined) sentences = status.warnings;
+    const mismatch = warningDetails.find(({ id }) => id === 'cluster-mismatch');
+    if (mismatch) throw new BzzzError('NOT_A_MEMBER', mismatch.text, { hint: mismatch.remedy });
     if (warningDetails.some(({ id }) => id === 'awaiting-approval')) return 'approval';
     const roster = status.components.find(({ component }) => component === 'roster');
-    if (roster?.status === 'failed') {
+    // A host that rejoins counts as removed until it is admitted.
+    if (roster?.status === 'failed' && !warningDetails.some(({ id }) => id === 'removed')) {
       throw new BzzzError(
         'NOT_A_MEMBER',
         roster.reason ?? 'this host was not admitted to the cluster',

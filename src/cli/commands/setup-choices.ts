@@ -4,9 +4,9 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
-import type { InitRequest } from '../../schemas/schemas.ts';
+import type { InitRequest, JoinResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
@@ -18,18 +18,24 @@ export interface ChoiceOptions {
   readonly recovery?: string;
 }
 
-/** A name that is given twice gets the keys of both files. */
+export type Choices = Pick<InitRequest, 'admins' | 'recovery'>;
+
+/**
+ * A name that is given twice gets the keys of both files.
+ * @param argument the command's argument, which may also be `-`.
+ */
 export async function readChoices(
   context: Context,
   { admin = [], recovery }: ChoiceOptions,
-): Promise<Pick<InitRequest, 'admins' | 'recovery'>> {
+  argument?: string,
+): Promise<Choices> {
   const pairs = admin.map((text) => {
     const [, name, file] = /^([^=\s]+)=(.+)$/s.exec(text) ?? [];
     if (name !== undefined && file !== undefined) return { name, file };
     const hint = 'write NAME=FILE with an SSH public key, such as ada=ada.pub';
     throw usage(`invalid value ${quoted(text)} for --admin`, hint);
   });
-  checkOneStdin([...pairs.map(({ file }) => file), recovery]);
+  checkOneStdin([...pairs.map(({ file }) => file), recovery, argument]);
   const keys = new Map<string, string[]>();
   for (const { name, file } of pairs) {
     const added = await readFingerprints(context, '--admin', file);
@@ -41,6 +47,25 @@ export async function readChoices(
       recovery: await readRecoveryListFile(recovery, context),
     }),
   };
+}
+
+/** @throws NOT_SUPPORTED if the daemon is too old for `--admin`. */
+export async function joinThrough(
+  daemon: ControlClient,
+  invitation: string,
+  choices: Choices,
+): Promise<JoinResponse> {
+  try {
+    return await daemon.invoke('POST /v1/setup/join', { json: { invitation, ...choices } });
+  } catch (thrown) {
+    // Release 0.5 rejects the body as a whole, because of the unknown field.
+    const { code, details } = toBzzzError(thrown);
+    if (!choices.admins || code !== 'BAD_REQUEST' || details.field !== '') throw thrown;
+    throw new BzzzError('NOT_SUPPORTED', 'the running daemon is too old for `bzzz join --admin`', {
+      why: 'it cannot check the cluster, so nothing was changed',
+      hint: 'upgrade and restart the daemon, then repeat the command',
+    });
+  }
 }
 
 const TIMEOUT_MS = 30_000;

@@ -7,12 +7,12 @@
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { withSudo } from '../../base/hints.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
 import { joinerRemedy } from '../../roster/pending-change.ts';
-import type { InitRequest, InitResponse, JoinResponse } from '../../schemas/schemas.ts';
+import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
 import { allHosts, askAll } from '../terminal/all-hosts.ts';
@@ -23,7 +23,7 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
-import { checkOneStdin, parseInteger, repeated } from '../terminal/input.ts';
+import { parseInteger, repeated } from '../terminal/input.ts';
 import { printNextStep } from '../terminal/next-step.ts';
 import { confirmOverwrite, type ExistingFile, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
@@ -31,7 +31,7 @@ import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
 import { leavePrompt } from './prompts.ts';
-import type { ChoiceOptions } from './setup-choices.ts';
+import type { ChoiceOptions, Choices } from './setup-choices.ts';
 
 /** Loaded on demand, because it would slow down the start of `invite` and `daemon`. */
 const setupChoices = () => import('./setup-choices.ts');
@@ -82,11 +82,9 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
     const isRunning =
       daemon !== undefined ||
       (!made.created && (await runningAs(context, made.peerId)) !== undefined);
-    const others = Math.min((choices.recovery?.length ?? 0) - 1, LIMITS.invitationHosts);
-    const invite =
-      others > 1
-        ? `run ${bzzz(`invite --hosts ${others}`)} to add the other hosts`
-        : `run ${bzzz('invite')} to add another host`;
+    const invite = choices.admins
+      ? `run ${bzzz('invite')} once for each other host`
+      : `run ${bzzz('invite')} to add another host`;
     return isRunning ? invite : `start the daemon with ${start}, then ${invite}`;
   });
 }
@@ -115,8 +113,9 @@ async function usablePassphrase(context: Context): Promise<string | undefined> {
 const MAX_TEXT = 65_536;
 
 async function join(context: Context, given: string, options: ChoiceOptions): Promise<void> {
-  checkOneStdin([given, options.recovery]);
-  const { recovery } = await (await setupChoices()).readChoices(context, options);
+  const { readChoices, joinThrough } = await setupChoices();
+  const choices = await readChoices(context, options, given);
+  const { admins, recovery } = choices;
   const text =
     given === '-'
       ? await readSecretText(given, {
@@ -127,13 +126,13 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
           stdin: context.io.stdin,
         })
       : given;
-  const daemon = text.length > MAX_TEXT ? undefined : await daemonToSetUp(context);
-  const { running, ...joined } =
-    daemon === undefined
-      ? await joinOffline(context, text, recovery)
-      : await daemon.invoke('POST /v1/setup/join', {
-          json: { invitation: text, recovery },
-        });
+  const daemon =
+    text.length > MAX_TEXT
+      ? undefined
+      : ((await daemonToSetUp(context)) ?? (admins && (await ownDaemon(context))));
+  const { running, ...joined } = await (daemon === undefined
+    ? joinOffline(context, text, choices)
+    : joinThrough(daemon, text, choices));
   const isMember = running === 'member';
   context.result(
     joined,
@@ -154,15 +153,23 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     );
   }
   const { parseInvitation } = await import('../../roster/invitation.ts');
-  const hasUsers = parseInvitation(text).accessList !== undefined;
-  if (!isMember && hasUsers) {
+  const { accessList, hardened } = parseInvitation(text);
+  const hasUsers = accessList !== undefined;
+  if (!isMember && hasUsers && !admins) {
     context.io.err.write(
       'note: the invitation includes an access list, whose users can log in to this host; review them with `bzzz user ls`\n',
     );
   }
+  if (!isMember && hardened && !(admins && recovery)) {
+    context.warn([
+      admins
+        ? "without --recovery, this host does not check the cluster's members; review them with `bzzz roster`"
+        : "without --admin, this host does not check the cluster's administrators or members, and trusts the inviting host",
+    ]);
+  }
   let isAdmitted = isMember;
   let needsApproval = false;
-  if (daemon !== undefined && running === null) {
+  if (daemon !== undefined && (running === null || (admins && !isMember))) {
     const state = await waitForAdmission(daemon, context.signal, (text) =>
       context.warnAlways([text]),
     );
@@ -176,11 +183,13 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
   if (daemon !== undefined && recovery !== undefined)
     context.warn((await daemon.invoke('GET /v1/recovery')).warnings);
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
+    if (isAdmitted && hasUsers && hardened)
+      return `join any other hosts, then run ${bzzz('access link')} on two hosts that joined, and log in with both links`;
     if (isAdmitted && hasUsers)
       return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
     if (isAdmitted) return `run ${bzzz('roster')} to list the hosts in the cluster`;
     if (needsApproval) return joinerRemedy(joined.peerId);
-    const check = `run ${bzzz('status')} to check whether this host has been admitted`;
+    const check = `run ${bzzz('status')} to check whether this host has ${admins ? 'accepted the cluster and ' : ''}been admitted`;
     return daemon === undefined && running === null
       ? `start the daemon with ${start} to finish joining the cluster, then ${check}`
       : check;
@@ -193,7 +202,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
 async function joinOffline(
   context: Context,
   text: string,
-  recovery: InitRequest['recovery'],
+  choices: Choices,
 ): Promise<JoinResponse> {
   const { config } = await context.settings();
   const [{ joinNode }, { dropInvitation }] = await Promise.all([
@@ -204,7 +213,7 @@ async function joinOffline(
     config.dataDir,
     text,
     await usablePassphrase(context),
-    { recovery, nodeName: config.nodeName },
+    { ...choices, nodeName: config.nodeName },
   );
   const running = existed ? await runningAs(context, joined.peerId) : undefined;
   if (running === 'member') await dropInvitation(dataDirPaths(config.dataDir));
@@ -240,6 +249,26 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
     const isForGroup = error.details.group !== undefined;
     const mayBeRunning = isBusyOrStarting(error) || ['TIMEOUT', 'INTERRUPTED'].includes(error.code);
     if (isForGroup || isForService || mayBeRunning) throw error;
+    return undefined;
+  }
+}
+
+/**
+ * Returns a client for the daemon that runs on this data directory, if there is one. It must get
+ * `--admin` through the API, because it could be admitted before it reads the directory again.
+ * @throws if a daemon may be running, but does not respond.
+ */
+async function ownDaemon(context: Context): Promise<ControlClient | undefined> {
+  if (isClientPackage()) return undefined;
+  const { loadPeerId } = await import('../../storage/identity.ts');
+  const peerId = await loadPeerId(dataDirPaths((await context.settings()).config.dataDir));
+  if (peerId === undefined) return undefined;
+  const client = await context.client({ waitForStart: false });
+  try {
+    return (await client.invoke('GET /v1/status')).peerId === peerId ? client : undefined;
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (error.code !== 'DAEMON_UNREACHABLE' || isBusyOrStarting(error)) throw error;
     return undefined;
   }
 }
@@ -306,12 +335,18 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   }
   const lifetime = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
   const admitted = counted(Number(hosts ?? 1), 'host');
-  const command = invited.hasRecoveryList
-    ? 'sudo bzzz join INVITATION --recovery LIST'
-    : 'bzzz join INVITATION';
+  const files = `${invited.hasAdmins ? ' --admin NAME=FILE' : ''}${invited.hasRecoveryList ? ' --recovery LIST' : ''}`;
+  const command = files === '' ? 'bzzz join INVITATION' : withSudo(`bzzz join INVITATION${files}`);
   context.inform(
     `the invitation is valid for ${admitted} and expires in ${lifetime}; use it with \`${command}\``,
   );
+  if (invited.hasAdmins) {
+    context.inform('copy the files for that command from your own machine, not from a host');
+    if (Number(hosts) > 1)
+      context.warn([
+        'each host that gets this invitation can use all of it; prefer one invitation per host',
+      ]);
+  }
   // An older daemon that is still running after an upgrade returns no id.
   if (id !== undefined)
     context.inform(`to revoke the invitation, run: bzzz invite revoke ${id.slice(0, 16)}`);
@@ -381,8 +416,17 @@ export function addSetup(program: Command, act: Act): void {
   program
     .command('join')
     .description('Join a cluster with an invitation')
-    .examples('bzzz join bzzz1abc', 'bzzz join bzzz1abc --recovery hosts.txt', 'bzzz join -')
+    .examples(
+      'bzzz join bzzz1abc',
+      'bzzz join bzzz1abc --admin ada=ada.pub --recovery hosts.txt',
+      'bzzz join -',
+    )
     .argument('<invitation>', 'Invitation printed by `bzzz invite`, or - to read it from stdin')
+    .option(
+      '--admin <name=file>',
+      'Join only a hardened cluster with exactly these administrators and SSH public keys (can be repeated)',
+      repeated,
+    )
     .option(...RECOVERY)
     .action(
       act<ChoiceOptions>((context, options, [text = '']) =>

@@ -45,7 +45,11 @@ export interface ClusterRoutes {
     };
   };
   'POST /v1/setup/join': {
-    body: { invitation: string; recovery?: { host: string; recipient: string; passKey: string }[] };
+    body: {
+      invitation: string;
+      admins?: { name: string; sshKeys: string[] }[];
+      recovery?: { host: string; recipient: string; passKey: string }[];
+    };
     result: {
       peerId: string;
       cluster: string;
@@ -175,7 +179,13 @@ export interface ClusterRoutes {
   'POST /v1/leave': { result: { epoch: number } };
   'POST /v1/invitations': {
     body: { role?: Role; noVoter?: boolean; ttlMs?: number; hosts?: number };
-    result: { invitation: string; expiresAt: string; id?: string; hasRecoveryList?: true };
+    result: {
+      invitation: string;
+      expiresAt: string;
+      id?: string;
+      hasRecoveryList?: true;
+      hasAdmins?: true;
+    };
   };
   'GET /v1/invitations': {
     result: {

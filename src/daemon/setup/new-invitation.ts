@@ -7,24 +7,25 @@
 import { stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { equalBytes } from '../../base/bytes.ts';
-import type { RosterService } from '../../roster/service.ts';
+import type { Node } from '../../node/node.ts';
 import { loadInvitation, type NodeFiles } from '../../storage/cluster.ts';
 
 const POLL_MS = 1_000;
 
 /**
- * Polls until the invitation file has changed since startup and this host is not a member.
+ * Polls until the invitation or the options of `join` have changed and this host is not a member.
  * @returns false if `signal` aborts first.
  */
 export async function hasNewInvitation(
   { paths, invitation: old }: NodeFiles,
-  roster: Pick<RosterService, 'status'>,
+  node: Pick<Node, 'roster' | 'isJoinSuperseded'>,
   signal: AbortSignal,
 ): Promise<boolean> {
   let seen = '';
   while (!signal.aborted) {
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
-    if (signal.aborted || roster.status === 'member') continue;
+    if (signal.aborted || node.roster.status === 'member') continue;
+    if (node.isJoinSuperseded) return true;
     // Parse the file only if it has changed. Parsing an invitation that names several hosts takes
     // 60 ms of CPU time.
     const now = await versionOf(paths.invitation);

@@ -38,6 +38,7 @@ export interface JoiningDeps extends NetEnv {
   readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;
   /** This node's own join request; absent if it is already a member. */
   readonly own: JoinPort | undefined;
+  readonly syncRoster: (peer: PeerId) => Promise<void>;
   readonly isAdmitted: () => boolean;
   /** Only a member's refusal is final. */
   readonly isMember: (peer: PeerId) => boolean;
@@ -188,21 +189,15 @@ export class Joining {
     const { ticket } = own;
     try {
       if ((await this.#deps.versions.check(connection)) !== 'accepted') return;
-      const signal = AbortSignal.timeout(LIMITS.directRequestMs);
-      const stream = await connection.newStream(this.#options.protocol, { signal });
-      const frames = frameStream(stream, {
-        maxBytes: LIMITS.rosterFrameBytes,
-        stepMs: RESPONSE_MS,
+      const verdict = await own.vetting?.vet({
+        peerId: peer,
+        syncRoster: () => this.#deps.syncRoster(peer),
+        fetchList: (hash) => own.fetchList(hash, (bytes) => this.#call(connection, bytes)),
       });
-      try {
-        await frames.write(own.request());
-        const admitted = await own.accept(await frames.read());
-        await frames.close();
-        this.#deps.log.info({ peer, admitted }, 'received a response to the join request');
-      } catch (thrown) {
-        frames.abort(toBzzzError(thrown));
-        throw thrown;
-      }
+      if (verdict === 'refused') return this.#end();
+      if (verdict === 'undecided') return;
+      const admitted = await own.accept(await this.#call(connection, own.request()));
+      this.#deps.log.info({ peer, admitted }, 'received a response to the join request');
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE');
       const { code, message, why } = error;
@@ -216,6 +211,22 @@ export class Joining {
     } finally {
       this.#pending.delete(peer);
       if (this.#deps.isAdmitted()) this.#end();
+    }
+  }
+
+  async #call(connection: Connection, request: Uint8Array): Promise<Uint8Array> {
+    const signal = AbortSignal.timeout(LIMITS.directRequestMs);
+    const stream = await connection.newStream(this.#options.protocol, { signal });
+    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: RESPONSE_MS });
+    try {
+      await frames.write(request);
+      const response = await frames.read();
+      // The response counts even if the peer disconnects now.
+      frames.close().catch((thrown: unknown) => frames.abort(toBzzzError(thrown)));
+      return response;
+    } catch (thrown) {
+      frames.abort(toBzzzError(thrown));
+      throw thrown;
     }
   }
 

@@ -10,10 +10,15 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
 import type { Invitation } from '../../roster/invitation.ts';
 import { acceptJoinResponse, type MembershipRequests } from '../../roster/join.ts';
-import { encodeJoin, type RecoveryKeyText } from '../../roster/join-wire.ts';
+import {
+  decodeMembershipResponse,
+  encodeJoin,
+  encodeListRequest,
+  type RecoveryKeyText,
+} from '../../roster/join-wire.ts';
 import { runExchange } from '../../roster/run-exchange.ts';
 import type { RosterService } from '../../roster/service.ts';
-import { firstTicketIndex } from '../../roster/tickets.ts';
+import { firstTicketIndex, type Ticket } from '../../roster/tickets.ts';
 import type { FrameStream, MemberStatus, RosterView } from '../../roster/types.ts';
 
 export interface RosterPort {
@@ -42,6 +47,12 @@ export interface RosterPort {
  * one host.
  */
 export interface JoinPort {
+  readonly vetting: JoinVetting | undefined;
+  /**
+   * Fetches an access list with the ticket in use.
+   * @throws the member's refusal; NOT_FOUND if it lacks the list.
+   */
+  fetchList(hash: string, call: (request: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array>;
   /**
    * Encodes the request. Call it for each attempt, because the request says how far this node's
    * chain reaches.
@@ -62,6 +73,18 @@ export interface JoinPort {
   skip(ticket: number): boolean;
   /** When the invitation expires, in Unix ms. */
   readonly expiresAt: number;
+}
+
+/** A peer from which a joining host learns about the cluster. */
+export interface Vetted {
+  readonly peerId: PeerId;
+  readonly syncRoster: () => Promise<void>;
+  readonly fetchList: (hash: string) => Promise<Uint8Array>;
+}
+
+/** The joining host's own check of the cluster, which must pass before each request to join. */
+export interface JoinVetting {
+  vet(peer: Vetted): Promise<'passed' | 'refused' | 'undecided'>;
 }
 
 /** Decides whether a connected peer is a member. */
@@ -90,6 +113,7 @@ export function rosterPort(
 
 /** What a host presents to a hardened cluster with its invitation. */
 export interface JoinDetails {
+  readonly vetting?: JoinVetting | undefined;
   /** Its own line of the recovery list. */
   readonly recoveryKey?: RecoveryKeyText | undefined;
   /** The hash of the access list that it has or is waiting for, perhaps from an earlier invitation. */
@@ -104,7 +128,7 @@ export function joinPort(
   invitation: Invitation,
   signer: Signer,
   name?: string,
-  { recoveryKey: recovery, accessList }: JoinDetails = {},
+  { recoveryKey: recovery, accessList, vetting }: JoinDetails = {},
 ): JoinPort {
   if (invitation.genesis.clusterId !== roster.view.clusterId) {
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for a different cluster');
@@ -112,7 +136,17 @@ export function joinPort(
   const tickets = [invitation, ...invitation.further];
   const first = firstTicketIndex(signer.peerId, tickets.length);
   let ticket = 0;
+  const current = (): Ticket => tickets[(first + ticket) % tickets.length] ?? invitation;
   return {
+    vetting,
+    async fetchList(hash, call) {
+      const response = decodeMembershipResponse(
+        await call(encodeListRequest(current(), signer, hash)),
+      );
+      if (!response.ok) throw BzzzError.fromShape(response.error);
+      if (response.accessList !== undefined) return response.accessList;
+      throw new BzzzError('NOT_FOUND', "the member does not have the invitation's access list");
+    },
     get ticket() {
       return ticket;
     },
@@ -123,7 +157,7 @@ export function joinPort(
     },
     request() {
       const list = accessList?.();
-      return encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
+      return encodeJoin(current(), signer, {
         have: roster.view.epoch,
         hardened: invitation.hardened,
         recovery,

@@ -20,10 +20,12 @@ import { initNode, joinNode } from '../../storage/setup.ts';
  * {@link joinNode}.
  * @param status returns whether the running node has been admitted (`member`) or not (`guest`);
  * null if no node is running.
+ * @param supersede makes a running node restart with the options that `save` stores.
  */
 export function setupHandlers(
   effective: EffectiveConfig,
   status: () => 'member' | 'guest' | null,
+  supersede: <T>(save: () => Promise<T>) => Promise<T> = (save) => save(),
 ): SetupServices {
   const { dataDir, cluster: configured, nodeName: ownName, keyPassphraseFile } = effective.config;
   const checkSettings = (clusterName: string, role: Role | undefined): void => {
@@ -41,13 +43,16 @@ export function setupHandlers(
       checkSettings(cluster, undefined);
       return initNode(dataDir, cluster, nodeName, keyPassphraseFile, choices);
     },
-    async join(invitation, recovery) {
+    async join(invitation, choices = {}) {
       const { genesis, token } = parseInvitation(invitation);
       checkSettings(genesis.name, token.role);
-      const { existed: _, ...joined } = await joinNode(dataDir, invitation, keyPassphraseFile, {
-        recovery,
-        nodeName: ownName,
-      });
+      const save = (): ReturnType<typeof joinNode> =>
+        joinNode(dataDir, invitation, keyPassphraseFile, {
+          ...choices,
+          nodeName: ownName,
+          isMember: status() === 'member',
+        });
+      const { existed: _, ...joined } = await (choices.admins ? supersede(save) : save());
       const running = status();
       if (running === 'member') await dropInvitation(dataDirPaths(dataDir));
       return { ...joined, running };

@@ -67,6 +67,10 @@ export const CLUSTER_RULES: readonly Rule[] = [
     explains: ['not-admitted', 'cut-off', 'no-multicast'],
   },
   {
+    id: 'cluster-mismatch',
+    explains: ['not-admitted', 'cut-off', 'no-multicast', 'bootstrap-silent', 'other-network'],
+  },
+  {
     id: 'removed',
     find: nodeRule(({ standing, removalRemedy = NEW_INVITATION }) =>
       standing === 'removed'

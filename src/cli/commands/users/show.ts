@@ -18,7 +18,7 @@ import { mainFailure } from '../../../client/admin/hosts.ts';
 import { forkWarnings, listName, type Survey, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Context } from '../../terminal/context.ts';
-import { fields, table } from '../../terminal/text.ts';
+import { appendColumn, fields, table } from '../../terminal/text.ts';
 import { connectAll, connectOne, listRequest, noList } from './connect.ts';
 import { noSuchUser } from './edits.ts';
 import { formatYaml, listDocument } from './list-yaml.ts';
@@ -94,7 +94,10 @@ export async function listUsers(context: Context, only: string | undefined): Pro
     { hash: base.hash, serial, quorum, users, warnings: [...warnings, ...expiring] },
     () =>
       only === undefined
-        ? table(['NAME', 'ADMIN', 'EXPIRES', 'STATUS', 'PERMISSIONS'], rows, context.tableWidth)
+        ? appendColumn(
+            table(['NAME', 'ADMIN', 'EXPIRES', 'STATUS', 'PERMISSIONS'], rows, context.tableWidth),
+            ['CREDENTIALS', ...users.map(({ credentials }) => credentials.join(', '))],
+          )
         : users.map(detailsText).join(''),
     () => users.map(({ name }) => name),
   );
