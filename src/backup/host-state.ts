@@ -28,6 +28,7 @@ import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefil
 import { RECOVERY_TABLE, readRecoveryList } from '../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
+import type { Checkpoint } from '../roster/chain.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { installIdentity } from '../storage/creation.ts';
 import { type DataDirPaths, writePrivateFile } from '../storage/datadir.ts';
@@ -72,6 +73,8 @@ const stateSchema = z.object({
   omittedTokens: field.uint,
   /** The whole list and not just its hash, so that the writer of a snapshot cannot withhold it. */
   accessList: signedList.exactOptional(),
+  /** See roster-anchor.ts. Absent in an ordinary cluster, and in the seals of 0.5 and earlier. */
+  rosterAnchor: z.object({ epoch: field.epoch, head: field.bytes(32) }).exactOptional(),
 });
 
 type Row = z.infer<typeof rowSchema>;
@@ -127,6 +130,7 @@ export interface HostStateDeps extends Pick<Env, 'random' | 'log'> {
   readonly files: Pick<NodeFiles, 'paths' | 'key' | 'source'>;
   readonly tokens: Pick<TokenStore, 'export'>;
   readonly accessLists: ListSource;
+  readonly rosterAnchor: () => Checkpoint | undefined;
   readonly config: ListenerConfig;
 }
 
@@ -151,7 +155,9 @@ export class HostStateReader {
     const identity = new Uint8Array(privateKeyToProtobuf(this.#deps.files.key));
     const { current } = this.#deps.accessLists.replica;
     const access = current && { accessList: encodeSignedList(current) };
-    const state = { v: 1, identity, ...listener, recoveryList, ...access };
+    const rosterAnchor = this.#deps.rosterAnchor();
+    const anchor = rosterAnchor && { rosterAnchor };
+    const state = { v: 1, identity, ...listener, recoveryList, ...access, ...anchor };
     const bare = encode({ ...state, tokens: [], omittedTokens: 0 });
     // The array's length and the count each take up to four more bytes.
     let room = LIMITS.hostStateBytes - bare.length - 8;

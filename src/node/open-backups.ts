@@ -5,10 +5,12 @@
 import { statfs } from 'node:fs/promises';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
+import { anchorOf } from '../backup/roster-anchor.ts';
 import { readRestorable } from '../backup/snapshot/read.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
 import { SnapshotMaker } from '../backup/snapshot/write.ts';
+import type { Checkpoint } from '../roster/chain.ts';
 import type { Core } from './core.ts';
 import type { Cas } from './open-cas.ts';
 import type { Users } from './open-users.ts';
@@ -29,11 +31,13 @@ export async function openBackups(
   const { store, files, signer, roster, records, keystore, keyring, tokens } = core;
   const { config, settings, boot, clock, random, log, emit } = core;
   const party = core.party();
+  const rosterAnchor = (): Checkpoint | undefined => anchorOf(roster.chain, roster.self);
   const hostState = new HostStateReader({
     store: store.root,
     files,
     tokens,
     accessLists,
+    rosterAnchor,
     config,
     random,
     log,
@@ -86,6 +90,12 @@ export async function openBackups(
   tokens.onChange(() => party.redundancy.hostStateChanged());
   accessLists.onChange(({ adopted }) => {
     if (adopted.length > 0) party.redundancy.hostStateChanged();
+  });
+  let sealedHead = rosterAnchor()?.head;
+  roster.onChange(() => {
+    const head = rosterAnchor()?.head;
+    if (head !== sealedHead) party.redundancy.hostStateChanged();
+    sealedHead = head;
   });
   return { hostState, backups, snapshots, snapshotSchedule };
 }

@@ -61,7 +61,16 @@ async function openHost(restored?: HostState) {
   const tokens = await openTokens(store);
   const files = { paths, key: identity, source };
   const accessLists = await openLists(store);
-  const reader = new HostStateReader({ store, files, tokens, accessLists, config, random, log });
+  const reader = new HostStateReader({
+    store,
+    files,
+    tokens,
+    accessLists,
+    rosterAnchor: () => undefined,
+    config,
+    random,
+    log,
+  });
   const create = async (name: string, may = READ) =>
     bearerOf(await tokens.create({ name, may, ttlMs: 86_400_000 }));
   return { paths, store, pin, tokens, accessLists, reader, create };

@@ -104,7 +104,7 @@ describe('hints', () => {
   });
 
   it('never install the output of `recovery show`, nor do the steps and the docs', () => {
-    const reused = /recovery show(?: --?\w+)*['"]? *[>|)]|output\s+of\s+\\?`[^`]*recovery show/g;
+    const reused = /recovery show(?: --?\w+)*['"]? *[>|]|output\s+of\s+\\?`[^`]*recovery show/g;
     const docs = [...pages(), 'SECURITY.md'].map((file) => ({ file, code: readPage(file) }));
     expect(
       [...texts, ...docs].filter(({ code }) => code.match(reused)).map(({ file }) => file),

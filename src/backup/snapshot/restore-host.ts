@@ -16,17 +16,22 @@ import { type HostState, openHostState, wipeHostState } from '../host-state.ts';
 import { isUsable } from './contents.ts';
 import type { SnapshotContents } from './read.ts';
 
+/** The advice for a snapshot that may be forged. A forger can sign under a name of its choice. */
+export const distrustSource = ({ manifest: { savedBy }, nameOf }: SnapshotContents): string =>
+  `the snapshot is signed by ${nameOf(savedBy)} (${savedBy}); suspect the host from which you copied it, and use a snapshot from another host`;
+
 /** @throws NOT_FOUND, NOT_DECRYPTABLE, BAD_MESSAGE. */
 export async function openHostSeal(
-  { hostSeals, chain, file, nameOf }: SnapshotContents,
+  snapshot: SnapshotContents,
   self: PeerId,
   keys: readonly RecoveryKey[],
 ): Promise<HostState> {
+  const { hostSeals, chain, file, nameOf } = snapshot;
   const sealed = hostSeals.get(self);
   if (sealed === undefined || !chain.view.members.has(self)) {
     throw new BzzzError('NOT_FOUND', `host ${nameOf(self)} cannot be restored from ${file}`, {
       why: sealed ? 'it had been removed from the cluster' : 'the snapshot lacks its host seal',
-      hint: 'use another snapshot, or restore other hosts; `bzzz offline sign` and `bzzz offline decrypt` can still use its shares',
+      hint: `use another snapshot than this one from ${nameOf(snapshot.manifest.savedBy)}, or restore other hosts; \`bzzz offline sign\` and \`bzzz offline decrypt\` can still use its shares`,
     });
   }
   const key = keys.find(({ recipient }) => recipient === sealed.recipient);
@@ -40,7 +45,7 @@ export async function openHostSeal(
   wipeHostState(state);
   throw new BzzzError('BAD_MESSAGE', `the host seal of ${nameOf(self)} has the wrong identity`, {
     why: `${file} was modified`,
-    hint: 'use another snapshot',
+    hint: distrustSource(snapshot),
   });
 }
 

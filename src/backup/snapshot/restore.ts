@@ -36,6 +36,8 @@ export interface SnapshotRestore {
   readonly state: HostState;
   /** Whether `state` may be forged. */
   readonly isInDoubt: boolean;
+  /** The doubts about the roster and the recovery list that did not stop the restore. */
+  readonly warnings: readonly string[];
   /** Replaces the access list in `state`. */
   readonly access: AccessRestore;
   /** Replaces the recovery list in `state`. */

@@ -13,7 +13,6 @@ import { compareText } from '../../base/bytes.ts';
 import { counted, joinNames, truncatedList } from '../../base/counted.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { sizeText } from '../../base/size-text.ts';
-import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import { Progress } from '../local-cluster/progress.ts';
 import { checkFiles, type FilesReport } from '../rehearsal/check-files.ts';
 import { checkKeys } from '../rehearsal/check-keys.ts';
@@ -24,13 +23,15 @@ import type { Context } from '../terminal/context.ts';
 import { displayName } from '../terminal/file-arguments.ts';
 import { checkOneStdin } from '../terminal/input.ts';
 import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
+import { readRecoveryListFile } from '../terminal/recovery-list-file.ts';
 import { fields, table } from '../terminal/text.ts';
-import { checkRestore, hostWarnings, readList } from './snapshot-restore.ts';
+import { checkRestore, hostWarnings, listFor } from './snapshot-restore.ts';
 import { COMPLETE_IT, manifestJson } from './texts/snapshot-text.ts';
 
 export interface RehearseFlags {
   readonly identity: readonly string[];
   readonly recoveryList?: string;
+  readonly acceptRoster?: boolean;
 }
 
 interface KeyReport extends Verdict {
@@ -51,14 +52,15 @@ async function openHosts(
   context: Context,
   snapshot: Snapshot,
   identities: readonly Identity[],
-  { recoveryList }: RehearseFlags,
+  flags: RehearseFlags,
   resources: DisposableStack,
 ): Promise<readonly SnapshotRestore[]> {
   const byHost = Map.groupBy(identities, ({ key, file }) =>
     hostOfRecoveryKey(snapshot, key.recipient, file),
   );
   const hosts = [...byHost.keys()];
-  const given = recoveryList && (await readList(context, snapshot, recoveryList));
+  const { recoveryList } = flags;
+  const lines = recoveryList ? await readRecoveryListFile(recoveryList, context) : undefined;
   const restores: SnapshotRestore[] = [];
   for (const [host, own] of byHost) {
     const keys = own.map(({ key }) => key);
@@ -67,8 +69,9 @@ async function openHosts(
       const message = `${snapshot.nameOf(host)} is not a persistent member in this snapshot`;
       throw new BzzzError('BAD_USAGE', message, { hint: 'omit its recovery key' });
     }
-    const list = given || readRecoveryList(state.recoveryList);
-    restores.push(checkRestore({ snapshot, state, list, hosts }, keys, recoveryList));
+    restores.push(
+      checkRestore({ snapshot, state, hosts }, listFor(snapshot, state, lines), keys, flags),
+    );
   }
   return restores;
 }

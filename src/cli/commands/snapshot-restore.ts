@@ -6,8 +6,14 @@
 import { createPrivateKey } from 'node:crypto';
 import { pinOf } from '../../auth/listener/certificate.ts';
 import { heldFile } from '../../backup/file-io.ts';
-import { identityOnly, restoreWarnings, wipeHostState } from '../../backup/host-state.ts';
+import {
+  type HostState,
+  identityOnly,
+  restoreWarnings,
+  wipeHostState,
+} from '../../backup/host-state.ts';
 import { SILENT } from '../../backup/read-keys.ts';
+import { rosterDoubt } from '../../backup/roster-anchor.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
 import {
   checkTarget,
@@ -15,13 +21,18 @@ import {
   type SnapshotRestore,
 } from '../../backup/snapshot/restore.ts';
 import { planAccess } from '../../backup/snapshot/restore-access.ts';
-import { doubtAbout, listedKey, openHostSeal } from '../../backup/snapshot/restore-host.ts';
+import {
+  distrustSource,
+  doubtAbout,
+  listedKey,
+  openHostSeal,
+} from '../../backup/snapshot/restore-host.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
-import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
+import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import { resolveCurrentOrFormer } from '../../roster/reference.ts';
 import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
 import { systemClock, systemRandom } from '../../system/system.ts';
@@ -34,12 +45,14 @@ import { readRecoveryListFile } from '../terminal/recovery-list-file.ts';
 import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';
+import { type BoundList, bindOwnList } from './restore-list.ts';
 import { listText, reviewKeys } from './texts/restore-text.ts';
 
 export interface RestoreFlags {
   readonly identity: readonly string[];
   readonly hosts?: readonly string[];
   readonly recoveryList?: string;
+  readonly acceptRoster?: boolean;
   readonly force?: boolean;
   readonly yes?: string;
 }
@@ -75,13 +88,15 @@ function resolveHosts(snapshot: Snapshot, names: readonly string[], self: PeerId
   return hosts;
 }
 
-export async function readList(
-  context: Context,
+/** Returns the list to restore: the owners' lines if there are any, and otherwise the seal's list. */
+export function listFor(
   snapshot: Snapshot,
-  file: string,
-): Promise<RecoveryEntry[]> {
-  const lines = await readRecoveryListFile(file, context);
-  return lines.map(({ host, ...key }) => ({ peerId: resolveHost(snapshot, host), ...key }));
+  state: HostState,
+  lines: readonly RecoveryLine[] | undefined,
+): BoundList {
+  if (lines === undefined) return { list: readRecoveryList(state.recoveryList), warnings: [] };
+  const isDisputed = snapshot.hostSeals.get(state.peerId)?.state === 'disputed';
+  return bindOwnList(lines, isDisputed ? [] : readRecoveryList(state.recoveryList), snapshot);
 }
 
 /** Opens and checks all inputs, and shows the recovery list. `resources` owns what it opens. */
@@ -110,23 +125,49 @@ async function prepare(
   }
   const hosts = flags.hosts && resolveHosts(snapshot, flags.hosts, self);
   const state = resources.adopt(await openHostSeal(snapshot, self, keys), wipeHostState);
-  const given = flags.recoveryList && (await readList(context, snapshot, flags.recoveryList));
-  const list = given || readRecoveryList(state.recoveryList);
-  if (!context.json) context.io.err.write(listText(snapshot, self, list));
-  return checkRestore({ snapshot, state, list, hosts }, keys, flags.recoveryList);
+  const { recoveryList } = flags;
+  const lines = recoveryList ? await readRecoveryListFile(recoveryList, context) : undefined;
+  const bound = listFor(snapshot, state, lines);
+  if (!context.json) context.io.err.write(listText(snapshot, self, bound.list));
+  return checkRestore({ snapshot, state, hosts }, bound, keys, flags);
+}
+
+/**
+ * Returns a warning if the roster may be forged. Without an anchor, a seal cannot show which
+ * recoveries its host has accepted, so they are no reason to refuse.
+ * @throws CONFLICT if the host's seal contradicts the roster, unless the owner accepts that.
+ */
+function checkRoster(
+  snapshot: Snapshot,
+  { peerId, rosterAnchor }: HostState,
+  conflict: string | undefined,
+  isAccepted: boolean,
+): readonly string[] {
+  const why = conflict ?? rosterDoubt(snapshot.chain, peerId, rosterAnchor, snapshot.nameOf);
+  if (why === undefined) return [];
+  if (isAccepted || (conflict === undefined && rosterAnchor === undefined))
+    return [`the roster may be forged, unless you recovered it yourself: ${why}`];
+  throw new BzzzError('CONFLICT', `cannot trust the roster in ${snapshot.file}`, {
+    why,
+    hint: `${distrustSource(snapshot)}. Add --accept-roster only if your own \`bzzz roster recover\` or restore explains this`,
+  });
 }
 
 /**
  * Decides how much of a host's seal to trust.
- * @param listFile the source of `list`, unless it comes from the seal.
- * @throws CONFLICT if the list may be forged.
+ * @throws CONFLICT if the list or the roster may be forged.
  */
 export function checkRestore(
-  { snapshot, state, list, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'list' | 'hosts'>,
+  { snapshot, state, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'hosts'>,
+  { list, conflict, warnings: listWarnings }: BoundList,
   keys: readonly RecoveryKey[],
-  listFile: string | undefined,
+  {
+    recoveryList: listFile,
+    acceptRoster = false,
+  }: Pick<RestoreFlags, 'recoveryList' | 'acceptRoster'>,
 ): SnapshotRestore {
   const self = state.peerId;
+  const warnings = [...checkRoster(snapshot, state, conflict, acceptRoster), ...listWarnings];
   const own = listedKey(list, self, keys);
   const doubt = doubtAbout(snapshot, state);
   const isInDoubt = doubt !== undefined;
@@ -139,7 +180,9 @@ export function checkRestore(
           own && isInDoubt
             ? doubt
             : `it does not have the given recovery key for ${snapshot.nameOf(self)}`,
-        hint: 'the snapshot may have been modified; use another, or pass your own copy of the list with --recovery-list FILE',
+        hint: listFile
+          ? `check that line of your list. If it is correct, ${distrustSource(snapshot)}`
+          : `pass your own copy of the list with --recovery-list FILE. If you were not changing the list, ${distrustSource(snapshot)}`,
       },
     );
   }
@@ -148,7 +191,16 @@ export function checkRestore(
   const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
   const trusted = isDisputed ? identityOnly(state) : state;
   const access = planAccess(snapshot, trusted);
-  return { snapshot, state: trusted, access, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
+  return {
+    snapshot,
+    state: trusted,
+    access,
+    isInDoubt,
+    warnings,
+    list,
+    recoveryKeys: [own, ...keys],
+    hosts,
+  };
 }
 
 /** Unlike the tokens, which are suspended, the TLS key is in use as soon as the daemon starts. */
@@ -177,12 +229,14 @@ export function hostWarnings({
   state,
   access,
   isInDoubt,
+  warnings,
   hosts,
 }: SnapshotRestore): readonly string[] {
   const { voters } = snapshot.chain.view;
   const { state: proof, isOutdated = false } = snapshot.hostSeals.get(state.peerId) ?? {};
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
   return [
+    ...warnings,
     proof === 'disputed' && 'the TLS key and the API tokens may be forged, and are not restored',
     proof === 'unproven' &&
       'no key share vouches for the recovery list, the TLS key and the API tokens of this host',

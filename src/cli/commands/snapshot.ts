@@ -50,7 +50,11 @@ export function addSnapshot(program: Command, act: Act): void {
       'Recovery key of a host to restore (repeatable)',
       repeated,
     )
-    .option('--recovery-list <file>', 'Use this recovery list instead of the one in the snapshot')
+    .option(
+      '--recovery-list <file>',
+      'Use your own recovery list instead of the one in the snapshot',
+    )
+    .option('--accept-roster', 'Accept a roster that one host could have forged')
     .action(
       act<RehearseFlags>(async (context, flags, [file = '']) =>
         (await import('./snapshot-rehearse.ts')).rehearseSnapshot(context, file, flags),
@@ -74,7 +78,11 @@ export function addSnapshot(program: Command, act: Act): void {
       'Restart a lost cluster with these hosts, separated by commas',
       commaList,
     )
-    .option('--recovery-list <file>', 'Use this recovery list instead of the one in the snapshot')
+    .option(
+      '--recovery-list <file>',
+      'Use your own recovery list instead of the one in the snapshot',
+    )
+    .option('--accept-roster', 'Accept a roster that one host could have forged')
     .option('--force', "Move this host's existing data aside")
     .option(...YES)
     .addHelpText('after', PIPING_HELP);

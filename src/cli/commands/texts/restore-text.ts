@@ -22,15 +22,17 @@ const namesIn = ({ chain: { view } }: Snapshot): NameLookup =>
   ]);
 
 export function listText(snapshot: Snapshot, self: PeerId, list: readonly RecoveryEntry[]): string {
-  const { clusterName, clusterId, createdAtMs, digest } = snapshot.manifest;
+  const { clusterName, clusterId, createdAtMs, digest, savedBy } = snapshot.manifest;
   const nameOf = namesIn(snapshot);
   const head = fields([
     ['cluster', `${clusterName} (${clusterId})`],
     ['saved', new Date(createdAtMs).toISOString()],
+    ['signed by', `${nameOf(savedBy)} (${savedBy})`],
     ['digest', digest],
     ...[...snapshot.chain.view.members.keys()].map(
       (peer) => ['member', `${nameOf(peer)} (${peer})`] as const,
     ),
+    ['hardened', snapshot.chain.view.hardenedAt === undefined ? 'no' : 'yes'],
     ['host', `${nameOf(self)} (${self})`],
   ]);
   const lines = list.map(
