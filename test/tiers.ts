@@ -36,6 +36,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cli/offline/commands',
   'cluster/abuse',
   'cluster/acme-abuse',
+  'cluster/admin-requests',
   'cluster/admission',
   'cluster/attribution',
   'cluster/automatic-refresh',

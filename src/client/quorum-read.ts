@@ -113,25 +113,29 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
 /**
  * Like {@link quorumRead}, for a read that one host must not be able to block, and that must also work
  * with a single host. Two witnesses decide, with the same response or the same refusal.
- * @returns the response that two witnesses gave, or else all responses.
+ * @returns the response of two witnesses or of a host that the user has chosen, or else all responses.
  * @throws the refusal of two witnesses; the most telling error if no host responds; INTERRUPTED.
  */
 export async function bestEffortRead<Client extends Witnessed<Client>, T>(
   client: Client,
   read: (host: Client) => Promise<T>,
   factOf: (response: T) => unknown = (response) => response,
-): Promise<readonly [T, ...T[]]> {
+): Promise<{ readonly responses: readonly [T, ...T[]]; readonly isConfirmed: boolean }> {
   const hosts = await client.witnesses();
-  if (hosts === undefined || hosts.length < 2) return [await read(client)];
+  if (hosts === undefined || hosts.length < 2)
+    return { responses: [await read(client)], isConfirmed: hosts === undefined };
   const { agreed, responses, errors } = await untilTwoAgree(hosts, read, factOf);
-  if (agreed !== undefined) return [agreed];
-  const refusals = errors.filter((error) => !isUnavailable(error));
-  const shared = refusals.find(
-    (one) => refusals.filter(({ code }) => code === one.code).length > 1,
-  );
+  if (agreed !== undefined) return { responses: [agreed], isConfirmed: true };
+  const refusal = sharedRefusal(errors);
   const [first, ...others] = responses.map(({ value }) => value);
-  if (shared !== undefined || first === undefined) throw shared ?? mostTelling(errors);
-  return [first, ...others];
+  if (refusal !== undefined || first === undefined) throw refusal ?? mostTelling(errors);
+  return { responses: [first, ...others], isConfirmed: false };
+}
+
+/** Returns a refusal that two hosts gave, so that at least one honest host did. */
+export function sharedRefusal(errors: readonly BzzzError[]): BzzzError | undefined {
+  const refusals = errors.filter((error) => !isUnavailable(error) && error.code !== 'TIMEOUT');
+  return refusals.find((one) => refusals.filter(({ code }) => code === one.code).length > 1);
 }
 
 /** After two complete responses, the other hosts get as long again, plus this time. */

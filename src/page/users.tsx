@@ -142,7 +142,9 @@ function ListState({ of }: { readonly of: Access }): JSX.Element {
         }}
       />
       {/* The link itself is not shown, because this one host could forge its TLS pins. */}
-      <p class="soft">To print the link with which users log in, run:</p>
+      <p class="soft">
+        To print the link with which users log in, run this on your own machine, or on two hosts:
+      </p>
       <Command text="bzzz access link" />
     </Card>
   );

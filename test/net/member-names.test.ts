@@ -16,7 +16,7 @@ const [ada, ben, cyd] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf)))
 ];
 
 /** Ada's view of the names. `again` restarts her on the same store. */
-function world() {
+function world(hardenedAt?: number) {
   const members = new Map<PeerId, { readonly name?: string }>([
     [ada, { name: 'vm' }],
     [ben, { name: 'vm' }],
@@ -26,7 +26,7 @@ function world() {
   const clock = testClock();
   const deps = { store, clock, log: quietLogger, settings: testSettings(), self: ada };
   const formerMembers = new Map<PeerId, { readonly name?: string }>();
-  const roster = () => ({ members, formerMembers }) as unknown as RosterView;
+  const roster = () => ({ members, formerMembers, hardenedAt }) as unknown as RosterView;
   const again = async (ownName: string): Promise<MemberNames> => {
     const names = new MemberNames({ ...deps, roster, ownName });
     await names.load();
@@ -45,6 +45,21 @@ it("uses the last announced name, and reports the roster's as the former name", 
   ]);
   names.record(ben, 'vm');
   expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
+});
+
+it("ignores an announcement of another member's name or ID in a hardened cluster", async () => {
+  const { again, members } = world(1);
+  for (const [name, peerId] of Object.entries({ ada, ben, cyd })) {
+    const member = { peerId, name };
+    members.set(peerId, member);
+  }
+  const names = await again('ada');
+  for (const name of ['cyd', cyd, cyd.slice(0, 20), `12D3KooW..${cyd.slice(-6)}`]) {
+    names.record(ben, name);
+    expect([names.of(ben), names.reference(cyd)]).toEqual([{ peerId: ben, name: 'ben' }, 'cyd']);
+  }
+  names.record(ben, 'shed');
+  expect(names.of(ben).name).toBe('shed');
 });
 
 it("keeps an offline host's new name across a restart, until it leaves the roster", async () => {

@@ -5,6 +5,7 @@
  */
 
 import { LIMITS } from '../../base/limits.ts';
+import { distrustsHosts } from '../terminal/all-hosts.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
@@ -48,9 +49,11 @@ async function history(context: Context): Promise<void> {
 
 async function transfer(context: Context, to: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const next = await client.invoke('POST /v1/leader/transfer', {
-    json: to === undefined ? {} : { to },
-  });
+  const next = (await distrustsHosts(client))
+    ? await (await import('./host-requests.ts')).transferOnAny(context, client, to)
+    : await client.invoke('POST /v1/leader/transfer', {
+        json: to === undefined ? {} : { to },
+      });
   const members = await membersToShow(context, client);
   context.result(
     next,

@@ -115,7 +115,7 @@ async function authenticate(
     (await host.invoke('GET /v1/whoami')).user?.admin === true;
   // In an ordinary cluster, only one host may have installed the access list so far.
   const [isAdmin] = link.hardened
-    ? await bestEffortRead(client, readIsAdmin)
+    ? (await bestEffortRead(client, readIsAdmin)).responses
     : [await readIsAdmin(client)];
   return { login, store, user: (await login.signer()).user, isAdmin };
 }

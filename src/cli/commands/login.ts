@@ -3,15 +3,33 @@
  * @module
  */
 import { Option } from 'commander';
+import type { WhoamiResponse } from '../../schemas/access-schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fields } from '../terminal/text.ts';
 import type { LoginOptions } from './login-flow.ts';
 
+async function fetchIdentity(context: Context, client: ControlClient): Promise<WhoamiResponse> {
+  if (!client.login?.link.hardened) return client.invoke('GET /v1/whoami');
+  const { bestEffortRead } = await import('../terminal/remote.ts');
+  const read = async (host: ControlClient): Promise<WhoamiResponse> => {
+    const response = await host.invoke('GET /v1/whoami');
+    return { ...response, host: host.peerId ?? response.host };
+  };
+  const { responses, isConfirmed } = await bestEffortRead(client, read, (me) => [
+    me.user,
+    me.clusterName,
+    me.members,
+  ]);
+  if (!isConfirmed) context.warnAlways(['no other host of your link confirms this response']);
+  return responses[0];
+}
+
 async function whoami(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const me = await client.invoke('GET /v1/whoami');
+  const me = await fetchIdentity(context, client);
   const { user, caller } = me;
   const login = await context.login();
   const rows: [string, string][] = [

@@ -6,21 +6,25 @@
  */
 
 import { counted } from '../../base/counted.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { sizeText } from '../../base/size-text.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { verbOf } from '../../mpc/types.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
-import { resolveMember } from '../../roster/reference.ts';
+import { type Named, resolveMember } from '../../roster/reference.ts';
 import type { RosterResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
 import { nameLookup } from '../terminal/host-names.ts';
-import { visible } from '../terminal/text.ts';
+import { visible, visibleLines } from '../terminal/text.ts';
 import { lostFilesText } from './content/unreadable.ts';
 import { fetchUsageText } from './texts/key-usage.ts';
 
 /** Each report searches the audit logs, so a host's removal shows only this many. */
 const USAGE_REPORTS = 5;
+/** Bounds one host's report, which could otherwise bury those of the others. */
+const REPORT_CHARS = 8_000;
 
 const fetchRoster = (client: ControlClient): Promise<RosterResponse> =>
   client.invoke('GET /v1/roster');
@@ -78,20 +82,63 @@ export async function leavePrompt(client: ControlClient): Promise<Prompt> {
   return { text, subject: 'cluster', names: [cluster] };
 }
 
+const lossesOf = async (client: ControlClient, peerId: string, hostName: string): Promise<string> =>
+  (await sharesOf(client, peerId, hostName)) + (await lostFilesText(client, [peerId]));
+
+function removalPrompt(members: readonly Named[], peerId: string, losses: string): Prompt {
+  const hostName = nameLookup(members)(peerId);
+  const { name = peerId, formerName = name } = members.find((one) => one.peerId === peerId) ?? {};
+  const end = `..${peerId.slice(-6)}`;
+  const isUnique = hostName === name;
+  const label =
+    formerName === name ? hostName : `${hostName}, which joined as ${visible(formerName)},`;
+  const text =
+    `${label} will be removed from the cluster and will need a new invitation to rejoin.\n` +
+    losses +
+    (isUnique ? '' : `Use ${end} as the name of the host.\n`);
+  // The host must not be able to invalidate `--yes NAME` by renaming itself.
+  return {
+    text,
+    subject: 'host',
+    names: [isUnique ? hostName : end, name, formerName, end, peerId],
+  };
+}
+
 /** The prompt for `roster remove`. */
 export async function removePrompt(client: ControlClient, who: string): Promise<Prompt> {
   const { members } = await fetchRoster(client);
   const peerId = resolveMember(members, who);
-  const hostName = nameLookup(members)(peerId);
-  const name = members.find((member) => member.peerId === peerId)?.name;
-  const end = `..${peerId.slice(-6)}`;
-  const isUnique = hostName === name;
-  const text =
-    `${hostName} will be removed from the cluster and will need a new invitation to rejoin.\n` +
-    (await sharesOf(client, peerId, hostName)) +
-    (await lostFilesText(client, [peerId])) +
-    (isUnique ? '' : `Use ${end} as the name of the host.\n`);
-  return { text, subject: 'host', names: [isUnique ? hostName : end, name ?? peerId, peerId] };
+  const losses = await lossesOf(client, peerId, nameLookup(members)(peerId));
+  return removalPrompt(members, peerId, losses);
+}
+
+/**
+ * The prompt for an administrator's `roster remove`. It asks the witnesses other than the host in
+ * question, and shows each report if they differ. A failure does not prevent the removal.
+ */
+export async function witnessedRemovePrompt(
+  context: Context,
+  client: ControlClient,
+  peerId: string,
+): Promise<Prompt> {
+  const { bestEffortRead, confirmedNames } = await import('../terminal/remote.ts');
+  const members = await confirmedNames(client);
+  const read = async (host: ControlClient): Promise<{ from: string; text: string }> => {
+    if (host !== client && host.peerId === peerId)
+      throw new BzzzError('DAEMON_UNREACHABLE', `${host.name} was not asked`);
+    return { from: host.name, text: await lossesOf(host, peerId, nameLookup(members)(peerId)) };
+  };
+  const quoted = ({ from, text }: Awaited<ReturnType<typeof read>>): string =>
+    `According to ${from}:\n${text.slice(0, REPORT_CHARS).trimEnd().replaceAll(/^/gm, '  ')}\n`;
+  const losses = await bestEffortRead(client, read, ({ text }) => text).then(
+    ({ responses, isConfirmed }) =>
+      isConfirmed ? responses[0].text : responses.map(quoted).join(''),
+    (thrown: unknown) => {
+      if (context.signal.aborted) throw thrown;
+      return `Cannot check for keys and files that depend on the host: ${visible(errorText(thrown))}.\n`;
+    },
+  );
+  return removalPrompt(members, peerId, visibleLines(losses));
 }
 
 /** The prompt for `session approve`, if the change retires the key or removes this host's share. */

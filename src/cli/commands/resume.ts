@@ -124,7 +124,9 @@ async function resume(
     ({ resumed, suspended }) => (list ? suspended : resumed).map(labelOf),
   );
   if (chosen.some(({ kind }) => kind === 'access'))
-    context.inform('if the addresses have changed, users need a new link from `bzzz access link`');
+    context.inform(
+      'if the addresses have changed, users need a new link from `bzzz access link`; in a hardened cluster, from two hosts',
+    );
   if (!list) context.inform('next: run `bzzz status`, which lists any remaining steps');
 }
 

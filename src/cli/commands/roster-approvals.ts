@@ -3,8 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { PendingChangeView, RosterApprovalResponse } from '../../schemas/schemas.ts';
-import { allHosts, askAll } from '../terminal/all-hosts.ts';
+import type { PendingChangeView } from '../../schemas/schemas.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { idWithName, membersToShow } from '../terminal/host-names.ts';
@@ -15,33 +14,7 @@ type Kind = Exclude<PendingChangeView['change'], 'harden'>;
 
 export const pendingLine = ({ text, remedy }: PendingChangeView): string => `${text}: ${remedy}`;
 
-/**
- * Approves a change on the local host. An administrator approves it on all hosts, and believes that
- * it is done only if two of them say so.
- */
-async function approveOnAll(
-  context: Context,
-  change: Kind,
-  peer: string,
-): Promise<RosterApprovalResponse> {
-  const client = await context.client({ waitForStart: true });
-  const clients = client.login ? await allHosts(context) : [client];
-  const responses = await askAll(context, clients, (one) =>
-    one.invoke('POST /v1/roster/approve', { json: { change, peer } }),
-  );
-  const results = responses.map(({ value }) => value);
-  const epochs = results.flatMap(({ state, epoch }) => (state === 'done' ? (epoch ?? []) : []));
-  // Of two hosts, the one that was removed may no longer respond.
-  const need = Math.min(
-    2,
-    clients.length === 2 && change === 'remove' ? results.length : clients.length,
-  );
-  const epoch = epochs.find((one) => epochs.filter((other) => other === one).length >= need);
-  if (epoch !== undefined) return { state: 'done', epoch };
-  // Return no host's response as it is, because a waiting one could have an epoch too.
-  const pending = results.find((one) => one.pending)?.pending;
-  return { state: 'waiting', ...(pending && { pending }) };
-}
+const hostRequests = () => import('./host-requests.ts');
 
 /**
  * Removes, promotes or demotes a host as a logged-in administrator.
@@ -53,7 +26,7 @@ export async function changeAsAdministrator(
   change: Kind,
   peer: string,
 ): Promise<number> {
-  const { epoch } = await approveOnAll(context, change, peer);
+  const { epoch } = await (await hostRequests()).approveOnAll(context, change, peer);
   if (epoch !== undefined) return epoch;
   throw new BzzzError('APPROVAL_REQUIRED', 'two hosts have not confirmed the change yet', {
     why: 'the hosts that responded keep your approval for a day',
@@ -62,9 +35,11 @@ export async function changeAsAdministrator(
 }
 
 export async function approve(context: Context, peer: string): Promise<void> {
-  const result = await approveOnAll(context, 'admit', peer);
-  const { epoch, pending } = result;
   const client = await context.client({ waitForStart: true });
+  const result = client.login
+    ? await (await hostRequests()).approveOnAll(context, 'admit', peer)
+    : await client.invoke('POST /v1/roster/approve', { json: { change: 'admit', peer } });
+  const { epoch, pending } = result;
   // The name reveals a mistake, such as the peer ID of a host that was a member already.
   const host = idWithName(await membersToShow(context, client), peer);
   context.result(result, () =>
@@ -78,7 +53,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
       'next: if the recovery list lacks this host, copy your own list with its line to every host, and run `sudo bzzz recovery add hosts.txt` there',
     );
     if (!client.login)
-      context.inform('      run `bzzz access link` to print the link with which users log in');
+      context.inform('      for a first login, run `bzzz access link` here and on the new host');
   } else if (pending)
     context.warn([
       'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
@@ -92,12 +67,10 @@ export async function approve(context: Context, peer: string): Promise<void> {
 /** @param peer undefined withdraws the approval of hardening. */
 export async function deny(context: Context, peer: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const responses = await askAll(
-    context,
-    client.login ? await allHosts(context) : [client],
-    (one) => one.invoke('POST /v1/roster/deny', { json: peer === undefined ? {} : { peer } }),
-  );
-  const withdrawn = [...new Set(responses.flatMap(({ value }) => value.withdrawn))];
+  const json = peer === undefined ? {} : { peer };
+  const { withdrawn } = client.login
+    ? await (await hostRequests()).withdrawOnAll(context, json)
+    : await client.invoke('POST /v1/roster/deny', { json });
   context.result({ withdrawn }, () => fields([['withdrawn', withdrawn.join(', ') || 'nothing']]));
   if (withdrawn.length > 0)
     context.inform(

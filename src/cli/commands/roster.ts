@@ -6,6 +6,7 @@
  */
 
 import type { RosterResponse } from '../../schemas/schemas.ts';
+import { distrustsHosts, PROBE_MS } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, YES } from '../terminal/confirm.ts';
@@ -13,7 +14,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
-import { removePrompt } from './prompts.ts';
+import { removePrompt, witnessedRemovePrompt } from './prompts.ts';
 import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
 import { approve, changeAsAdministrator, deny, harden, pendingLine } from './roster-approvals.ts';
 import { history } from './roster-history.ts';
@@ -24,9 +25,23 @@ function removedText(context: Context, { removed = [] }: RosterResponse): string
   return rows.length === 0 ? '' : `\n${table(['REMOVED PEER', 'NAME'], rows, context.tableWidth)}`;
 }
 
+async function fetchRoster(
+  context: Context,
+  client: ControlClient,
+): Promise<{ readonly roster: RosterResponse; readonly from?: string }> {
+  if (!(await distrustsHosts(client))) return { roster: await client.invoke('GET /v1/roster') };
+  const reported = await (await import('../terminal/remote.ts')).confirmedRoster(client);
+  if (!reported.isConfirmed) {
+    context.warnAlways([
+      `no other host confirms this roster of ${reported.from}; compare \`bzzz roster --endpoint HOST\` for each host before you rely on it`,
+    ]);
+  }
+  return reported;
+}
+
 async function roster(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const document = await client.invoke('GET /v1/roster');
+  const { roster: document, from } = await fetchRoster(context, client);
   context.result(
     document,
     (r) =>
@@ -52,30 +67,45 @@ async function roster(context: Context): Promise<void> {
       removedText(context, r),
     (r) => r.members.map(({ peerId }) => peerId),
   );
-  if (!context.json) context.warn((document.pending ?? []).map(pendingLine));
+  const source = from === undefined ? '' : `${from} reports: `;
+  context.warn((document.pending ?? []).map((change) => source + pendingLine(change)));
 }
 
 /**
  * Whether the command must go to several hosts. The link decides if it can, because a serving host
  * that denied the hardening would get the request alone, and could report a change that it never made.
  */
-const isAdministering = async (client: ControlClient): Promise<boolean> =>
-  client.login !== undefined &&
-  (client.login.link.hardened === true ||
-    (await client.invoke('GET /v1/roster')).hardened === true);
+async function isAdministering(client: ControlClient): Promise<boolean> {
+  if (client.login === undefined) return false;
+  if (client.login.link.hardened === true) return true;
+  const { bestEffortRead } = await import('../terminal/remote.ts');
+  const isHardened = async (host: ControlClient): Promise<boolean> =>
+    (await host.invoke('GET /v1/roster')).hardened === true;
+  return (await bestEffortRead(client, isHardened)).responses.includes(true);
+}
+
+async function removeAsAdministrator(
+  context: Context,
+  who: string,
+  yes: string | undefined,
+): Promise<void> {
+  const { confirmedPeerId } = await import('../terminal/remote.ts');
+  const timeoutMs = context.timeoutMs ?? PROBE_MS;
+  const client = await context.client({ waitForStart: true, timeoutMs });
+  const peerId = await confirmedPeerId(client, who);
+  await confirmLoss(context, yes, () => witnessedRemovePrompt(context, client, peerId));
+  const epoch = await changeAsAdministrator(context, 'remove', peerId);
+  context.result({ epoch }, () => fields([['removed at epoch', epoch]]));
+  context.warn([
+    'any shares of the removed host stay valid until you reshare their keys; see `bzzz roster replace --help`',
+  ]);
+}
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const isByLogin = await isAdministering(client);
-  if (!isByLogin) refuseLogin(client, 'removing a host');
+  if (await isAdministering(client)) return removeAsAdministrator(context, peer, yes);
+  refuseLogin(client, 'removing a host');
   await confirmLoss(context, yes, () => removePrompt(client, peer));
-  if (isByLogin) {
-    const epoch = await changeAsAdministrator(context, 'remove', peer);
-    context.result({ epoch }, () => fields([['removed at epoch', epoch]]));
-    return context.warn([
-      'any shares of the removed host stay valid until you reshare their keys; see `bzzz roster replace --help`',
-    ]);
-  }
   const json = { peer };
   const done = await client.invoke('POST /v1/roster/remove', { json });
   context.result(done, (d) =>

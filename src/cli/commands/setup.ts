@@ -15,7 +15,7 @@ import { joinerRemedy } from '../../roster/pending-change.ts';
 import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
-import { allHosts, askAll } from '../terminal/all-hosts.ts';
+import { allHosts, askAll, distrustsHosts } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, YES } from '../terminal/confirm.ts';
@@ -317,7 +317,10 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   };
   if (out !== undefined) await confirmOverwrite(context, out, isInvitation);
   const client = await context.client({ waitForStart: true });
-  const invited = await client.invoke('POST /v1/invitations', { json });
+  const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { json });
+  const invited = (await distrustsHosts(client))
+    ? await (await import('./host-requests.ts')).inviteOnAny(context, issue)
+    : await issue(client);
   const { invitation, expiresAt, id } = invited;
   if (out === undefined)
     context.result(
@@ -359,6 +362,7 @@ async function listInvitations(context: Context): Promise<void> {
   const clients = login ? await allHosts(context) : [client];
   const responses = await askAll(context, clients, async (one) => {
     const issued = await one.invoke('GET /v1/invitations');
+    if (login?.link.hardened) (await import('./host-requests.ts')).checkInvitations(issued);
     return issued.map((invitation) => ({ ...invitation, ...(login && { host: one.name }) }));
   });
   const list = responses.flatMap(({ value }) => value);
@@ -458,7 +462,9 @@ export function addSetup(program: Command, act: Act): void {
     .action(
       act(async (context, _options, [id = '']) => {
         const client = await context.client({ waitForStart: true });
-        const done = await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
+        const done = (await distrustsHosts(client))
+          ? await (await import('./host-requests.ts')).revokeOnAll(context, id)
+          : await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
         context.result(done, (d) => fields([['revoked', d.revoked]]));
         if (done.usedBy === undefined || context.json) return;
         const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');

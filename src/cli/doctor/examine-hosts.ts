@@ -9,7 +9,9 @@ import { traitsOf } from '../../base/warning-ids.ts';
 import { LEVELS } from '../../net/diagnostics/types.ts';
 import { type DiagnosisResponse, diagnosis } from '../../schemas/schemas.ts';
 import { askEach } from '../terminal/all-hosts.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
+import { refreshHosts } from '../terminal/failover.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
 
 /** The daemon needs up to 6 s when other hosts do not respond. */
@@ -35,9 +37,22 @@ const reportSchema = z.object({
   ways: z.array(z.object(diagnosis.shape.ways.element.shape)),
 });
 
+/** A host that was removed a moment ago is not a problem, so this asks for changes first. */
+async function currentHosts(
+  context: Context,
+  timeoutMs: number,
+): Promise<readonly ControlClient[]> {
+  const connect = () => context.clients({ waitForStart: false, timeoutMs });
+  const known = await connect();
+  if ((await context.endpoints()).length > 0) return known;
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(timeoutMs)]);
+  await refreshHosts(await context.login(), signal);
+  return connect();
+}
+
 export async function examineHosts(context: Context): Promise<Diagnosis> {
   const timeoutMs = Math.min(context.timeoutMs ?? DAEMON_MS, DAEMON_MS);
-  const clients = await context.clients({ waitForStart: false, timeoutMs }).catch(toBzzzError);
+  const clients = await currentHosts(context, timeoutMs).catch(toBzzzError);
   if (clients instanceof BzzzError) return { findings: [failureOf(clients)], ways: [] };
   const asked = askEach(clients, async (client) => {
     const parsed = reportSchema.safeParse(await client.invoke('GET /v1/doctor'));

@@ -7,7 +7,7 @@ import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
 
 /** How long a host that does not respond can delay a command. */
-const PROBE_MS = 10_000;
+export const PROBE_MS = 10_000;
 
 export interface HostResponse<T> {
   readonly client: ControlClient;
@@ -53,6 +53,10 @@ export async function askAll<T>(
   }
   return [first, ...rest];
 }
+
+/** Whether the client has a hardened link, and the user has not chosen a host to trust. */
+export const distrustsHosts = async (client: ControlClient): Promise<boolean> =>
+  client.login?.link.hardened === true && (await client.witnesses()) !== undefined;
 
 /** Returns a client for each host in the token file, or for the local daemon. */
 export async function allHosts(context: Context): Promise<readonly ControlClient[]> {

@@ -14,7 +14,7 @@ import { type Connection, dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { firstConnected } from '../../client/node/first-connected.ts';
 import { followHosts } from '../../client/node/follow-hosts.ts';
-import type { Login } from '../../client/node/login.ts';
+import { type Login, POLL_TIMEOUT_MS } from '../../client/node/login.ts';
 import { callHost } from '../../client/node/pinned-call.ts';
 import { queryText } from '../../client/responses.ts';
 import { ANY_HOST, isWrite, UNTIL_HOLDERS } from '../../client/retry-policy.ts';
@@ -116,6 +116,11 @@ export function updateHosts(
 ): Promise<unknown> | undefined {
   const late = AbortSignal.timeout(Math.ceil(limitMs / 2));
   return login.updateHosts(signal ? AbortSignal.any([signal, late]) : late);
+}
+
+/** Learns of changed hosts now. If no host responds, the next request reports that. */
+export async function refreshHosts(login: Login | undefined, signal: AbortSignal): Promise<void> {
+  await Promise.allSettled([login?.refresh(POLL_TIMEOUT_MS, signal)]);
 }
 
 /** @param selected the hosts that the user has named, if any. */

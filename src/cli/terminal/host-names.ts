@@ -75,6 +75,12 @@ const NAMES_MS = 2_000;
  */
 const FETCHED = new WeakMap<Context, readonly Named[]>();
 
+async function namedHosts(client: ControlClient): Promise<readonly Named[]> {
+  if (client.login?.link.hardened) return (await import('./remote.ts')).confirmedNames(client);
+  const { members, removed = [] } = await client.invoke('GET /v1/roster');
+  return [...members, ...removed.map((host) => ({ ...host, isRemoved: true }))];
+}
+
 /**
  * Fetches the current and former members. Names are optional, so this never fails: if the daemon refuses the
  * request, as it does for a token without the `read` scope, it returns the last known list or an
@@ -85,8 +91,7 @@ export async function fetchMembers(
   client: ControlClient,
 ): Promise<readonly Named[]> {
   try {
-    const { members, removed = [] } = await client.invoke('GET /v1/roster');
-    const all = [...members, ...removed.map((host) => ({ ...host, isRemoved: true }))];
+    const all = await namedHosts(client);
     FETCHED.set(context, all);
     return all;
   } catch {

@@ -4,8 +4,10 @@
  * @module
  */
 export { readSavedLogin } from '../../auth/credentials/saved-login.ts';
+export { confirmedNames, confirmedPeerId, confirmedRoster } from '../../client/confirmed-roster.ts';
 export { learnedNameWarnings } from '../../client/known-hosts.ts';
 export { loginFromTokens } from '../../client/node/login-file.ts';
+export { bestEffortRead } from '../../client/quorum-read.ts';
 export { loginFailover, tokenFailover, updateHosts } from './failover.ts';
 
 /** Loads the code that an agent needs hours later, when an upgrade may have deleted its files. */

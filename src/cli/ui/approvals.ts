@@ -50,12 +50,19 @@ export async function serveApprovals(
 ): Promise<LocalRequests | LocalReview | LocalRequest> {
   const { clusterId } = login.link;
   if (target === LIST) {
+    const before = login.knownHosts.map(({ name }) => name);
     const { requests, failures } = await listRequests(clusterId, hosts);
     const { user } = await login.signer();
+    // The responses may have revealed that a host which failed was removed.
+    await login.settled();
+    const removed = before.filter((name) => !login.knownHosts.some((host) => host.name === name));
     return {
       requests: requests.filter(({ view }) => view.waitingFor.includes(user)).map(rowOf),
       hosts: login.link.hosts.map(({ peerId, name }) => ({ peerId, name })),
-      failures: failures.map(({ name, error }) => `${name}: ${errorText(error)}`).sort(),
+      failures: failures
+        .filter(({ name }) => !removed.includes(name))
+        .map(({ name, error }) => `${name}: ${errorText(error)}`)
+        .sort(),
     };
   }
   const [, shownId, id = shownId, decision] = REQUEST.exec(target) ?? [];

@@ -83,7 +83,7 @@ const POLL_INTERVAL_MS = 60 * MINUTE_MS;
 const UNCONFIRMED_INTERVAL_MS = 10_000;
 /** Limits the polls that a lying host can cause in one process. */
 const MIN_INTERVAL_MS = 1_000;
-const POLL_TIMEOUT_MS = 3_000;
+export const POLL_TIMEOUT_MS = 3_000;
 
 const nonces = new WeakMap<object, Uint8Array>();
 

@@ -8,7 +8,7 @@ import type { HostAddress } from '../../access/types.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { decodeError, isErrorStatus, parseBody, readBytes } from '../responses.ts';
-import { interrupted, onAbort } from '../signals.ts';
+import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import { dial } from './dial.ts';
 import { type Endpoint, endpointOfHost } from './endpoints.ts';
 
@@ -55,7 +55,7 @@ export async function callHost(
     return parseBody(text);
   } catch (cause) {
     abort.signal.throwIfAborted();
-    if (cause instanceof BzzzError) throw cause;
+    if (cause instanceof BzzzError) throw withoutInterruption(cause);
     throw new BzzzError('DAEMON_UNREACHABLE', `incomplete response from ${host.name}`, {
       why: errorText(cause),
       hint: 'try again',

@@ -18,7 +18,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
-import { shortNameOf } from '../../roster/reference.ts';
+import { isPeerId, matchesMember, shortNameOf } from '../../roster/reference.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { NetEnv } from '../common/env.ts';
 
@@ -110,10 +110,23 @@ export class MemberNames {
   of(peerId: PeerId): NamedMember {
     const { members, formerMembers } = this.#deps.roster();
     const admittedAs = (members.get(peerId) ?? formerMembers.get(peerId))?.name;
-    const name = this.#announced.get(peerId) ?? admittedAs;
+    const announced = this.#announced.get(peerId) ?? admittedAs;
+    const isNew = announced !== undefined && announced !== admittedAs;
+    const name = isNew && this.#isReserved(announced) ? admittedAs : announced;
     if (name === undefined) return { peerId };
     const isRenamed = admittedAs !== undefined && admittedAs !== name;
     return { peerId, name, ...(isRenamed ? { formerName: admittedAs } : {}) };
+  }
+
+  /**
+   * A hardened cluster reserves the members' endorsed names and their IDs. A host could otherwise
+   * appear under another's name in warnings, and make that name ambiguous in commands.
+   */
+  #isReserved(name: string): boolean {
+    const { members, hardenedAt } = this.#deps.roster();
+    return (
+      hardenedAt !== undefined && (isPeerId(name) || matchesMember([...members.values()], name))
+    );
   }
 
   #store(): void {

@@ -90,7 +90,7 @@ async function init(
   const choose = await readInstallation(context, name, options);
   const deps = await connectOne(context);
   const { client, access: before } = deps;
-  const { clusterName: cluster } = await client.invoke('GET /v1/whoami');
+  const { clusterName: cluster, hardened } = await client.invoke('GET /v1/whoami');
   const past = before.list === null ? [] : (await survey(deps)).past;
   const chosen = await choose({ deps, past, clusterId: before.clusterId as ClusterId });
   const after = await client.invoke('POST /v1/access/init', { json: listRequest(chosen.list) });
@@ -124,6 +124,10 @@ async function init(
     () => (link === null ? [] : [link]),
   );
   context.warn(warnings);
+  if (link !== null && hardened && after.members.length > 1)
+    context.inform(
+      "add a second host's link to that command, because one host could print a false one",
+    );
 }
 
 type ApplyFlags = ApplyOptions & ChangeOptions & { readonly yes?: boolean };

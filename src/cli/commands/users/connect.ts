@@ -106,7 +106,7 @@ function listHost(
 }
 
 const NEW_LINK =
-  'check `bzzz roster` on a host that you trust, run `bzzz access link` there, and log in with that link';
+  'check `bzzz roster` on a host that you trust, run `bzzz access link` there, and log in with that link; in a hardened cluster, specify the links of two hosts';
 
 /** @throws NO_QUORUM if one compromised host could have replaced the others. */
 function checkedWitnesses({ io }: Context, { linkedHosts, link: { hosts } }: Login) {

@@ -45,7 +45,7 @@ export async function requireLogin(context: Context): Promise<Login> {
   if (login !== undefined) return login;
   throw new BzzzError('NO_TOKEN', 'you must log in as an administrator to change users', {
     why: "hosts accept only changes that an administrator's SSH key has signed",
-    hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link`,
+    hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link; in a hardened cluster, specify the links of two hosts`,
   });
 }
 
@@ -73,6 +73,17 @@ export function reviewLines({ next, parents }: Proposal): readonly string[] {
   ];
 }
 
+/** A hardened cluster lets an administrator change its hosts only while the quorum is 1. */
+const withQuorumWarning =
+  (edit: Edit): Edit =>
+  async (found, deps) => {
+    const proposal = await edit(found, deps);
+    if (!proposal || proposal.next.list.quorum === 1 || found.base.list.quorum > 1) return proposal;
+    const warning =
+      "with a quorum above 1, administrators can no longer invite, approve, remove, promote or demote hosts; the hosts' owners must run those commands on the hosts";
+    return { ...proposal, warnings: [...proposal.warnings, warning] };
+  };
+
 interface Hooks {
   /** Whether to prompt on a terminal. */
   readonly asks?: boolean;
@@ -88,9 +99,10 @@ interface Hooks {
 export async function runChange(
   context: Context,
   login: Login,
-  edit: Edit,
+  change: Edit,
   { dryRun, skipProviderCheck, asks, onSigned, leavers, describe }: ChangeOptions & Hooks,
 ): Promise<number> {
+  const edit = login.link.hardened ? withQuorumWarning(change) : change;
   const deps = await connectAll(context.asUser(), login);
   const { clusterName: cluster } = login.link;
   const heading = `cluster: ${cluster}`;

@@ -1,0 +1,195 @@
+/**
+ * The requests with which an administrator changes the hosts of a hardened cluster. Any one host may
+ * fail, stall or lie, so each request goes to several hosts, and each response is validated before it
+ * is used. Load this module lazily, because schemas are slow to load.
+ * @module
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { z } from 'zod';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { confirmedPeerId } from '../../client/confirmed-roster.ts';
+import { bestEffortRead, sharedRefusal } from '../../client/quorum-read.ts';
+import { mostTelling } from '../../client/retry-policy.ts';
+import { parseInvitation } from '../../roster/invitation.ts';
+import * as s from '../../schemas/schemas.ts';
+import { allHosts, askEach, type HostResponse, warnSkipped } from '../terminal/all-hosts.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { refreshHosts } from '../terminal/failover.ts';
+
+type Request<T> = (host: ControlClient) => Promise<T>;
+
+/** The other hosts learn of a new leader within a heartbeat. */
+const LEADER_POLLS = { count: 10, everyMs: 200 } as const;
+
+/** Accepts the additional fields of a later release. @throws BAD_MESSAGE. */
+function validated<T>(schema: z.ZodType, response: T): T {
+  const issues = schema.safeParse(response).error?.issues ?? [];
+  if (issues.every(({ code }) => code === 'unrecognized_keys')) return response;
+  throw new BzzzError('BAD_MESSAGE', 'the host sent an invalid response');
+}
+
+function errorOf(failures: readonly HostResponse<BzzzError>[]): BzzzError {
+  const errors = failures.map(({ value }) => value);
+  return sharedRefusal(errors) ?? mostTelling(errors);
+}
+
+function warnAbout(context: Context, failures: readonly HostResponse<BzzzError>[]): void {
+  for (const { client, value } of failures) warnSkipped(context, client.name, value);
+}
+
+/** Sends a request to all hosts at once. The same refusal from two outweighs one host's success. */
+async function onAllHosts<T>(
+  context: Context,
+  hosts: readonly ControlClient[],
+  request: Request<T>,
+): Promise<readonly HostResponse<T>[]> {
+  const { responses, failures } = await askEach(hosts, request);
+  const isRefused = sharedRefusal(failures.map(({ value }) => value)) !== undefined;
+  if (responses.length < (isRefused ? 2 : 1)) throw errorOf(failures);
+  warnAbout(context, failures);
+  return responses;
+}
+
+/** Tries the hosts in turn, after any error. The request must be harmless to repeat. */
+async function onAnyHost<T>(context: Context, request: Request<T>): Promise<HostResponse<T>> {
+  const failures: HostResponse<BzzzError>[] = [];
+  for (const client of await allHosts(context)) {
+    try {
+      const value = await request(client);
+      warnAbout(
+        context,
+        failures.filter((one) => one.value.code !== 'NOT_A_VOTER'),
+      );
+      return { client, value };
+    } catch (thrown) {
+      if (context.signal.aborted) throw thrown;
+      failures.push({ client, value: toBzzzError(thrown) });
+    }
+  }
+  throw errorOf(failures);
+}
+
+/**
+ * Approves a change on all hosts, and believes that it is done only if two of them say so.
+ * @param peer each host resolves a name for itself, and endorses only that host.
+ */
+export async function approveOnAll(
+  context: Context,
+  change: Exclude<s.PendingChangeView['change'], 'harden'>,
+  peer: string,
+): Promise<s.RosterApprovalResponse> {
+  const hosts = await allHosts(context);
+  const responses = await onAllHosts(context, hosts, async (host) =>
+    validated(
+      s.rosterApproval,
+      await host.invoke('POST /v1/roster/approve', { json: { change, peer } }),
+    ),
+  );
+  const results = responses.map(({ value }) => value);
+  const epochs = results.flatMap(({ state, epoch }) => (state === 'done' ? (epoch ?? []) : []));
+  // Of two hosts, the one that was removed may no longer respond.
+  const isGone = (host: ControlClient): boolean =>
+    change === 'remove' && host.peerId === peer && !responses.some(({ client }) => client === host);
+  const need = Math.min(2, hosts.filter((host) => !isGone(host)).length);
+  const epoch = epochs.find((one) => epochs.filter((other) => other === one).length >= need);
+  if (epoch !== undefined) {
+    // The next command must not go to a removed host.
+    if (change === 'remove') await refreshHosts(await context.login(), context.signal);
+    return { state: 'done', epoch };
+  }
+  // Return no host's response as it is, because a waiting one could have an epoch too.
+  const pending = results.find((one) => one.pending)?.pending;
+  return { state: 'waiting', ...(pending && { pending }) };
+}
+
+export async function withdrawOnAll(
+  context: Context,
+  json: { readonly peer?: string },
+): Promise<{ readonly withdrawn: readonly string[] }> {
+  const responses = await onAllHosts(context, await allHosts(context), async (host) =>
+    validated(s.rosterDenial, await host.invoke('POST /v1/roster/deny', { json })),
+  );
+  return { withdrawn: [...new Set(responses.flatMap(({ value }) => value.withdrawn))] };
+}
+
+/** A failed attempt may leave an open invitation, but nobody has received its secret. */
+export async function inviteOnAny<T extends { readonly invitation: string }>(
+  context: Context,
+  request: Request<T>,
+): Promise<T> {
+  const { client, value } = await onAnyHost(context, async (host) => {
+    const invited = validated(s.inviteResponse, await request(host));
+    parseInvitation(invited.invitation);
+    return invited;
+  });
+  context.inform(`${client.name} issued the invitation; to choose the host, add --endpoint HOST`);
+  return value;
+}
+
+/** @throws BAD_MESSAGE. */
+export function checkInvitations(response: unknown): void {
+  validated(z.array(s.invitation), response);
+}
+
+/** Only its issuer knows an invitation, but another host could claim to have revoked it. */
+export async function revokeOnAll(
+  context: Context,
+  id: string,
+): Promise<{ readonly revoked: string; readonly usedBy?: readonly string[] }> {
+  const { responses, failures } = await askEach(await allHosts(context), async (host) =>
+    validated(s.revoked, await host.invoke('DELETE /v1/invitations/:id', { params: { id } })),
+  );
+  const faults = failures.filter(({ value }) => value.code !== 'NOT_FOUND');
+  if (responses.length === 0) throw errorOf(faults.length > 0 ? faults : failures);
+  warnAbout(context, faults);
+  if (faults.length > 0) {
+    const names = responses.map(({ client }) => client.name).join(', ');
+    context.warnAlways([
+      `only ${names} confirmed the revocation; if a skipped host issued the invitation, it may still be valid`,
+    ]);
+  }
+  const usedBy = [...new Set(responses.flatMap(({ value }) => value.usedBy ?? []))];
+  return { revoked: id, ...(usedBy.length > 0 && { usedBy }) };
+}
+
+interface Leader {
+  readonly peerId: string;
+  readonly term: number;
+}
+
+/** Returns undefined during an election, or if no two witnesses agree. */
+async function confirmedLeader(client: ControlClient): Promise<Leader | undefined> {
+  try {
+    const { responses, isConfirmed } = await bestEffortRead(client, async (host) => {
+      const { peerId, term } = await host.invoke('GET /v1/leader');
+      return { peerId, term };
+    });
+    return isConfirmed ? responses[0] : undefined;
+  } catch (thrown) {
+    if (toBzzzError(thrown).code === 'NO_LEADER') return undefined;
+    throw thrown;
+  }
+}
+
+/** Asks the hosts in turn, until two witnesses report the new leader. */
+export async function transferOnAny(
+  context: Context,
+  client: ControlClient,
+  reference: string | undefined,
+): Promise<Leader> {
+  const to = reference === undefined ? undefined : await confirmedPeerId(client, reference);
+  const before = to === undefined ? await confirmedLeader(client) : undefined;
+  const { value } = await onAnyHost(context, async (host) => {
+    await host.invoke('POST /v1/leader/transfer', { json: to === undefined ? {} : { to } });
+    for (let poll = 0; poll < LEADER_POLLS.count; poll++) {
+      const now = await confirmedLeader(client);
+      if (now && now.peerId === (to ?? now.peerId) && now.term !== before?.term) return now;
+      await sleep(LEADER_POLLS.everyMs);
+    }
+    throw new BzzzError('NO_QUORUM', 'two hosts have not confirmed the new leader', {
+      hint: 'compare `bzzz leader --endpoint HOST` for each host',
+    });
+  });
+  return value;
+}
