@@ -1,6 +1,9 @@
 /** An administrator's commands in a hardened cluster, when `a`, the host that is tried first, lies. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
+import { serveApprovals } from '../../src/cli/ui/approvals.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { type FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
 import { inProcess } from './harness.ts';
 import { invitationTo } from './invitation.ts';
@@ -167,4 +170,19 @@ it('does not let a host end `doctor`, and forgets it once it is removed', async 
   mesh(b, c);
   b.removed = c.removed = [a.address.peerId];
   expect(await bzzz('doctor')).toMatchObject({ code: 0, stdout: 'no problems found\n' });
+});
+
+it('lists a host that fails in the web UI only until it is removed', async () => {
+  const { a, b, c, link, home } = await setUp();
+  const login = loginFromTokens([loginText({ ...link, hardened: true })], { HOME: home }, {})!;
+  const hosts = login
+    .endpoints()
+    .map((endpoint) => new ControlClient({ socketPath: '', endpoint, timeoutMs: 10_000 }));
+  const list = () => serveApprovals(login, hosts, 'GET /local/approvals', '');
+  a.mode = 'down';
+  b.serve = c.serve = () => [];
+  expect(await list()).toMatchObject({ failures: [expect.stringMatching(/^a: /)] });
+  mesh(b, c);
+  b.removed = c.removed = [a.address.peerId];
+  expect(await list()).toMatchObject({ failures: [] });
 });

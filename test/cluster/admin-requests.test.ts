@@ -37,7 +37,7 @@ it('prints no link before the admission, and complete links right after it', asy
   await b.json(['roster', 'approve', c.peerId]);
   const links = await Promise.all([b, c].map(linkOn));
   expect(links.map((link) => parseLink(link).hosts.length)).toEqual([3, 3]);
-  expect(await admin.json(['login', ...links])).toMatchObject({
+  expect(await admin.json(['login', ...links, '--out', admin.file])).toMatchObject({
     witnesses: [a, b, c].map(({ peerId, name }) => ({ peerId, name })),
   });
 });
