@@ -6,6 +6,7 @@
 import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
+import { checkName } from './known-names.ts';
 import { quorumRead } from './quorum-read.ts';
 import type { RouteInput, Routes } from './types.ts';
 
@@ -75,6 +76,14 @@ export const configOf = (key: Confirmed): unknown => CONFIRMED.map((field) => ke
 export const identityOf = ({ keyId, name, suite, publicKey }: Confirmed): string =>
   JSON.stringify([keyId, name, suite, publicKey]);
 
+/** Returns the IDs of the keys in one host's list that their names refer to without ambiguity. */
+export function namedKeys(keys: readonly Key[]): ReadonlySet<string> {
+  const ids = new Map<string, string | undefined>();
+  for (const { name, keyId, shadowed } of keys)
+    if (!shadowed) ids.set(name, ids.has(name) ? undefined : keyId);
+  return new Set([...ids.values()].filter((keyId) => keyId !== undefined));
+}
+
 /** `retired` with `waitingFor` is only one operator's vote. */
 const isRetired = ({ status, waitingFor }: Confirmed): boolean =>
   status === 'retired' && waitingFor === undefined;
@@ -110,6 +119,7 @@ export async function confirmedKey(
     isConfirmed = false;
     return stateOf(only) === client.login?.recall(subject);
   });
+  await checkName(client, input.path.name, key.keyId, isConfirmed);
   if (isConfirmed) await client.login?.remember(subject, stateOf(key));
   return key;
 }

@@ -122,7 +122,8 @@ export const CONCURRENT = 'concurrent';
 export const CONCURRENT_MS = 30_000;
 
 /** Hint for a key name that is already in use, on this host or another. */
-export const NAME_TAKEN_HINT = 'choose a different name; `bzzz key ls` lists the existing keys';
+export const NAME_TAKEN_HINT =
+  'choose a different name; `bzzz key ls` lists the existing keys, and `bzzz user ls` the names that permissions reserve';
 
 /**
  * Hints for a participant's CONFLICT response, keyed by the kind of operation. Responses from peers

@@ -43,6 +43,7 @@ export async function openCas(core: Core, { accessLists }: Users): Promise<Cas> 
     random,
     log: logOf('ca'),
     authorities,
+    listedKey: (name) => core.keyring.listedNames.ownerOf(name),
   });
   const listenerCertificates = new ListenerCertificates({
     self,

@@ -460,3 +460,68 @@ it('encrypts during an outage only to a key that two hosts have confirmed before
   serve([a], key, route, CASES[route], Object.values(lies)[0]!);
   await expect(transports.cli(route, body)).rejects.toMatchObject({ code: 'NO_QUORUM' });
 });
+
+describe('a name that gets another key', () => {
+  const CHANGED = expect.stringMatching(`name k now refers to key ${OTHER}.*${KEY.keyId}`);
+  const reads = Object.entries(CASES).filter(([route]) => /^GET|verify|encrypt/.test(route));
+
+  it.each(reads)('causes one warning in %s', async (route, one) => {
+    const { hosts, key, library } = await setUp();
+    const warnings: string[] = [];
+    const client = library({ onWarning: (text) => warnings.push(text) });
+    for (const host of hosts) host.serve = () => key;
+    await client.call('GET /v1/keys/{name}', { path: { name: 'k' } });
+    for (const keyId of [key.keyId, OTHER, OTHER]) {
+      serve(hosts, { ...key, keyId }, route, one, {});
+      await client.call(route as never, { path: { name: 'k', key: 'k' }, body: one.body } as never);
+      expect(warnings).toEqual(keyId === OTHER ? [CHANGED] : []);
+    }
+  });
+
+  it('causes a warning on the command line, also with the state of release 0.5', async () => {
+    const { hosts, key, home, env } = await setUp();
+    const state = JSON.stringify([['k', key.keyId, key.suite], false, false]);
+    await loginFromTokens([env.BZZZ_TOKEN], env, {})!.remember('key k', state);
+    for (const host of hosts) host.serve = () => ({ ...key, keyId: OTHER });
+    const ran = await inProcess(['key', 'show', 'k', '--json'], { home, env });
+    expect(ran).toMatchObject({ code: 0, stderr: CHANGED });
+  });
+
+  it('causes a warning in the ssh-agent', async () => {
+    const { hosts, key, options } = await setUp();
+    const cluster = connectCluster(options);
+    onTestFinished(() => cluster.close());
+    const reports: string[] = [];
+    for (const keyId of [key.keyId, OTHER]) {
+      for (const host of hosts) host.serve = () => [{ ...key, keyId, purpose: 'ssh' }];
+      await new RemoteAgent(cluster, {
+        clock: systemClock,
+        report: (text) => reports.push(text),
+      }).start();
+    }
+    expect(reports).toEqual([CHANGED]);
+  });
+
+  it('keeps its key in lists if only the serving host says otherwise', async () => {
+    const { hosts, key, options, library } = await setUp();
+    const real = { ...key, purpose: 'ssh' };
+    const twin = { ...real, keyId: OTHER, publicKey: OTHER };
+    let liar: FakeHost | undefined;
+    for (const host of hosts) {
+      host.serve = () => {
+        liar ??= host;
+        return host === liar
+          ? [{ ...real, shadowed: true }, twin]
+          : [real, { ...twin, shadowed: true }];
+      };
+    }
+    expect(await library().call('GET /v1/keys')).toEqual([real, { ...twin, shadowed: true }]);
+    const cluster = connectCluster(options);
+    onTestFinished(() => cluster.close());
+    const offered = await new RemoteAgent(cluster, { clock: systemClock, report() {} }).start();
+    expect(Object.fromEntries(offered.map(({ name, keyId }) => [name, keyId]))).toEqual({
+      k: key.keyId,
+      [OTHER]: OTHER,
+    });
+  });
+});

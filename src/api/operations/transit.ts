@@ -84,9 +84,9 @@ type Encrypted = Awaited<ReturnType<typeof encrypt.run>>;
 function hiddenSwitch({ node, log }: NodeContext, call: Call, used: Decrypted): string | undefined {
   const { name } = call.params;
   if (name === used.key || name === used.keyId) return undefined;
-  const keys = node.party.candidateKeys(
-    (key) => key.name === name || key.keyId === name || key.keyId === used.keyId,
-  );
+  const keys = node.party
+    .candidateKeys((key) => key.name === name || key.keyId === name || key.keyId === used.keyId)
+    .filter((key) => !(key.shadowed && key.name === name));
   const [one, other] = keys;
   if (other === undefined || one?.transitVersion !== other.transitVersion) return undefined;
   const hint = `keep key ${used.key} until the client has re-encrypted its data; Vault's seal needs a newly created key for that`;

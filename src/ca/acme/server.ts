@@ -42,6 +42,8 @@ export interface AcmeDeps
     Omit<QuorumDeps, 'validations'>,
     Pick<HolderDeps, 'probes' | 'rememberedOrders'> {
   readonly authorities: Pick<Authorities, 'get' | 'list'>;
+  /** Returns the key to which the access list gives a name. */
+  readonly listedKey: (name: string) => KeyId | undefined;
 }
 
 export interface AcmeRequest {
@@ -163,7 +165,8 @@ export class AcmeServer {
   }
 
   /** Any member can create a key under any name, so all URLs in responses have the key id. */
-  #find(reference: string, siteOwner: KeyId | undefined): Authority {
+  #find(nameOrId: string, siteOwner: KeyId | undefined): Authority {
+    const reference = this.#deps.listedKey(nameOrId) ?? nameOrId;
     const all = this.#deps.authorities.list().filter(({ state }) => servesAcme(state.key));
     const field = /^[0-9a-f]{64}$/.test(reference) ? 'keyId' : 'name';
     const matches = all.filter(({ state }) => state.key[field] === reference);

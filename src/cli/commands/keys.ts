@@ -126,8 +126,14 @@ async function listKeys(context: Context): Promise<void> {
   if (context.json || context.quiet) return;
   // Not a column, because scripts read the table and it has no room beside the public key.
   for (const key of list) {
+    if (key.shadowed) {
+      const { name, keyId, publicKey } = key;
+      context.warn([
+        `the name ${name} does not refer to key ${keyId}, whose public key starts with ${publicKey.slice(0, 8)}`,
+      ]);
+    }
     if (key.status === 'stopped' || (key.redundancy?.state ?? 'healthy') === 'healthy') continue;
-    const name = visible(key.name);
+    const name = visible(key.shadowed ? key.keyId : key.name);
     context.io.err.write(
       `warning: key ${name}: ${redundancyText(key)}; see \`bzzz key show ${name}\`\n`,
     );

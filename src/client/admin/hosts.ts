@@ -58,6 +58,8 @@ export interface AdminDeps {
   /** The peer IDs of the observers. They get the list from the other hosts. */
   readonly observers?: readonly string[];
   readonly history: ListHistory;
+  /** Returns the key ID that two hosts have confirmed for a name earlier. */
+  readonly knownKeyId?: (name: string) => string | undefined;
   readonly clock: Clock;
   /** How long one host may take for one step. */
   readonly timeoutMs: number;

@@ -2,11 +2,13 @@
  * Has two hosts confirm the change of a key.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import { configOf, differenceOf, type Key, type Lookup } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
+import { checkName } from '../known-names.ts';
 import { quorumRead } from '../quorum-read.ts';
 
 export const falseResult = (message: string, hint: string): BzzzError =>
@@ -67,6 +69,7 @@ export async function changeKey(
     (host) => host.unchecked('GET /v1/keys/{name}', { path }),
     factOf,
   );
+  await checkName(client, path.name, before.keyId, false);
   const result = await send();
   const what = `the change of key ${before.name}`;
   const isCurrent = ({ epoch }: Key): boolean =>

@@ -5,13 +5,17 @@
 
 import { counted } from '../../base/counted.ts';
 import { toBzzzError } from '../../base/errors.ts';
-import { identityOf, type Key } from '../confirmed-key.ts';
+import { identityOf, type Key, namedKeys } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
+import { checkName, knownKeyId } from '../known-names.ts';
 import { mayTrustOne, tooFewWitnesses } from '../quorum-read.ts';
 import { interrupted } from '../signals.ts';
 import type { RouteInput } from '../types.ts';
 
-/** Returns the serving host's list, without the keys that fewer than two witnesses know. */
+/**
+ * Returns the serving host's list, without the keys that fewer than two witnesses know. A key is
+ * `shadowed` unless its name refers to it on two of them.
+ */
 export async function listKeys(
   client: HostClient,
   input: RouteInput<'GET /v1/keys'>,
@@ -22,15 +26,27 @@ export async function listKeys(
   const lists: ReadonlySet<string>[] = [];
   const isConfirmed = (key: Key): boolean =>
     lists.filter((one) => one.has(identityOf(key))).length >= 2;
+  const named: ReadonlySet<string>[] = [];
+  const hasName = ({ keyId }: Key): boolean => named.filter((ids) => ids.has(keyId)).length >= 2;
+  const withNames = async (keys: readonly Key[]): Promise<Key[]> => {
+    // A cluster can have thousands of keys, so a list adds none to the names that are remembered.
+    for (const { name, keyId } of keys.filter(hasName))
+      if (knownKeyId(client.login, name) !== undefined) await checkName(client, name, keyId);
+    return keys.map(({ shadowed: _, ...key }) => (hasName(key) ? key : { ...key, shadowed: true }));
+  };
+  // Further witnesses are awaited only while the first ones disagree about a name.
+  const isDecided = (key: Key): boolean =>
+    isConfirmed(key) && (hasName(key) || !named.some((ids) => ids.has(key.keyId)));
   const decided = new AbortController();
   const ask = async (host: HostClient): Promise<void> => {
     // A filter such as `signable` depends on the host.
     const all = await host.until(decided.signal).unchecked('GET /v1/keys', { ...input, query: {} });
     lists.push(new Set(all.map(identityOf)));
-    if (listed.every(isConfirmed)) decided.abort();
+    named.push(namedKeys(all));
+    if (listed.every(isDecided)) decided.abort();
   };
   const results = await Promise.allSettled(hosts.map(ask));
-  if (decided.signal.aborted) return listed;
+  if (decided.signal.aborted) return withNames(listed);
   const errors = results.flatMap((one) =>
     one.status === 'rejected' ? toBzzzError(one.reason) : [],
   );
@@ -46,5 +62,5 @@ export async function listKeys(
     client.warn(
       `omitted ${counted(listed.length - kept.length, 'key')} that no second host confirms`,
     );
-  return kept;
+  return other ? withNames(kept) : kept;
 }

@@ -7,8 +7,7 @@ import { unlessAborted } from '../../base/pause.ts';
 import { Client, type Platform } from '../client.ts';
 import { isChecked, routeOf } from '../declarations.ts';
 import type { Host } from '../host.ts';
-import type { HostClient } from '../host-client.ts';
-import type { LoginHosts } from '../known-hosts.ts';
+import type { HostClient, LoginState } from '../host-client.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import type { ConnectOptions } from './connect-options.ts';
@@ -71,7 +70,7 @@ export class ClusterClient extends Client {
     >;
   }
 
-  get login(): LoginHosts | undefined {
+  get login(): LoginState | undefined {
     return this.#options.login;
   }
 

@@ -23,6 +23,7 @@ const PURPOSE = 'ssh';
 
 export interface OfferedKey {
   readonly keyId: string;
+  /** The key ID, if the name belongs to another key. */
   readonly name: string;
   /** 32 bytes for Ed25519, or a compressed P-256 point of 33 bytes. */
   readonly publicKey: Uint8Array;
@@ -146,9 +147,9 @@ export function orderKeys(keys: readonly KeyView[], server?: string): readonly O
     .filter(({ formats }) => formats.length > 0)
     .sort((a, b) => a.rank - b.rank || (a.age < b.age ? -1 : 1))
     .slice(0, MAX_KEYS)
-    .map(({ key: { keyId, name, publicKey }, formats }) => ({
+    .map(({ key: { keyId, name, publicKey, shadowed }, formats }) => ({
       keyId,
-      name,
+      name: shadowed ? keyId : name,
       publicKey: Buffer.from(publicKey, 'hex'),
       formats,
     }));

@@ -11,10 +11,11 @@
 
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { identityOf } from '../../client/confirmed-key.ts';
+import { identityOf, namedKeys } from '../../client/confirmed-key.ts';
 import { toHex } from '../../client/hex.ts';
 import type { Host } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
+import { checkName } from '../../client/known-names.ts';
 import type { ClusterClient } from '../../client/node/cluster-client.ts';
 import { mayTrustOne } from '../../client/quorum-read.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -43,6 +44,8 @@ interface HostState {
   isWitness: boolean | undefined;
   /** The facts of all keys that a witness last listed. A key may have only one requester. */
   known: ReadonlySet<string> | undefined;
+  /** The IDs of the keys that their names refer to, in that listing. */
+  named?: ReadonlySet<string> | undefined;
   /** The keys that the host can sign with for this agent. Empty while the host is failing. */
   keys: readonly KeyView[];
   /** The error of the latest listing, if it failed. */
@@ -99,7 +102,11 @@ export class RemoteAgent {
         const request = decodeRequest(frame);
         if (request.type === 'bind') client.server = request.server;
         if (request.type === 'list' || request.type === 'sign') await this.#refreshAll();
-        const decision = decide(request, client.server !== undefined, this.#offered(client.server));
+        const decision = decide(
+          request,
+          client.server !== undefined,
+          await this.#offered(client.server),
+        );
         return await respond(request, decision, client, backend, signal);
       } catch (thrown) {
         report(`failed to handle a request: ${withHint(toBzzzError(thrown))}`);
@@ -122,12 +129,23 @@ export class RemoteAgent {
         `warning: fewer than two hosts of your link have listed the keys, so ${effect}`,
       );
     }
-    return keys.filter((key) => lists.filter((list) => list.has(factsOf(key))).length >= needed);
+    return keys
+      .filter((key) => lists.filter((list) => list.has(factsOf(key))).length >= needed)
+      .map((key) => ({ ...key, shadowed: this.#namings(key) < needed || undefined }));
   }
 
-  #offered(server: string | undefined): readonly OfferedKey[] {
+  /** Counts the witnesses on which a key's name refers to it. */
+  #namings({ keyId }: Pick<KeyView, 'keyId'>): number {
+    return this.#hosts.filter(({ isWitness, named }) => isWitness && named?.has(keyId)).length;
+  }
+
+  async #offered(server: string | undefined): Promise<readonly OfferedKey[]> {
     const keys = this.#hosts.flatMap((host) => this.#keysOf(host));
-    return orderKeys([...new Map(keys.map((key) => [key.keyId, key])).values()], server);
+    const offered = orderKeys([...new Map(keys.map((key) => [key.keyId, key])).values()], server);
+    const warn = (text: string): void => this.#deps.report(`warning: ${text}`);
+    for (const key of offered.filter((one) => this.#namings(one) >= 2))
+      await checkName({ login: this.#cluster.login, warn }, key.name, key.keyId);
+    return offered;
   }
 
   async #followHosts(): Promise<void> {
@@ -164,6 +182,7 @@ export class RemoteAgent {
         // A malformed list must fail here, and not when it is merged with the other hosts' lists.
         for (const key of keys) orderKeys([key]);
         host.known = all && new Set(all.map(factsOf));
+        host.named = all && namedKeys(all);
         host.keys = keys.filter(isUsable);
         if (host.error !== undefined) report(`${host.client.name} is available again`);
         host.error = undefined;

@@ -267,7 +267,7 @@ export const key = z.strictObject({
    * configuration is current, or until `key start` is run.
    */
   restored: z.literal(true).optional(),
-  /** Another key had this name first, so this key can be addressed only by id. */
+  /** The name belongs to another key, so this key can be addressed only by id. */
   shadowed: z.literal(true).optional(),
   /** Whether a generated decryption key had a commitment round. Absent for other keys. */
   commitmentRound: z.boolean().optional(),

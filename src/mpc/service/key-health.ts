@@ -26,8 +26,10 @@ import { shareHint } from '../request-errors.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 
 /** The key's name, or its id if commands would not find the key by name. */
-export const referenceOf = ({ key, isShadowed }: KeyEntry, keyring: Keyring): string =>
-  isShadowed || keyring.byName(key.name).length > 1 ? key.keyId : key.name;
+export const referenceOf = (entry: KeyEntry, keyring: Keyring): string =>
+  keyring.isShadowed(entry) || keyring.byName(entry.key.name).length > 1
+    ? entry.key.keyId
+    : entry.key.name;
 
 export function assess(entry: KeyEntry, services: KeyServices): Assessment {
   const { deps, self, shares, states, redundancy } = services;

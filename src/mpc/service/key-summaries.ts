@@ -55,7 +55,8 @@ export class KeySummaries {
     const counters = [shares, stops, redundancy, states.conflicts].map(({ changes }) => changes);
     const { epoch, members } = roster();
     const hosts = `${epoch} ${[...members.keys()]} ${direct.connected()}`;
-    return this.#list([all, ...counters, hosts], () =>
+    const names = `${deps.access?.lists.current?.hash} ${keyring.listedNames.missing()}`;
+    return this.#list([all, ...counters, hosts, names], () =>
       all.flatMap((entry) => {
         const { key, sinceMs } = entry;
         const usability = usabilityOf(entry, deps);

@@ -121,14 +121,17 @@ describe('an order', () => {
     expect(warnings).toHaveLength(1);
   });
 
-  it('needs the key id if two CAs have the same name', async () => {
-    const { a, lab, client } = await acmeWorld();
+  it('needs the key id if two CAs have the same name, unless the access list has it', async () => {
+    const { a, lab, client, listedKeys } = await acmeWorld();
     const rival = { ...lab.key, keyId: testCa().key.keyId };
     Object.assign(a.deps, { keys: () => [rival, lab.key] });
     await a.authorities.keysChanged();
     await expect(client.register(DIRECTORY)).rejects.toThrow('409 malformed: several CAs');
     await client.register(`${client.base}/directory`);
     expect((await client.order('wiki.lab')).status).toBe('pending');
+    listedKeys.set('tls', lab.key.keyId);
+    await client.register(DIRECTORY);
+    expect(client.base).toContain(lab.key.keyId);
   });
 });
 

@@ -43,6 +43,7 @@ export async function acmeWorld({
   /** The hosts whose probes always fail. */
   const blind = new Set<Host>();
   const probeMs = new Map<Host, number>();
+  const listedKeys = new Map<string, typeof keyId>();
   const probes: Challenge[] = [];
   const peerRequests: string[] = [];
   const warnings: unknown[] = [];
@@ -62,6 +63,7 @@ export async function acmeWorld({
       },
       rememberedOrders: REMEMBERED_ORDERS,
       authorities: host.authorities,
+      listedKey: (name) => listedKeys.get(name),
       nameOf: (peer) => peer.slice(-1),
       probes: {
         async check(challenge) {
@@ -116,7 +118,7 @@ export async function acmeWorld({
 
   return {
     ...{ ca, lab, a, b, c, client, published, blind, probeMs, probes, peerRequests, warnings },
-    ...{ serve, raw, via, newClient, respond, validated },
+    ...{ serve, raw, via, newClient, respond, validated, listedKeys },
     async setRules(...texts: string[]) {
       lab.key = { ...lab.key, allow: rulesOf(texts) };
       for (const host of lab.hosts) await host.authorities.keysChanged();

@@ -22,6 +22,7 @@ import type { AdminDeps, ListHistory, ListHost, Member } from '../../../client/a
 import { extendHistory } from '../../../client/admin/survey.ts';
 import { hostClock } from '../../../client/host-clock.ts';
 import { hasHost, witnessesOf } from '../../../client/known-hosts.ts';
+import { knownKeyId } from '../../../client/known-names.ts';
 import type { Login } from '../../../client/node/login.ts';
 import { callHost } from '../../../client/node/pinned-call.ts';
 import { sshKeyBlob } from '../../../formats/ssh-key.ts';
@@ -158,6 +159,7 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
     hosts,
     observers,
     history: savedHistory(context, clusterId),
+    knownKeyId: (name) => knownKeyId(login, name),
     clock: hostClock,
     timeoutMs,
   };

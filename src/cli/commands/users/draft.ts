@@ -7,7 +7,13 @@
 import { addOwnerAdvice, ownerlessCredentials } from '../../../access/claims.ts';
 import { createList, type SignedList } from '../../../access/list.ts';
 import { credentialText } from '../../../access/list-rules.ts';
-import { findUser, isExpired, keyNamesOf, permissionsOf } from '../../../access/permissions.ts';
+import {
+  findUser,
+  isExpired,
+  keyIdIn,
+  keyNamesOf,
+  permissionsOf,
+} from '../../../access/permissions.ts';
 import type { AccessList, User } from '../../../access/types.ts';
 import { permissionPattern } from '../../../auth/permissions.ts';
 import type { KeyId } from '../../../base/brands.ts';
@@ -90,6 +96,7 @@ export async function resolveDraft(
     if (key !== undefined) {
       ids.set(name, key.keyId);
       keys.set(name, key);
+      if (id === undefined) warnings.push(...(await rebindingWarnings(deps, name, key.keyId)));
     }
     if (key?.name === name) continue;
     warnings.push(
@@ -124,6 +131,21 @@ export async function resolveDraft(
     }
   }
   return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
+}
+
+/** A list drops a name with its last permission, so the next permission may get another key. */
+async function rebindingWarnings(
+  deps: AdminDeps,
+  name: string,
+  keyId: KeyId,
+): Promise<readonly string[]> {
+  const lists = (await deps.history.read()).toSorted((a, b) => b.list.serial - a.list.serial);
+  const [listed] = lists.flatMap(({ list }) => keyIdIn(list, name) ?? []);
+  const before = [listed, deps.knownKeyId?.(name)].find((id) => id !== undefined && id !== keyId);
+  if (before === undefined) return [];
+  return [
+    `this change gives the name ${name} to key ${keyId}, but it referred to key ${before} before; unless an administrator has replaced the key, a host may be compromised, so compare both with \`bzzz key show ID\``,
+  ];
 }
 
 const ownerlessWarnings = (user: User): readonly string[] =>

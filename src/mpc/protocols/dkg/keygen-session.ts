@@ -129,8 +129,8 @@ async function storeCertificate(
 }
 
 /**
- * Whether the name is used by a key, an unfinished key generation, or a key request that is waiting
- * for participants to enroll.
+ * Whether the name is used by a key, the access list, an unfinished key generation, or a key request
+ * that is waiting for participants to enroll.
  * @param exceptImportsOf a public key whose unfinished imports do not count.
  */
 export function isNameTaken(
@@ -138,6 +138,7 @@ export function isNameTaken(
   { deps, enrollments, registry }: DkgContext,
   exceptImportsOf?: Uint8Array,
 ): boolean {
+  if (deps.keyring.listedNames.isReserved(name)) return true;
   if (deps.keyring.byName(name).length > 0 || enrollments.nameTaken(name)) return true;
   return registry
     .listOf(KeygenSession)

@@ -1,0 +1,36 @@
+/**
+ * Trust on first use for the names of keys, as in SSH's `known_hosts`. A login remembers the key ID
+ * that two hosts have confirmed for a name. A change only causes a warning, because the name of a
+ * retired key can be reused.
+ * @module
+ */
+import { escapeText } from '../base/escape.ts';
+import type { HostClient, LoginState } from './host-client.ts';
+
+export function knownKeyId(login: LoginState | undefined, name: string): string | undefined {
+  const keyId = login?.recall(`name ${name}`);
+  if (typeof keyId === 'string') return keyId;
+  // Release 0.5 stored only the key's state (confirmed-key.ts), which starts with its name and ID.
+  return /^\[\["[^"]*","([\da-f]{64})"/.exec(String(login?.recall(`key ${name}`)))?.[1];
+}
+
+const changedNameText = (name: string, before: string, keyId: string): string =>
+  escapeText(
+    `the name ${name} now refers to key ${keyId}, but two hosts earlier confirmed key ${before}; unless an administrator has replaced the key, a host may be compromised, so use the earlier ID instead of the name`,
+  );
+
+/**
+ * Warns if a name has another key than before.
+ * @param isConfirmed whether two hosts agree on the key. Only then is it remembered.
+ */
+export async function checkName(
+  client: Pick<HostClient, 'login' | 'warn'>,
+  name: string,
+  keyId: string,
+  isConfirmed = true,
+): Promise<void> {
+  if (name === keyId) return;
+  const before = knownKeyId(client.login, name) ?? keyId;
+  if (before !== keyId) client.warn(changedNameText(name, before, keyId));
+  if (isConfirmed) await client.login?.remember(`name ${name}`, keyId);
+}
