@@ -5,9 +5,11 @@
  * The score is monotonic: improving one input never lowers it.
  * @module
  */
+
 import { z } from 'zod';
 import { count, type ViewOf } from '../base/api-schemas.ts';
 import { counted } from '../base/counted.ts';
+import { PASSPHRASE_HELP, SET_PASSPHRASE } from '../base/hints.ts';
 
 export const scoreResponse = z.strictObject({
   score: z.int().min(0).max(100),
@@ -105,7 +107,7 @@ export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   keyFile: {
     each: 10,
     max: 10,
-    remedy: 'set BZZZ_KEY_PASSPHRASE_FILE (see docs/reference/data-directory.md)',
+    remedy: `${SET_PASSPHRASE}; ${PASSPHRASE_HELP}`,
     text: () =>
       'the key shares are protected by a key file on the same disk instead of a passphrase',
   },

@@ -163,9 +163,19 @@ export const diagnosis = z.strictObject({
     }),
   ),
   notes: z
-    .array(z.strictObject({ id: z.string(), text: z.string(), remedy: z.string() }))
+    .array(
+      z.strictObject({
+        id: z.string(),
+        level: z.literal('warning').optional(),
+        text: z.string(),
+        remedy: z.string(),
+      }),
+    )
     .optional()
-    .meta({ description: 'Information that does not indicate a problem' }),
+    .meta({
+      description:
+        'Conditions that may be intended, and do not affect the exit code of `bzzz doctor`',
+    }),
   /** Reachability of each other member by a fresh dial: `there` is outbound, `back` inbound. */
   ways: z.array(
     z.strictObject({

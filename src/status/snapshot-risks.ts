@@ -4,7 +4,7 @@
  * @module
  */
 import { durationText } from '../base/duration-text.ts';
-import { ADD_LINES_COMMAND } from '../base/hints.ts';
+import { ADD_LINES_COMMAND, OFF_CLUSTER } from '../base/hints.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { quoting, run, type Warning, warning } from '../base/warning.ts';
 import { hostNames, keysAtRisk } from './key-risks.ts';
@@ -47,7 +47,7 @@ const SET = 'bzzz recovery set hosts.txt';
 export const ADD_TO_LIST = quoting(
   'copy your own list to this host, and run',
   ADD_LINES_COMMAND,
-  '. Only a host that has no recovery key yet needs a new line from `bzzz recovery keygen`',
+  `. Only a host that has no recovery key yet needs a new line from \`bzzz recovery keygen\` ${OFF_CLUSTER}`,
 );
 
 /** Reports the members that hold no key yet. A holder is reported with its keys. */

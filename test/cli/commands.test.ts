@@ -872,3 +872,37 @@ describe('a daemon that is starting', () => {
     await other.stop();
   });
 });
+
+describe('on a terminal', () => {
+  /** Returns the output, after checking that `--full` and `--json` print as they do to a pipe. */
+  async function shown(...args: string[]): Promise<string> {
+    const options = { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path }, screen: true };
+    for (const flag of ['--full', '--json'])
+      expect((await inProcess([...args, flag], options)).stdout).toBe(
+        (await run([...args, flag])).stdout,
+      );
+    return (await inProcess(args, options)).stdout;
+  }
+
+  it('`key create` prints a summary', async () => {
+    const args = ['key', 'create', 'release', '--threshold', '2'];
+    expect(await shown(...args)).toMatch(
+      /^name .*\nkey id .*\nsuite .*\nthreshold .*\npublic key .*\nrules .*\nRun `bzzz key show release`/,
+    );
+    expect((await run(args)).stdout).toMatch(/^session /m);
+  });
+
+  it('`status --lost` starts with the steps', async () => {
+    const steps = [{ hosts: ['attic'], text: 'invite a host', command: 'bzzz invite' }];
+    const status = { ...(await h.node.status()), warningDetails: [], steps };
+    await withService(
+      'status',
+      async () => status,
+      async () => {
+        const args = ['status', '--lost', PEER_B];
+        expect(await shown(...args)).toMatch(/^Remaining steps:\n 1. on attic: invite a host/);
+        expect((await run(args)).stdout).toMatch(/^peer id /);
+      },
+    );
+  });
+});

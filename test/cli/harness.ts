@@ -43,6 +43,8 @@ export interface Options {
   readonly input?: string | Uint8Array;
   /** Whether stdin and stderr are a terminal. */
   readonly terminal?: boolean;
+  /** Whether stdout is a terminal. */
+  readonly screen?: boolean;
 }
 
 /** Runs the CLI in this process. */
@@ -54,7 +56,7 @@ export async function inProcess(args: readonly string[], options: Options): Prom
     if (options.input !== undefined) yield Buffer.from(options.input);
   })();
   const { code } = await run(args, {
-    out: { write: (text) => out.push(Buffer.from(text)) },
+    out: { write: (text) => out.push(Buffer.from(text)), isTTY: options.screen === true },
     err: { write: (text) => (stderr += text), isTTY },
     stdin: Object.assign(typed, { isTTY }),
     env: { ...ALONE, HOME: options.home, ...options.env },

@@ -281,3 +281,17 @@ describe('the next step', () => {
     }
   });
 });
+
+it('says where to run each command that takes recovery keys or several backups', async () => {
+  const takers = allCommands(program).filter(({ options }) =>
+    options.some(({ flags }) => flags === '-i, --identity <file>'),
+  );
+  expect(takers.length).toBeGreaterThan(7);
+  for (const path of [...takers.map(pathOf), 'backup verify']) {
+    const isOnHost = ['recovery unlock', 'snapshot restore', 'key recover'].includes(path);
+    const { stdout } = await run(...path.split(' '), '--help');
+    expect(stdout, path).toContain(
+      isOnHost ? "This host's recovery key" : 'on a trusted machine outside the cluster',
+    );
+  }
+});

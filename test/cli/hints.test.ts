@@ -117,6 +117,21 @@ describe('hints', () => {
       expect(text.match(reused), text).toHaveLength(1);
   });
 
+  it('send the recovery keys and backups of other hosts to a machine outside the cluster', () => {
+    const gathers =
+      /`bzzz (?:offline \w|snapshot rehearse|backup verify FILE\.\.\.|recovery keygen \S+ --out)|(?:create [^`]*|needs [^`]*)\\?`bzzz recovery keygen|holders' recovery keys|add recovery keys|(?:with|specify) a reader's recovery key|for each recovery key|full bzzz package/;
+    const found = texts.flatMap(({ file, code }) =>
+      code.split('\n').flatMap((line) => (gathers.test(line) ? `${file}: ${line.trim()}` : [])),
+    );
+    expect(found.length).toBeGreaterThan(12);
+    expect(found.filter((line) => !/OFF_CLUSTER|trusted machine/.test(line))).toEqual([]);
+  });
+
+  it('never ask for a recovery key by its recipient, which a faulty host can choose', () => {
+    const asking = texts.filter(({ code }) => /hint:\s.*\$\{[\w.]*recipient\}/.test(code));
+    expect(asking.map(({ file }) => file)).toEqual([]);
+  });
+
   it('use sudo only in the form that is adapted to a temporary cluster', () => {
     const remaining = texts.flatMap(({ file, code }) =>
       (withoutSudo(code).match(/\bsudo\W+(?:-\w+ )*bzzz\b/g) ?? []).map(() => file),

@@ -66,6 +66,12 @@ describe('doctor', () => {
   const report = (...notes: object[]) => ({ findings: [], notes, ways: [], later: true });
   const UNGUARDED = note('keys a, b');
 
+  it('prints a serious note as a warning, and still exits with 0', async () => {
+    const { bzzz } = await setUp({ '/v1/doctor': report({ ...UNGUARDED, level: 'warning' }) });
+    const stdout = expect.stringMatching(/^warning +keys a, b \[key-unguarded\]/);
+    expect(await bzzz('doctor')).toMatchObject({ code: 0, stdout });
+  });
+
   it('prints a note of all hosts once, and exits with 0', async () => {
     const { bzzz } = await setUp({ '/v1/doctor': report(UNGUARDED) });
     const { code, stdout } = await bzzz('doctor --json');

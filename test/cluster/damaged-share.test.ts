@@ -93,7 +93,7 @@ it('with two shares gone, a failed repair names the recovery that works', async 
   await Promise.all([victim, second].map((node) => loseShare(node, keyId)));
   await allVerify(1);
   const { stderr } = await second.cli(['key', 'repair', 'main', victim.name]);
-  const remedy = /try: run `bzzz key recover main --participants n1,n2,n3`.*--from FILE/;
+  const remedy = /try: run `sudo bzzz key recover main --participants n1,n2,n3`.*--from FILE/;
   expect(stderr, stderr).toMatch(remedy);
   const command = [...commandIn(stderr), '--yes', 'main'];
   const backups = new Map([

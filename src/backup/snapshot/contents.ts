@@ -3,10 +3,12 @@
  * complete. The writer and the reader share both, so `save` and `verify` reach the same verdict.
  * @module
  */
+
 import { encodeSignedList, type SignedList } from '../../access/list.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
 import { counted, joinNames, truncatedList } from '../../base/counted.ts';
+import { discardKeyHint } from '../../base/hints.ts';
 import type { KeyValueRow } from '../../base/ports.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
@@ -192,7 +194,7 @@ export class Completeness {
       if (restorable.length >= threshold) continue;
       const text =
         members.length < threshold
-          ? 'too many holders were removed; undo that with `bzzz roster recover --from-epoch N`'
+          ? `too many holders were removed; ${discardKeyHint('KEY-ID')}; otherwise see \`bzzz key show KEY-ID\``
           : 'too few holders have a host seal';
       this.#problems.add('key', name, text);
     }

@@ -3,13 +3,16 @@
  * past. The other entries are buffered, and parsed only after the signature has been verified.
  * @module
  */
+
 import { setImmediate } from 'node:timers/promises';
 import { decodeSignedList, type SignedList } from '../../access/list.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { decode } from '../../base/codec.ts';
 import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { OWN_KEY_ONLY } from '../../base/hints.ts';
 import type { KeyValueRow } from '../../base/ports.ts';
+import { systemAdvice } from '../../base/system-reason.ts';
 import { readState } from '../../mpc/keys/key-rows.ts';
 import { hostSealCodec, sealSetCodec, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Chain } from '../../roster/chain.ts';
@@ -179,7 +182,10 @@ async function* watched(
     }
   } catch (cause) {
     const code = systemCode(cause) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
-    throw new BzzzError(code, `cannot read snapshot ${file}`, { cause, hint: 'check the path' });
+    throw new BzzzError(code, `cannot read snapshot ${file}`, {
+      cause,
+      hint: systemAdvice(cause) ?? 'check the path',
+    });
   }
   signal?.throwIfAborted();
 }
@@ -319,6 +325,6 @@ export const wrongRecoveryKey = (keyFile: string, recipient: string, file: strin
     `recovery key ${keyFile === '-' ? 'on standard input' : keyFile} does not open ${file}`,
     {
       why: `no seal is encrypted to ${recipient}; the key or the file may be from another cluster`,
-      hint: "run `bzzz snapshot verify FILE` to see a snapshot's cluster and the recovery keys that it needs",
+      hint: `run \`bzzz snapshot verify FILE\` to see a snapshot's cluster and the recovery keys that it needs, but ${OWN_KEY_ONLY}`,
     },
   );

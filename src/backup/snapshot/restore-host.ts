@@ -5,8 +5,10 @@
  * leaves out the real keys. The command therefore always shows the list as well.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER, OWN_KEY_ONLY } from '../../base/hints.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
@@ -31,13 +33,13 @@ export async function openHostSeal(
   if (sealed === undefined || !chain.view.members.has(self)) {
     throw new BzzzError('NOT_FOUND', `host ${nameOf(self)} cannot be restored from ${file}`, {
       why: sealed ? 'it had been removed from the cluster' : 'the snapshot lacks its host seal',
-      hint: `use another snapshot than this one from ${nameOf(snapshot.manifest.savedBy)}, or restore other hosts; \`bzzz offline sign\` and \`bzzz offline decrypt\` can still use its shares`,
+      hint: `use another snapshot than this one from ${nameOf(snapshot.manifest.savedBy)}, or restore other hosts; \`bzzz offline sign\` and \`bzzz offline decrypt\` can still use its shares ${OFF_CLUSTER}`,
     });
   }
   const key = keys.find(({ recipient }) => recipient === sealed.recipient);
   if (key === undefined) {
     throw new BzzzError('NOT_DECRYPTABLE', `host ${nameOf(self)} has another recovery key`, {
-      hint: `add the key of ${sealed.recipient} to the input, as in \`cat NEW.key OLD.key | ssh HOST ...\``,
+      hint: `if you have replaced this host's key, pass both, as in \`cat NEW.key OLD.key | ssh HOST ...\`; otherwise use another snapshot; ${OWN_KEY_ONLY}`,
     });
   }
   const state = await openHostState(key, sealed.seal);

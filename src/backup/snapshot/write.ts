@@ -6,6 +6,7 @@
 
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
 import type { Authorities } from '../../ca/service/authorities.ts';
 import { CA_TABLE } from '../../ca/state/rows.ts';
@@ -63,7 +64,7 @@ export class SnapshotMaker {
     if (this.#deps.party.protection.list.length === 0) {
       throw new BzzzError('CONFLICT', 'cannot save a snapshot without recovery keys', {
         why: "a snapshot contains each host's shares, encrypted to that host's recovery key",
-        hint: 'run `bzzz recovery keygen HOST --out HOST.key >> hosts.txt` for each host, then `bzzz recovery set hosts.txt` on every host',
+        hint: `run \`bzzz recovery keygen HOST --out HOST.key >> hosts.txt\` for each host ${OFF_CLUSTER}, then copy hosts.txt to every host and run \`bzzz recovery set hosts.txt\` there`,
       });
     }
     try {

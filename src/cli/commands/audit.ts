@@ -269,7 +269,7 @@ async function score(context: Context): Promise<void> {
     fields([
       ['score', `${s.score} of 100`],
       ...s.findings.map(
-        ({ points, text, remedy }) => [`+${points}`, `${text}: ${remedy}`] as const,
+        ({ points, text, remedy }) => [`-${points}`, `${text}: ${context.advice(remedy)}`] as const,
       ),
     ]),
   );

@@ -25,7 +25,7 @@ const CONNECTION_RESULTS: Readonly<Record<Reach, string>> = {
   'no-name': 'unknown host name',
 };
 
-const SILENCE = 'to silence a note, add its ID to the setting node.ignore_warnings on every host\n';
+const SILENCE = 'add its ID to the setting node.ignore_warnings on every host\n';
 
 const resultText = (reach: Reach | null): string =>
   reach === null ? 'not tested' : CONNECTION_RESULTS[reach];
@@ -37,9 +37,13 @@ const withId = <T extends { readonly id: string; readonly text: string }>(entry:
 });
 
 function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: number): string {
+  const warnings = notes.filter(({ level }) => level === 'warning');
   const entries = [
     ...findings.map((one) => (traitsOf(one.id)?.ignorable ? withId(one) : one)),
-    ...notes.map((note) => ({ ...withId(note), level: 'note' })),
+    ...warnings.map((note) => ({ ...withId(note), level: 'warning' })),
+    ...notes
+      .filter((note) => !warnings.includes(note))
+      .map((note) => ({ ...withId(note), level: 'note' })),
   ];
   const rows = entries.flatMap(({ level, text, remedy }, i) => [
     [level, text] as const,
@@ -48,9 +52,11 @@ function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: 
   const apply =
     notes.length === 0 ? '' : `, but ${counted(notes.length, 'note applies', 'notes apply')}`;
   const found = [
-    findings.length === 0 ? `no problems found${apply}\n` : '',
+    findings.length + warnings.length === 0 ? `no problems found${apply}\n` : '',
     fields(rows),
-    notes.length === 0 ? '' : SILENCE,
+    notes.length === 0
+      ? ''
+      : `to silence a note${warnings.length > 0 ? ' or warning' : ''}, ${SILENCE}`,
   ].join('');
   if (ways.length === 0) return found;
   const title = hosts === undefined ? '' : `connections of ${visible(hosts[0] ?? '')}:\n`;

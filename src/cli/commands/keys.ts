@@ -31,7 +31,7 @@ import { addKeyLifecycle } from './key-lifecycle.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { keysText, keyText, memberNames, redundancyText } from './texts/keys-text.ts';
+import { keysText, keyText, memberNames, newKeyText, redundancyText } from './texts/keys-text.ts';
 
 interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;
@@ -106,7 +106,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
   context.result(
     key,
-    (k) => keyText(context, k, names),
+    (k) => (context.isBrief ? newKeyText(k) : keyText(context, k, names)),
     ({ keyId }) => [keyId],
   );
   await warnIfUnguarded(context, client, key, options);

@@ -54,6 +54,14 @@ export const statusText = (
       ])
     : nodeText(s, members);
 
+/** The answer to `--lost`. The other fields would scroll it off the screen. */
+function lostText(s: StatusResponse | SetupStatusResponse, members: readonly Named[]): string {
+  if (s.peerId === null || s.warningDetails === undefined || !s.steps?.length)
+    return statusText(s, members);
+  const warnings = fields(warningSentences(s).map((text) => ['warning', text] as const));
+  return `${stepsText(s.steps).trimStart()}\n${warnings}Add --full for the status of this host.\n`;
+}
+
 const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
   fields([
     ['peer id', s.peerId],
@@ -177,7 +185,8 @@ async function status(context: Context, { watch, ready, lost }: StatusOptions): 
     const members = now.peerId === null ? [] : await membersToShow(context, client);
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
     if (terminal && !context.quiet) context.data(CLEAR);
-    context.result(now, (s) => context.advice(statusText(s, members)));
+    const text = lost !== undefined && context.isBrief ? lostText : statusText;
+    context.result(now, (s) => context.advice(text(s, members)));
     if (watch !== true) return ready === true && !now.ready ? 1 : 0;
     await sleep(WATCH_MS, undefined, { signal: context.signal });
   }

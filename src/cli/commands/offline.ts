@@ -4,6 +4,7 @@
  * ciphersuite.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import type { OfflineDecryptOptions } from '../offline/decrypt.ts';
 import type { UnsealOptions } from '../offline/unseal.ts';
@@ -14,6 +15,7 @@ import type { Command } from '../terminal/examples.ts';
 import { checkOneStdin, commaList, repeated } from '../terminal/input.ts';
 import type { OfflineSignOptions } from './signing/sign-offline.ts';
 import { addFormats, addMessage } from './signing/signing.ts';
+import { OFF_CLUSTER_HELP } from './texts/recovery-key-help.ts';
 
 const PASSPHRASE_FILES = [
   '--passphrase-file <file>',
@@ -36,6 +38,7 @@ const addSources = (command: Command): Command =>
     .requiredOption('--from <file>', 'Snapshot, or backup of a holder (repeatable)', repeated)
     .option('-i, --identity <file>', 'Recovery key of a holder; repeat it for each', repeated)
     .option(...PASSPHRASE_FILES)
+    .addHelpText('after', OFF_CLUSTER_HELP)
     .allowExcessArguments()
     .hook('preAction', rejectStrayFiles)
     .hook('preAction', () => {
@@ -87,6 +90,7 @@ export function addOffline(program: Command, act: Act): void {
     .command('unseal')
     .description('Decrypt a stored file that was encrypted for a lost or removed host')
     .examples('bzzz offline unseal --from lab.snap -i office.key --file notes.sealed --out notes')
+    .addHelpText('after', OFF_CLUSTER_HELP)
     .requiredOption('--from <file>', "Snapshot that has the host's seal")
     .requiredOption('-i, --identity <file>', 'Recovery key of a reader, or - for stdin', repeated)
     .requiredOption('--file <file>', 'The output of `bzzz get PATH --sealed`, or - for stdin')
@@ -125,6 +129,7 @@ export function addBackupVerify(
     .command('verify')
     .description('Check that a set of backups has enough shares of every key; needs no daemon')
     .examples('bzzz backup verify attic.backup cellar.backup --passphrase-file pass')
+    .addHelpText('after', OFF_CLUSTER_HELP)
     .argument('[files...]', 'Backup files of the hosts of one cluster')
     .option(...PASSPHRASE_FILES)
     .option('--key <keys>', 'Check only these keys (comma-separated names or IDs)', commaList)

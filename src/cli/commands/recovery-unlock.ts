@@ -7,6 +7,7 @@
 import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { OWN_KEY_ONLY } from '../../base/hints.ts';
 import { sourceName } from '../../base/secret-file-shell.ts';
 import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
 import { issuePass } from '../../mpc/protection/pass.ts';
@@ -98,7 +99,7 @@ function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: 
   const other = hosts.find(({ recipient }) => recipient === key.recipient);
   throw new BzzzError('BAD_USAGE', `${file} is not the recovery key of this host`, {
     why: other ? `it belongs to ${other.name ?? other.peerId}` : 'it is not on the recovery list',
-    hint: `specify the key whose recipient is ${own.recipient}; if it is lost, list a new one with \`bzzz recovery set FILE\` on every host`,
+    hint: `${OWN_KEY_ONLY}; if its key is lost, list a new one with \`bzzz recovery set FILE\` on every host`,
   });
 }
 

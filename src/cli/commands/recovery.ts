@@ -2,10 +2,12 @@
  * The `recovery` commands, which manage recovery keys and this host's recovery list.
  * @module
  */
+
 import { join } from 'node:path';
 import { Option } from 'commander';
 import { joinNames } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
@@ -203,6 +205,7 @@ export function addRecovery(program: Command, act: Act): void {
       new Option('--out <file>', 'Key file to create for a single host').conflicts('outDir'),
     )
     .option('--to <recipient>', 'Encrypt the file with the age command (repeatable)', repeated)
+    .addHelpText('after', `\nRun this command ${OFF_CLUSTER}.`)
     .action(
       act<KeygenOptions>((context, options, hosts) =>
         keygen(

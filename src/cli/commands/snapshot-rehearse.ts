@@ -3,6 +3,7 @@
  * `snapshot restore --hosts` would, tests their keys and stored files, and erases them.
  * @module
  */
+
 import { heldFile } from '../../backup/file-io.ts';
 import { wipeHostState } from '../../backup/host-state.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
@@ -12,6 +13,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted, joinNames, truncatedList } from '../../base/counted.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { sizeText } from '../../base/size-text.ts';
 import { Progress } from '../local-cluster/progress.ts';
 import { checkFiles, type FilesReport } from '../rehearsal/check-files.ts';
@@ -148,7 +150,7 @@ function keysFailed(file: string, failed: readonly KeyReport[]): BzzzError {
     `these recovery keys cannot restore ${counted(failed.length, 'key')} from ${file}`,
     {
       why: causes.slice(0, LISTED_NAMES).join('; '),
-      hint: `add recovery keys with -i, or use another snapshot; \`bzzz snapshot verify ${file}\` lists those that each key needs`,
+      hint: `add recovery keys with -i ${OFF_CLUSTER}, or use another snapshot; \`bzzz snapshot verify ${file}\` lists those that each key needs`,
     },
   );
 }

@@ -9,7 +9,7 @@ import { commaList, repeated } from '../terminal/input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import type { RehearseFlags } from './snapshot-rehearse.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
-import { PIPING_HELP } from './texts/recovery-key-help.ts';
+import { OFF_CLUSTER_HELP, PIPING_HELP } from './texts/recovery-key-help.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
@@ -19,6 +19,10 @@ export function addSnapshot(program: Command, act: Act): void {
     .command('save')
     .description('Save all keys, hosts and stored files in one file; needs recovery keys')
     .examples('bzzz snapshot save lab.snap')
+    .addHelpText(
+      'after',
+      '\nTo save a snapshot on your own machine:\n  ssh HOST sudo bzzz snapshot save - > FILE',
+    )
     .argument('<file>', 'File to create or replace (mode 0600), or - for stdout')
     .action(
       act(async (context, _options, [file = '']) =>
@@ -35,6 +39,7 @@ export function addSnapshot(program: Command, act: Act): void {
       'Also open the seals of this recovery key (repeatable)',
       repeated,
     )
+    .addHelpText('after', OFF_CLUSTER_HELP)
     .action(
       act<{ identity?: readonly string[] }>(async (context, { identity = [] }, [file = '']) =>
         (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
@@ -55,6 +60,7 @@ export function addSnapshot(program: Command, act: Act): void {
       'Use your own recovery list instead of the one in the snapshot',
     )
     .option('--accept-roster', 'Accept a roster that one host could have forged')
+    .addHelpText('after', OFF_CLUSTER_HELP)
     .action(
       act<RehearseFlags>(async (context, flags, [file = '']) =>
         (await import('./snapshot-rehearse.ts')).rehearseSnapshot(context, file, flags),

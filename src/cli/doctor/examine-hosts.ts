@@ -33,7 +33,9 @@ const entry = z.object({ id: line, text: line, remedy: line });
 /** Unlike the API's schema, it accepts the additional fields of a later release. */
 const reportSchema = z.object({
   findings: z.array(entry.extend({ level: z.enum(LEVELS) })),
-  notes: z.array(entry).default([]),
+  notes: z
+    .array(entry.extend({ level: z.literal('warning').optional().catch(undefined) }))
+    .default([]),
   ways: z.array(z.object(diagnosis.shape.ways.element.shape)),
 });
 

@@ -2,9 +2,11 @@
  * Explains why a set of files has too few shares of a key, and whose backup would complete it.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { counted, joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import type { FoundShare, KeyShares, LinkShares, ShareSet, ShareSource } from './share-set.ts';
 
 const deficit = ({ key, shares }: LinkShares): number => key.threshold - shares.length;
@@ -54,7 +56,7 @@ function remedy(set: ShareSet, link: LinkShares, { isRetired, links }: KeyShares
   );
   const otherwise = hasOthers ? ', or complete the set of another epoch' : '';
   const keys = hasSeals(set) ? `the recovery ${count === 1 ? 'key' : 'keys'} (-i) or ` : '';
-  return `add ${keys}${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}${otherwise}`;
+  return `add ${keys}${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}${otherwise}; combine them only ${OFF_CLUSTER}`;
 }
 
 /** The error for a key that has no link with a threshold of shares. */

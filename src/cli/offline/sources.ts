@@ -12,6 +12,7 @@ import { ArchiveReader } from '../../backup/snapshot/format.ts';
 import { openSnapshot, recipientsOf, wrongRecoveryKey } from '../../backup/snapshot/read.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { sealIn, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Context } from '../terminal/context.ts';
 import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
@@ -66,7 +67,9 @@ export async function readSources(
   for (const file of backups) await checkBackupFile(file);
   if (snapshots.length > 0 && identity.length === 0) {
     throw new BzzzError('BAD_USAGE', `${snapshots[0]} is a snapshot, which needs recovery keys`, {
-      hint: 'use its shares with -i KEY-FILE for each recovery key, or check it with `bzzz snapshot verify FILE`',
+      hint: selection.self
+        ? "pipe in this host's own recovery key with `-i - < KEY`"
+        : `${OFF_CLUSTER}, use its shares with -i KEY-FILE for each recovery key, or check it with \`bzzz snapshot verify FILE\``,
     });
   }
   using cleanup = new DisposableStack();

@@ -3,6 +3,7 @@
  * takes from that host's seal in a snapshot. The host may be lost or removed.
  * @module
  */
+
 import { privateKeyFromProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { openHostState, wipeHostState } from '../../backup/host-state.ts';
@@ -10,6 +11,7 @@ import { hostOfRecoveryKey, openSnapshot } from '../../backup/snapshot/read.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { counted, joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { keyUnwrapper } from '../../ucxl/encrypted/keys.ts';
 import { type Preamble, peekPreamble, readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { decrypt } from '../../ucxl/encrypted/stream.ts';
@@ -52,7 +54,7 @@ async function contentKey(
   const readers = joinNames(preamble.readers.map(({ peer }) => snapshot.nameOf(peer)));
   throw new BzzzError('NOT_A_READER', `cannot decrypt ${preamble.at} with this recovery key`, {
     why: `the content is encrypted only for ${readers}`,
-    hint: "specify a reader's recovery key, and a snapshot that has its host seal; `bzzz snapshot verify FILE` lists the seals",
+    hint: `${OFF_CLUSTER}, specify a reader's recovery key, and a snapshot that has its host seal; \`bzzz snapshot verify FILE\` lists the seals`,
   });
 }
 

@@ -10,6 +10,7 @@ import type { BzzzError } from '../../base/errors.ts';
 import { forLoginFile } from '../../base/hints.ts';
 import { hasSavedLogin, temporaryCluster } from '../../base/home-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { systemAdvice } from '../../base/system-reason.ts';
 import { hasTokens, loginFromEnv } from '../../client/node/token-variables.ts';
 import {
   findSocket,
@@ -20,6 +21,7 @@ import {
 } from '../../node/control-socket/find-socket.ts';
 import { changed } from './cli-error.ts';
 import type { Context } from './context.ts';
+import { foreignFileAdvice } from './file-owner.ts';
 
 /** Options that can select a connection without the rights of the daemon's owner. */
 const CONNECTION_OPTIONS = ['--socket', '--token-file', '--endpoint'];
@@ -33,6 +35,9 @@ export async function withCallerHints(
   command: string,
   argv: readonly string[],
 ): Promise<BzzzError> {
+  const isGeneric = error.hint === systemAdvice(error.cause);
+  const foreign = isGeneric ? await foreignFileAdvice(error) : undefined;
+  if (foreign !== undefined) return changed(error, foreign);
   // The hints of `login` are about the login that it is creating.
   const hint = command === 'login' ? error.hint : await hintFor(error, context, argv);
   const { env } = context.io;

@@ -394,6 +394,11 @@ export class Context {
     await checkSameCluster(settings, saved, this.signal, (text) => this.warnAlways([text]));
   }
 
+  /** Whether the output may be shortened or reordered, because a person reads it and no script does. */
+  get isBrief(): boolean {
+    return this.io.out.isTTY === true && !this.full;
+  }
+
   /** The kind of login that this command has used so far. */
   get openedLogin(): 'saved' | 'file' | undefined {
     return (['saved', 'file'] as const).find((kind) => this.#shared.logins.get(kind));

@@ -4,10 +4,12 @@
  * disk survive every refresh, so each command that finds one there says to delete it.
  * @module
  */
+
 import { fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
 import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
@@ -55,8 +57,11 @@ export async function readIdentities(
       identities.push({ file, key: cleanup.use(RecoveryKey.parse(one, sourceName(file))) });
     if ((await isRegularFile(context, file)) && (isHost || (await hasNode(context)))) {
       const what = isStdin(file) ? 'the file on standard input' : file;
+      const advice = isHost
+        ? 'pipe the key in: ssh HOST sudo bzzz ... -i - < KEY'
+        : `run this command ${OFF_CLUSTER}`;
       context.warnAlways([
-        `${what} is a recovery key on a cluster host: make sure that you have an offline copy, then delete the file or unplug its drive. To avoid this, pipe the key in: ssh HOST sudo bzzz ... -i - < KEY`,
+        `${what} is a recovery key on a cluster host: make sure that you have an offline copy, then delete the file or unplug its drive. To avoid this, ${advice}`,
       ]);
     }
   }

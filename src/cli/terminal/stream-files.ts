@@ -9,6 +9,7 @@ import { access, constants, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
+import { systemAdvice } from '../../base/system-reason.ts';
 import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
 import { withByteProgress } from './byte-progress.ts';
 import type { Context } from './context.ts';
@@ -67,7 +68,10 @@ export async function* readParts(context: Context, path: string): AsyncGenerator
   } catch (cause) {
     if (cause instanceof BzzzError) throw cause;
     const code = systemCode(cause) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
-    throw new BzzzError(code, `cannot read ${name}`, { cause, hint: 'check the path' });
+    throw new BzzzError(code, `cannot read ${name}`, {
+      cause,
+      hint: systemAdvice(cause) ?? 'check the path',
+    });
   }
 }
 

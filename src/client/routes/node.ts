@@ -246,7 +246,7 @@ export interface NodeRoutes {
   'GET /v1/doctor': {
     result: {
       findings: { id: string; level: 'error' | 'warning'; text: string; remedy: string }[];
-      notes?: { id: string; text: string; remedy: string }[];
+      notes?: { id: string; level?: 'warning'; text: string; remedy: string }[];
       ways: {
         peerId: string;
         name: string;

@@ -35,7 +35,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { UNLOCK_COMMAND } from '../../base/hints.ts';
+import { OFF_CLUSTER, UNLOCK_COMMAND } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import type { Protection } from '../protection/protection.ts';
@@ -92,7 +92,7 @@ export function refusalOf(usability: Exclude<Usability, 'usable'>, entry: Entry)
       return new BzzzError('REFUSED_BY_POLICY', `key ${name} was retired by ${by}`, {
         why: `the key was permanently retired at ${isoTime(timeMs)}`,
         hint: isDecryptionSuite(suite)
-          ? 'use another key; for data that is encrypted only to this one, run `bzzz offline decrypt` with an earlier snapshot'
+          ? `use another key; for data that is encrypted only to this one, run \`bzzz offline decrypt\` with an earlier snapshot ${OFF_CLUSTER}`
           : 'create a new key',
         details: { rule: 'retired', by },
       });

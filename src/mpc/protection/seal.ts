@@ -3,11 +3,13 @@
  * encrypt to a recipient, so an opened share proves nothing until it has been verified.
  * @module
  */
+
 import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER, OWN_KEY_ONLY } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { reveal, Secret } from '../../threshold/secret.ts';
 import type { KeyShare } from '../../threshold/types.ts';
@@ -55,7 +57,7 @@ export const ageSealer: Sealer = {
     return decrypter.decrypt(sealed).catch((cause: unknown) => {
       throw new BzzzError('NOT_DECRYPTABLE', `recovery key ${key.recipient} cannot open the seal`, {
         why: 'the seal is damaged, or was encrypted to a different recovery key',
-        hint: 'run `bzzz snapshot verify FILE` to list the recovery keys that a snapshot needs',
+        hint: `run \`bzzz snapshot verify FILE\` to list the recovery keys that a snapshot needs, but ${OWN_KEY_ONLY}`,
         cause,
       });
     });
@@ -123,7 +125,7 @@ export async function openSeal(
     // The parser's error is not passed on, because it can quote the plaintext.
     throw new BzzzError('SHARE_CORRUPT', 'the seal does not contain a valid share', {
       why: 'it was created by a faulty host or by a newer version of bzzz',
-      hint: "use another snapshot, or the recovery keys of the key's other holders",
+      hint: `use another snapshot, or use the other holders' recovery keys ${OFF_CLUSTER}`,
     });
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
-import { UNLOCK_COMMAND } from '../../base/hints.ts';
+import { discardKeyHint, OFF_CLUSTER, UNLOCK_COMMAND, withSudo } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
 import { reshareCommand } from '../keys/key-age.ts';
@@ -23,6 +23,9 @@ interface RemedyText {
   readonly command?: string;
 }
 
+/** The commands that only a host's owner may run. */
+const OWNER_COMMAND = /^bzzz (?:roster|restore|key (?:recover|reshare|trust)) /;
+
 /** @param key the key's name, or its id if the name is ambiguous. */
 export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
   const { action, hosts, on, configHash, fromEpoch, returning, unlock, otherwise } = remedy;
@@ -32,7 +35,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
   const isHere = on.every((peer) => peer === self);
   const where = isHere ? '' : ` on ${on.length > 1 ? 'each of ' : ''}${names(on)}`;
   const run = (command: string, before = '', after = ''): RemedyText => ({
-    text: `${before}run \`${command}\`${where}${after}`,
+    text: `${before}run \`${OWNER_COMMAND.test(command) ? withSudo(command) : command}\`${where}${after}`,
     command,
   });
   const recover = `bzzz key recover ${key} --participants ${list(on)}`;
@@ -40,11 +43,17 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     ? `run \`${UNLOCK_COMMAND}\` on ${names(unlock) || 'each new host'}, then `
     : '';
   const listing = unlock
-    ? `list its recovery key with \`bzzz recovery set FILE\` on every host, ${unlocking}`
+    ? `list its recovery key with \`sudo bzzz recovery set FILE\` on every host, ${unlocking}`
     : '';
   const trusting = returning ? `if you trust ${names(returning)} to hold the key again, ` : '';
   const caution = trusting + unlocking;
   const fallback = fallbackText(otherwise, key, naming);
+  // A remaining host must not get the recovery key or the backup of a lost one.
+  const machines = hosts.length > 1 ? 'separate new machines' : 'a new machine';
+  const retiring =
+    otherwise === undefined && hosts.length > 0 && !hosts.some((peer) => peer === self)
+      ? `${discardKeyHint(key)}; otherwise `
+      : '';
   switch (action) {
     case 'start-host':
       return { text: `bring ${names(hosts)} back online${fallback}` };
@@ -81,13 +90,13 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         return run(
           'sudo bzzz snapshot restore FILE -i - < KEY',
           '',
-          ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
+          ` on ${machines} to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
         );
       return on.length === 0
         ? run(
             'bzzz restore FILE --passphrase-file FILE',
             '',
-            ` to rebuild ${names(hosts)}, or run \`bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their older backups${fallback}`,
+            ` on ${machines} to rebuild ${names(hosts)}, or run \`sudo bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their own older backups${fallback}`,
           )
         : run(
             recover,
@@ -99,7 +108,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return {
         text:
           `${trusting}run \`${UNLOCK_COMMAND}\`${where}; if the key is still unusable, search for shares there ` +
-          `with \`${recover} --dry-run\`, and then run it on each without --dry-run${fallback}`,
+          `with \`${withSudo(recover)} --dry-run\`, and then run it on each without --dry-run${fallback}`,
         command: recover,
       };
     case 'recover-roster':
@@ -109,7 +118,8 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
           fromEpoch: fromEpoch ?? 'EPOCH',
           without: ['HOST,...'],
         }),
-        'invite the removed holders that you trust again and rejoin them with their data directories; if no trusted voter can, check `bzzz roster history` and ',
+        retiring +
+          'invite the removed holders that you trust again and rejoin them with their data directories; if no trusted voter can, check `bzzz roster history` and ',
         ` on every trusted host${fallback}`,
       );
     case 'wait':
@@ -118,8 +128,8 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       // A host that was restored from before the list does not know that the others store seals.
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
-        "run `bzzz recovery set FILE` if this host lacks the cluster's recovery list; otherwise compare with the other holders, and ",
-        ' on older backups to find a set for `bzzz key recover`, because the hosts report too few shares, also in their newest backups',
+        "run `sudo bzzz recovery set FILE` if this host lacks the cluster's recovery list; otherwise compare with the other holders, and ",
+        ` ${OFF_CLUSTER} to find a set of older backups for \`bzzz key recover\`, because the hosts report too few shares, also in their newest backups`,
       );
   }
 }

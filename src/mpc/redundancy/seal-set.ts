@@ -4,11 +4,13 @@
  * proof of the receipt that contains it. None of this needs a daemon.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { messageCodec } from '../../base/rpc.ts';
 import { suiteOf } from '../../threshold/suites/index.ts';
@@ -141,7 +143,7 @@ export async function openOwnSeal(
     return { entry, share: copyShare(share) };
   throw new BzzzError('SHARE_CORRUPT', `a seal of key ${key.name} contains an invalid share`, {
     why: `${holder} sealed something other than its share`,
-    hint: "use the other holders' recovery keys",
+    hint: `restore the other holders instead, or use their recovery keys ${OFF_CLUSTER}`,
   });
 }
 

@@ -202,6 +202,8 @@ export interface Advice {
 export interface Note extends Advice {
   /** A stable id that scripts may rely on. docs/reference/doctor-findings.md lists them. */
   readonly id: NoteId;
+  /** Shown as a warning. It remains a note, because a finding would change a released exit code. */
+  readonly level?: 'warning';
 }
 
 export interface Finding extends Advice {

@@ -4,10 +4,12 @@
  * notes, which a logged-in user sees once. Pure.
  * @module
  */
+
 import { addOwnerAdvice, ownerlessCredentials } from '../../access/claims.ts';
 import { maySignLists } from '../../access/list-rules.ts';
 import type { AccessList } from '../../access/types.ts';
 import { truncatedList } from '../../base/counted.ts';
+import { OFF_CLUSTER, PASSPHRASE_HELP, SET_PASSPHRASE } from '../../base/hints.ts';
 import type { HostGap, Note } from '../../net/diagnostics/types.ts';
 
 export interface ChecklistKey {
@@ -95,11 +97,12 @@ function workloads({ accessList }: ChecklistFacts): Note | undefined {
   };
 }
 
-function guards({ keys }: ChecklistFacts): Note | undefined {
+function guards({ keys, isHardened }: ChecklistFacts): Note | undefined {
   const unguarded = keys.filter(({ isGuarded }) => !isGuarded);
   if (unguarded.length === 0) return undefined;
   return {
     id: 'key-unguarded',
+    ...(isHardened && { level: 'warning' }),
     text: `${keysAre(unguarded)} not guarded, so a host needs no user's consent to use ${unguarded.length === 1 ? 'it' : 'them'}`,
     remedy: `give its users permission, then run \`sudo bzzz key rules ${argumentFor(unguarded)} --guard\` on a threshold of the key's holders`,
   };
@@ -114,8 +117,7 @@ function recoveryKeys(facts: ChecklistFacts): Note | undefined {
   return {
     id: 'no-recovery-keys',
     text: `there is no recovery list on ${namesOf(hosts)}, so no snapshot can restore ${hosts.length === 1 ? 'that host' : 'those hosts'}${unprotected}`,
-    remedy:
-      'create the list with `bzzz recovery keygen`, and run `sudo bzzz recovery set hosts.txt` on every host',
+    remedy: `create the list with \`bzzz recovery keygen\` ${OFF_CLUSTER}, and run \`sudo bzzz recovery set hosts.txt\` on every host`,
   };
 }
 
@@ -161,8 +163,6 @@ const hostRule =
     return hosts.length === 0 ? undefined : { id, text: text(namesOf(hosts)), remedy };
   };
 
-const SET_PASSPHRASE = 'run `sudo bzzz key passphrase --generate` there';
-
 /** Most important first. */
 const RULES: readonly ChecklistRule[] = [
   workloads,
@@ -176,19 +176,19 @@ const RULES: readonly ChecklistRule[] = [
   hostRule(
     'no-passphrase',
     (hosts) => `there is no passphrase on ${hosts}, so a copy of the disk reveals the shares`,
-    `${SET_PASSPHRASE}; without the system service, see \`bzzz key passphrase --help\``,
+    `${SET_PASSPHRASE} there; ${PASSPHRASE_HELP}`,
   ),
   hostRule(
     'passphrase-on-disk',
     (hosts) =>
       `the passphrase is stored on a disk of ${hosts}, so a thief may be able to decrypt the shares`,
-    `with a TPM, ${SET_PASSPHRASE}; otherwise, supply the passphrase through a pipe or a file in memory`,
+    `with a TPM, ${SET_PASSPHRASE} there; otherwise, supply the passphrase through a pipe or a file in memory`,
   ),
   hostRule(
     'plain-identity',
     (hosts) =>
       `the passphrase does not protect the identity and TLS keys of ${hosts}, so a copy of the disk can impersonate the host`,
-    `${SET_PASSPHRASE}; without the system service, stop the daemon and run \`bzzz key passphrase --identity\``,
+    `${SET_PASSPHRASE} there; without the system service, stop the daemon and run \`bzzz key passphrase --identity\``,
   ),
 ];
 

@@ -3,8 +3,10 @@
  * host leaves, so its identity key may be the only key to a file. Pure.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
+import { OFF_CLUSTER } from '../../base/hints.ts';
 
 /**
  * Whether no member can read a file.
@@ -21,5 +23,4 @@ export const isUnreadable = (
 export const unreadableText = (count: number): string =>
   `${counted(count, 'file is', 'files are')} encrypted only for hosts that are no longer members`;
 
-export const DECRYPT_OFFLINE =
-  "decrypt with a reader's recovery key and a snapshot (see `bzzz offline unseal --help`)";
+export const DECRYPT_OFFLINE = `decrypt with a reader's recovery key and a snapshot ${OFF_CLUSTER} (see \`bzzz offline unseal --help\`)`;

@@ -29,7 +29,7 @@ it('suggests no hash from unproven reports for a protected key', () => {
     recovery: { state: 'protected', unlisted: [], snapshot: undefined },
   });
   expect(remedyText(remedy!, 'ca', { self: 'attic', nameOf: String }).text).toContain(
-    '`bzzz key trust ca HASH`, copying HASH from `bzzz key show ca` on a holder that you trust',
+    '`sudo bzzz key trust ca HASH`, copying HASH from `bzzz key show ca` on a holder that you trust',
   );
 });
 
@@ -50,7 +50,7 @@ describe('an unusable protected key', () => {
   ])('has the same remedy with %s', (_, hosts) => {
     expect(remedyText(remedyOf(hosts)!, 'ca', { self: 'attic', nameOf: String }).text).toBe(
       'run `sudo bzzz recovery unlock -i - < KEY` on each of attic, cellar, shed; if the key is still unusable, ' +
-        'search for shares there with `bzzz key recover ca --participants attic,cellar,shed --dry-run`, ' +
+        'search for shares there with `sudo bzzz key recover ca --participants attic,cellar,shed --dry-run`, ' +
         'and then run it on each without --dry-run',
     );
   });
@@ -182,7 +182,7 @@ it.each<[string, Hosts, RegExp]>([
   [
     'two old shares',
     { cellar: old, shed: old },
-    /^run `bzzz key recover ca --participants attic,cellar,shed` on each/,
+    /^run `sudo bzzz key recover ca --participants attic,cellar,shed` on each/,
   ],
   [
     'two old shares and no survivor',
@@ -221,7 +221,7 @@ it.each<[string, Hosts, RegExp]>([
   [
     'a removed holder and a second share only in a backup',
     { cellar: damaged, shed: { removedAt: 5 } },
-    /^invite the removed holders .*; if that is not possible, run `bzzz key recover/,
+    /^invite the removed holders .*; if that is not possible, run `sudo bzzz key recover/,
   ],
   ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
   ['a lost and a removed holder', { cellar: gone, shed: { removedAt: 5 } }, /online; .*-epoch 4/],
@@ -363,4 +363,28 @@ it('suggests removed former holders if only they can have a threshold of shares'
   });
   // This host reported before its removal that it has no share.
   expect(remedyWith({ ...removed, ...empty })).toMatchObject({ action: 'none' });
+});
+
+describe('the text of a remedy', () => {
+  const textOf = (action: string, host: string, more = {}): string =>
+    remedyText({ action, hosts: [host], on: [], ...more } as never, 'ca', {
+      self: 'attic',
+      nameOf: String,
+    }).text;
+
+  it('offers to discard a key before it offers to undo a removal, except on the removed host', () => {
+    expect(textOf('recover-roster', 'shed')).toMatch(
+      /^if the removal was intended.*key retire ca --wipe.*key forget ca.*`sudo bzzz roster recover/,
+    );
+    expect(textOf('recover-roster', 'attic')).not.toContain('retire');
+  });
+
+  it("does not send a lost host's recovery key or backup to this host", () => {
+    for (const more of [{}, { unlock: [] }])
+      expect(textOf('restore', 'shed', more)).toContain('on a new machine to rebuild shed');
+  });
+
+  it("uses sudo for an owner's commands", () => {
+    expect(textOf('replace', 'shed', { unlock: [] })).not.toMatch(/`bzzz (?:roster|recovery)/);
+  });
 });

@@ -130,6 +130,18 @@ it('reports not-hardened again after a roster rollback to before the hardening',
   expect(afterRollback(hardened.view.epoch)).toEqual([[], []]);
 });
 
+it.each([true, false])(
+  'warns of an unguarded key only if hardened (%s), unless ignored',
+  (isHardened) => {
+    const keys = [key('open', { isGuarded: false })];
+    const { node } = running({ checklistNotes: checklistNotes({ ...SAFE, isHardened, keys }) });
+    const warnings = (...ignored: 'key-unguarded'[]) =>
+      notesOf(node!, ignored).flatMap(({ id, level }) => (level ? id : []));
+    expect(warnings()).toEqual(isHardened ? ['key-unguarded'] : []);
+    expect(warnings('key-unguarded')).toEqual([]);
+  },
+);
+
 it('is content with two hosts that save snapshots, or with the only host', () => {
   expect(lines(hosts({ shed: ['snapshots-manual'] }))).toEqual([]);
   expect(lines(hosts({}, ['attic']))).toEqual([]);

@@ -11,6 +11,7 @@ import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { OFF_CLUSTER } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import type { RecordResponse } from '../../../schemas/schemas.ts';
@@ -96,7 +97,7 @@ async function explainRefusal(
   if (!readers.some(({ peer }) => members.some(({ peerId }) => peerId === peer))) {
     throw new BzzzError(code, 'no host of the cluster can decrypt this content', {
       why: `it is encrypted only for former members: ${readers.map(({ peer }) => peer).join(', ')}`,
-      hint: 'with a snapshot and the recovery key of one of those hosts, `bzzz offline unseal` decrypts it',
+      hint: `with a snapshot and the recovery key of one of those hosts, \`bzzz offline unseal\` decrypts it ${OFF_CLUSTER}`,
       details,
     });
   }

@@ -73,6 +73,15 @@ export function statusText(key: KeyView, members: Names): string {
   return members.size > 0 && left < threshold ? 'too few holders' : status;
 }
 
+const rulesOf = ({ suite, policy, guard, allow, ca }: KeyView): string =>
+  rulesSummary({
+    decrypts: isDecryptionSuite(suite),
+    policy,
+    guard,
+    formats: formatsOf(allow),
+    ca: ca?.kind,
+  });
+
 /** Formats the table of `key ls`. Scripts read its first five columns. */
 export function keysText(keys: readonly KeyView[], members: Names, isFull: boolean): string {
   const tableWith = (publicKey: (hex: string) => string): string =>
@@ -91,16 +100,7 @@ export function keysText(keys: readonly KeyView[], members: Names, isFull: boole
   const wide = tableWith((hex) => hex);
   const isAnyComplete = wide.split('\n').some((line) => / [\da-f]{64,}$/.test(line));
   const columns = isAnyComplete ? wide : tableWith((hex) => clip(hex, 10));
-  const rules = keys.map(({ suite, policy, guard, allow, ca }) =>
-    rulesSummary({
-      decrypts: isDecryptionSuite(suite),
-      policy,
-      guard,
-      formats: formatsOf(allow),
-      ca: ca?.kind,
-    }),
-  );
-  return appendColumn(columns, ['RULES', ...rules]);
+  return appendColumn(columns, ['RULES', ...keys.map(rulesOf)]);
 }
 
 /** Returns rows that explain why a key is stopped. */
@@ -226,6 +226,19 @@ export const keyText = (
     ['requesters', idsAndNames(context, k.requesters, names)],
     ...(withHealth ? redundancyRows(k, nameLookup([...names.values()], context.full)) : []),
   ]) + conflictsText(context, k, nameLookup([...names.values()], context.full));
+
+/** Summarizes a key that has just been created. */
+export const newKeyText = (k: KeyView): string =>
+  `${fields([
+    ['name', k.name],
+    ['key id', k.keyId],
+    ['suite', k.suite],
+    ['threshold', `${k.threshold} of ${k.parties.length}`],
+    ['public key', k.publicKey],
+    ['rules', rulesOf(k)],
+    ...(k.status === 'pending' ? [['status', k.status] as const] : []),
+    ...(k.guardWarnings ?? []).map((warning) => ['warning', visible(warning)] as const),
+  ])}Run \`bzzz key show ${k.name}\` for its holders and other details.\n`;
 
 /** Lists ids with their names on one line. */
 export const idsAndNames = (context: Context, peers: readonly string[], names: Names): string =>

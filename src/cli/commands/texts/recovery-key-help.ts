@@ -1,8 +1,16 @@
 /**
- * The help that all commands share which take a recovery key on a host.
+ * The shared help of the commands that take recovery keys or backups.
  * @module
  */
+import { OFF_CLUSTER } from '../../../base/hints.ts';
+
+/** For a command that takes a host's own recovery key on that host. */
 export const PIPING_HELP =
   '\nKeep the recovery key off the host. Pipe it in from your own machine:\n' +
   '  ssh HOST sudo bzzz ... -i - < KEY\n' +
   'On a terminal, `-i -` asks you to paste the key instead.';
+
+/** For a command that can combine the shares of several hosts. */
+export const OFF_CLUSTER_HELP =
+  `\nUse recovery keys, or backups of several hosts, only ${OFF_CLUSTER}.\n` +
+  'A host that reads enough of them has the private keys.';
