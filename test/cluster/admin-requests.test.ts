@@ -24,7 +24,9 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 it('prints no link before the admission, and complete links right after it', async () => {
-  c = await cluster.prepare();
+  const { invitation } = await a.json<{ invitation: string }>(['invite']);
+  c = await cluster.create();
+  c.peerId = (await c.json<{ peerId: string }>(['join', invitation])).peerId;
   c.spawn();
   await until(
     'the request to join',
