@@ -73,11 +73,8 @@ export const LIMITS = {
    * A node adopts a voter's term without proof if it is at most this far above the node's own term.
    */
   termStep: 16,
-  /**
-   * A term above this is accepted only with proof of an election. The remaining terms last 4,000
-   * years at one election per ms.
-   */
-  unprovenTerm: 2 ** 47,
+  /** The highest term that a node adopts from a peer at Unix time 0 (election/machine/term-ceiling.ts). */
+  termCeiling: 2 ** 47,
   /** One signed vote. */
   voteBytes: 512,
   /**

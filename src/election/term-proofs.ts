@@ -9,6 +9,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Direct, Env } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import { LEADER_TOPICS, leaderWire } from './leader-wire.ts';
+import { isAboveCeiling } from './machine/term-ceiling.ts';
 import { type VerifiedCertificate, verifyLeaderCertificate } from './record/certificate.ts';
 
 export interface CertificateSource {
@@ -71,7 +72,7 @@ export class TermProofs {
     this.#deps = deps;
   }
 
-  /** Returns the voters that keep sending a term for which they have no certificate. */
+  /** Returns the voters that keep sending a term that has no certificate, or is above the ceiling. */
   unproven(): readonly PeerId[] {
     const now = this.#deps.clock.now();
     return [...this.#claims]
@@ -81,7 +82,7 @@ export class TermProofs {
 
   /** Asks `peer` for proof that a leader was elected in `term`. */
   request(peer: PeerId, term: Term): void {
-    const { clock, log, proven } = this.#deps;
+    const { chain, clock, log, proven } = this.#deps;
     const now = clock.now();
     const known = this.#claims.get(peer);
     if (known !== undefined && now - known.at < RETRY_MS) return;
@@ -89,7 +90,8 @@ export class TermProofs {
     this.#claims.set(peer, { term, at: now, since: continues ? known.since : now });
     fetchCertificate(this.#deps, peer, term).then(
       () => {
-        this.#claims.delete(peer);
+        // The machine ignores such a term, so keep reporting its sender.
+        if (!isAboveCeiling(term, chain().view.term, clock.wallMs())) this.#claims.delete(peer);
         proven(term);
       },
       (error: unknown) => {

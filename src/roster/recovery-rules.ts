@@ -53,7 +53,7 @@ export function recoveryBody(
   };
 }
 
-/** Far above the term of any real election, and far below `LIMITS.unprovenTerm`. */
+/** Far above the term of any real election, and far below `LIMITS.termCeiling`. */
 const MAX_KEPT_TERM = 2 ** 46;
 
 /**

@@ -50,6 +50,7 @@ export function failoverMs(setup: FailoverSetup, seed: number): number {
   const context = (self: PeerId): ElectionContext => ({
     self,
     now: time.now as Millis,
+    wallMs: time.now,
     random: rng.next,
     roster,
     crypto: toy.cryptoOf(self),

@@ -152,7 +152,7 @@ export class Cluster {
     const crypto = this.toy.cryptoOf(self);
     const { now, timing } = this;
     const random = () => this.jitter;
-    const base = { self, now, random, timing, roster, crypto };
+    const base = { self, now, wallMs: now, random, timing, roster, crypto };
     return { ...base, ranking: ranking ?? roster.voters, roundTripMs: 0, graceMs: 0, ...override };
   }
 

@@ -130,7 +130,7 @@ describe('a lying voter', () => {
   it.each(CLAIMS)(
     'cannot raise a term or depose a leader with a %s of a far higher term',
     (_type, claim) => {
-      for (const n of [2 + LIMITS.termStep, LIMITS.unprovenTerm, LIMITS.term - 1]) {
+      for (const n of [2 + LIMITS.termStep, LIMITS.termCeiling, LIMITS.term - 1]) {
         const cluster = withObserver();
         for (const name of 'AB') cluster.inject('C', name, sent(claim(n, cluster)));
         expect(cluster.host('A').disk.term).toBe(1);
@@ -147,8 +147,8 @@ describe('a lying voter', () => {
     cluster.kill('C');
     cluster.close('A');
     for (let i = 0; i < 100; i++) {
-      cluster.inject('C', 'B', sent(beatReply(LIMITS.unprovenTerm, 1)));
-      cluster.inject('C', 'B', sent(preVote(LIMITS.unprovenTerm)));
+      cluster.inject('C', 'B', sent(beatReply(LIMITS.termCeiling, 1)));
+      cluster.inject('C', 'B', sent(preVote(LIMITS.termCeiling)));
       cluster.run(20);
     }
     cluster.start('A');
@@ -183,6 +183,41 @@ describe('a lying voter', () => {
     cluster.propose('A', 'w', admit('E'));
     cluster.run(1_000);
     expect(cluster.effectsOf('A', 'done')).toMatchObject([{ id: 'w' }]);
+  });
+});
+
+describe('the term ceiling', () => {
+  const removesA = (cluster: Cluster): void => {
+    cluster.run(MINUTE);
+    const leader = cluster.state('B').leader?.leader ?? 'B';
+    cluster.propose(leader, 'w', remove('A'));
+    cluster.settle();
+    expect(cluster.effectsOf(leader, 'done')).toMatchObject([{ id: 'w' }]);
+  };
+
+  it.each([
+    ['B', LIMITS.termCeiling],
+    ['BC', LIMITS.termCeiling],
+    ['B', LIMITS.term - 1],
+    ['BC', LIMITS.term - 1],
+  ])('M2: lets the others remove a founder that gave %s a certificate of term %i', (names, n) => {
+    const cluster = withObserver();
+    for (const name of names) cluster.input(name, { type: 'proven', term: term(n) });
+    cluster.kill('A');
+    removesA(cluster);
+  });
+
+  it('M2: lets a voter catch up with one that was pushed as far as possible without proof', () => {
+    const cluster = withObserver();
+    for (const name of 'AC') cluster.kill(name);
+    cluster.run(MOMENTS);
+    const ceiling = LIMITS.termCeiling + 16 * cluster.now;
+    for (const from of [LIMITS.termCeiling, ceiling])
+      for (let n = from; n < from + 100; n++) cluster.inject('A', 'B', sent(beatReply(n, 1)));
+    const pushed = cluster.host('B').disk.term;
+    cluster.start('C');
+    removesA(cluster);
+    expect(pushed).toBe(ceiling);
   });
 });
 

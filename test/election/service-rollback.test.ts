@@ -1,9 +1,14 @@
-/** Tests the election after a roster rollback, and with simultaneous requests for one change. */
+/** Tests the election after a roster rollback or a false certificate, and with simultaneous requests for one change. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
+import type { Signer } from '../../src/base/ports.ts';
+import { LEADER_TOPICS, leaderWire } from '../../src/election/leader-wire.ts';
 import { beginElection, stepElection } from '../../src/election/machine/machine.ts';
 import { ROLLBACK_TERMS } from '../../src/election/machine/terms.ts';
+import { signVote } from '../../src/election/machine/vote.ts';
+import { encodeLeaderCertificate } from '../../src/election/record/certificate.ts';
 import { loadHardState, saveHardState } from '../../src/election/store.ts';
+import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import {
   ada,
   ben,
@@ -23,7 +28,8 @@ import {
 } from '../roster/support.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import { Cluster } from './harness.ts';
-import { admit, ElectionLab, until } from './service-lab.ts';
+import { beat } from './messages.ts';
+import { admit, ElectionLab, type LabNode, sleep, until } from './service-lab.ts';
 
 let lab: ElectionLab;
 
@@ -75,9 +81,55 @@ describe('a rollback', () => {
     const recovery = recoveryAfter(nodes[0]!.roster.chain, [ada, ben]);
     for (const { roster } of nodes) await roster.extend([recovery.bytes]);
     const { election, roster } = await lab.leader();
-    expect(election.term).toBeLessThan(LIMITS.unprovenTerm);
+    expect(election.term).toBeLessThan(LIMITS.termCeiling);
     await roster.remove(cyd.peerId);
     await lab.agreed();
+  });
+});
+
+describe('a certificate of the last term, signed by the founder for epoch 0', () => {
+  afterEach(() => lab.stop());
+
+  /** Makes `host` announce that term for 12 seconds, and present the certificate. */
+  async function announce(host: Signer, nodes: readonly LabNode[]): Promise<void> {
+    const { view } = nodes[0]!.roster;
+    const last = { term: term(LIMITS.term - 1), epoch: epoch(0) };
+    const votes = [signVote(view.clusterId, ada, { ...last, candidate: ada.peerId })];
+    const election = { ...last, leader: ada.peerId, votes };
+    const certificate = encodeLeaderCertificate(view.clusterId, election, 1);
+    const { direct } = lab.net.join(host.peerId);
+    direct.handle(LEADER_TOPICS.certificate, async () =>
+      leaderWire.certificate.encode({ certificate }),
+    );
+    const message = encodeMessage(beat(last.term, { epoch: view.epoch, rosterTerm: view.term }));
+    for (let i = 0; i < 24; i++) {
+      for (const { peerId } of nodes) direct.note(peerId, ELECTION_TOPIC, message);
+      await sleep(500);
+    }
+    lab.net.leave(host.peerId);
+  }
+
+  it('M2: is reported, and does not keep the others from removing the founder', async () => {
+    lab = new ElectionLab(3);
+    await lab.kill((await lab.start(3))[0]!);
+    await announce(ada, lab.living);
+    const { roster, election } = await lab.leader();
+    expect(election.warnings()).toMatchObject([{ text: expect.stringContaining(ada.peerId) }]);
+    await roster.remove(ada.peerId);
+    await lab.agreed();
+  });
+
+  it('does not return from a host that is slower to complete a rollback', async () => {
+    lab = new ElectionLab(3);
+    const fast = await lab.make(ben);
+    await fast.election.start();
+    const { chain } = fast.roster;
+    const voters = [ben.peerId, cyd.peerId];
+    const request = { fromEpoch: chain.view.epoch, voters, without: [ada.peerId], readmit: [] };
+    await fast.roster.rollBack(request, async () => {});
+    await fast.roster.extend([recoveryAfter(chain, [ben, cyd]).bytes]);
+    await announce(cyd, [fast]);
+    expect(fast.election.term).toBeLessThan(ROLLBACK_TERMS);
   });
 });
 

@@ -181,7 +181,7 @@ describe('a voter that prepares for the rollback', () => {
       await roster.extend([recoveryAfter(roster.chain, [ada, ben]).bytes]);
       const { chain } = (await openNode(ada, { genesis, disk })).roster;
       expect(chain.view.voters).toEqual(ids(ada, ben));
-      expect(chain.view.term).toBeLessThan(LIMITS.unprovenTerm);
+      expect(chain.view.term).toBeLessThan(LIMITS.termCeiling);
       expect(plan(chain, { fromEpoch: 2 }).undone).toEqual([]);
     },
   );

@@ -73,6 +73,9 @@ export function summary({
       ? [
           `${forged} entries forged, ${removals} faulty hosts removed by the others,`,
           `${recoveries} recoveries, ${rollbacks} rollbacks after a fork,`,
+          `${stats.falseTerms} false terms claimed, ${stats.falseCertificates} certified by a founder,`,
+          `${stats.foundersRemoved} such founders removed by the others,`,
+          `${stats.termRollbacks} rollbacks after a sole voter's false term,`,
         ]
       : [
           `${fenced} stale messages fenced, ${crashes} crashes, ${idle} idle heartbeats,`,

@@ -38,6 +38,8 @@ export function hardeningHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.certified).toBeGreaterThan(2 * seeds);
   expect(campaign.stats.forged).toBeGreaterThan(20 * seeds);
   expect(campaign.stats.removals).toBeGreaterThan(seeds / 5);
+  expect(campaign.stats.falseCertificates).toBeGreaterThan(seeds);
+  expect(campaign.stats.foundersRemoved).toBeGreaterThan(seeds / 25);
   expect(campaign.stats.recoveries).toBeGreaterThan(seeds / 5);
 }
 

@@ -47,6 +47,12 @@ export interface Stats {
   replacedAtRest: number;
   /** In hardened clusters: the entries that the faulty host built, and how the owners removed it. */
   forged: number;
+  falseTerms: number;
+  falseCertificates: number;
+  /** Founders that certified a false term, and were removed without a recovery. */
+  foundersRemoved: number;
+  /** Rollbacks after a sole voter put a false term into an entry. */
+  termRollbacks: number;
   removals: number;
   recoveries: number;
   rollbacks: number;
@@ -60,6 +66,10 @@ export const emptyStats = (): Stats => ({
   idle: 0,
   replacedAtRest: 0,
   forged: 0,
+  falseTerms: 0,
+  falseCertificates: 0,
+  foundersRemoved: 0,
+  termRollbacks: 0,
   removals: 0,
   recoveries: 0,
   rollbacks: 0,

@@ -25,6 +25,7 @@ export interface Mutant {
 
 const ENDORSEMENT = 'src/roster/endorsement.ts';
 const ENDORSEMENT_RULES = 'src/roster/endorsement-rules.ts';
+const TERM_CEILING = 'src/election/machine/term-ceiling.ts';
 
 const hardened = (name: string, expects: Invariant, seed: number, edit: Edit): Mutant => ({
   name,
@@ -80,6 +81,16 @@ const HARDENED_MUTANTS: readonly Mutant[] = [
     file: 'src/election/machine/voters.ts',
     snippet: ' && !wasLeftOut',
     replacement: '',
+  }),
+  hardened('a certificate proves a term above the ceiling', 'M2', 1, {
+    file: 'src/election/machine/terms.ts',
+    snippet: 'if (!mayAdopt(step, term)) return;',
+    replacement: '',
+  }),
+  hardened('the term ceiling does not rise', 'M2', 1, {
+    file: TERM_CEILING,
+    snippet: 'TERMS_PER_MS = 16',
+    replacement: 'TERMS_PER_MS = 0',
   }),
 ];
 
@@ -260,6 +271,7 @@ export const MUTANTS: readonly Mutant[] = [
         snippet: 'term >= LIMITS.term && known < LIMITS.term',
         replacement: 'term > Number.MAX_SAFE_INTEGER && known < LIMITS.term',
       },
+      { file: TERM_CEILING, snippet: 'TERMS_PER_MS = 16', replacement: 'TERMS_PER_MS = 2 ** 53' },
     ],
     expects: ['E7'],
     outcomes: ['E6'],

@@ -81,6 +81,11 @@ export class SimNode {
     return (this.offset + this.rate * this.#world.now) as Millis;
   }
 
+  /** The wall clocks of any two nodes differ by at least 300 ms. */
+  get wallMs(): number {
+    return Date.UTC(2027, 0) + Math.floor(this.#world.now) + 300 * this.index;
+  }
+
   /** The roster that the machine sees. */
   get roster(): Link {
     return this.#world.plan.roster === 'live' ? this.head : this.#view;
@@ -218,6 +223,7 @@ export class SimNode {
     return {
       self: this.id,
       now: this.localNow,
+      wallMs: this.wallMs,
       random: rng.next,
       timing: plan.timing,
       roster: link.facts,

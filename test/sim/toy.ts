@@ -21,7 +21,7 @@ import {
   type Membership,
   mutableCopy,
 } from '../../src/roster/membership.ts';
-import { recoveryBody } from '../../src/roster/recovery-rules.ts';
+import { keptTerm, recoveryBody } from '../../src/roster/recovery-rules.ts';
 
 /** A node of the tree, which also stands for the chain that ends in it. */
 export interface Link {
@@ -184,16 +184,18 @@ export class Toy {
   }
 
   /** Appends a recovery. `extend` refuses it, so only the hosts that are given this link consent. */
-  recover(head: Link, voters: readonly PeerId[]): Link {
-    const body = recoveryBody(head.chain.view, head.body?.time ?? 0, voters);
+  recover(head: Link, voters: readonly PeerId[], isRollback = false): Link {
+    const { view } = head.chain;
+    const term = isRollback ? keptTerm(view.term) : view.term;
+    const body = recoveryBody({ ...view, term }, head.body?.time ?? 0, voters);
     checkRecover(head.membership, POLICY, body.change);
-    return this.#append(head, body, null);
+    return this.#append(head, body, null, (head.facts.branch ?? 0) + Number(isRollback));
   }
 
-  #append(head: Link, body: EntryBody, bytes: Uint8Array | null): Link {
+  #append(head: Link, body: EntryBody, bytes: Uint8Array | null, branch = head.facts.branch): Link {
     const membership = mutableCopy(head.membership);
     applyChange(membership, body.epoch, body.change, body.invitationId);
-    const link = linkOf(head, this.hash(body), body, membership, bytes);
+    const link = linkOf(head, this.hash(body), body, membership, bytes, branch);
     this.#links.set(indexOf(link.hash), link);
     return link;
   }
@@ -273,11 +275,16 @@ function linkOf(
   body: EntryBody | null,
   membership: Membership,
   bytes: Uint8Array | null,
+  branch = 0,
 ): Link {
   const epoch = body?.epoch ?? (0 as Epoch);
   const chain = {
     genesis: parent?.chain.genesis ?? { clusterId: CLUSTER_ID, policy: POLICY, hash },
-    links: parent === null ? [] : [...parent.chain.links, { entry: { body, hash } }],
+    links:
+      parent === null
+        ? []
+        : [...parent.chain.links, { entry: { body, hash }, voters: parent.facts.voters }],
+    ...(branch > 0 && { rollback: { serial: branch, epoch: 0, without: [], dropped: [] } }),
     membership,
     view: { ...membership, epoch, term: body?.term ?? 0, head: hash },
   } as unknown as Chain;

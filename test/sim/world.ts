@@ -53,6 +53,8 @@ export class World extends VirtualTime {
   readonly #meeting = new Set<number>();
   /** True after the fault phase: no more crashes, restarts, losses or delays. */
   peaceful = false;
+  /** Whether a node answers a request for a leader certificate with a valid one that it has made up. */
+  forgesCertificate: (by: SimNode) => boolean = () => false;
   /** Sees each message on arrival, and returns the one to deliver, if any. */
   intercept: (from: SimNode, to: SimNode, message: Message) => Message | undefined = (
     _from,
@@ -179,7 +181,8 @@ export class World extends VirtualTime {
         return;
       const epoch = this.checker.electedIn(term);
       const knows = other.state?.leader?.term === term && epoch !== undefined;
-      if (knows && epoch <= requester.head.epoch) requester.feed({ type: 'proven', term });
+      if ((knows && epoch <= requester.head.epoch) || this.forgesCertificate(other))
+        requester.feed({ type: 'proven', term });
     });
   }
 

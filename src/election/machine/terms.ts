@@ -10,16 +10,17 @@
  * | a non-member                            | ignored                                          |
  * | any peer, impossibly high               | ignored                                          |
  * | a member that is not a voter            | accepted, with the term replaced by our own      |
+ * | a voter, above the term ceiling         | ignored, even with a leader certificate          |
  * | a voter, slightly higher                | accepted                                         |
  * | a voter, much higher                    | ignored until a leader certificate proves it     |
- * | the same, while our elections fail      | accepted if in the lower half of the term range  |
+ * | the same, while our elections fail      | accepted                                         |
  *
  * If one voter sends a forged or corrupted term, the other voters therefore elect a leader without
  * that voter. If they cannot, they accept its term without proof. The term may be genuine, since
  * failed elections raise the term but produce no certificate. The term in a pre-vote is never
- * replaced, because nobody has adopted that term yet.
+ * replaced, because nobody has adopted that term yet. term-ceiling.ts explains the ceiling.
  *
- * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. term-fence.ts applies them to a
+ * The other limits are `termStep` and `term` in LIMITS. term-fence.ts applies them to a
  * leader's messages outside the election. store.ts discards an impossible term at startup. Apart
  * from that, only a non-voter may lower its term: see {@link isInLeaderlessTerm}. A rollback of the
  * roster can lower any node's term: see {@link enterBranch}.
@@ -32,7 +33,6 @@
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { isBehind, isImpossibleTerm, isNearTerm, knownTerm } from './rules.ts';
 import {
   adoptTerm,
@@ -46,6 +46,7 @@ import {
   STUCK_AFTER_FAILURES,
   type StepContext,
 } from './step-context.ts';
+import { isAboveCeiling } from './term-ceiling.ts';
 import type { Message } from './types.ts';
 
 /** Returns the message with its term adjusted as above, or undefined if it must be ignored. */
@@ -89,6 +90,7 @@ export function enterBranch(step: StepContext): void {
 /** Adopts `term` after a certificate has proved that a leader was elected in it. */
 export function onProven(step: StepContext, term: Term): void {
   const { hard } = step.state;
+  if (!mayAdopt(step, term)) return;
   if (term > hard.term) adoptTerm(step, term, 'split-brain');
   else if (isInLeaderlessTerm(step)) persist(step, { ...hard, term, votedFor: null });
 }
@@ -137,15 +139,17 @@ function effectiveTerm(
   }
   if (term <= hard.term || what === 'pre-vote') return term;
   if (!isVoter(step, from)) return hard.term;
-  if (isNearTerm(term, known) || isStuck(step, term)) return term;
+  if (mayAdopt(step, term) && (isNearTerm(term, known) || isStuck(step))) return term;
   ignore(step, from, what, `term ${term} is too far ahead of the current term ${hard.term}`);
   step.effects.push({ type: 'prove', by: from, term });
   return undefined;
 }
 
+const mayAdopt = ({ context }: StepContext, term: Term): boolean =>
+  !isAboveCeiling(term, context.roster.term, context.wallMs);
+
 /**
- * Whether to accept `term` without proof. If elections keep failing, the quorum may need the voter
- * that is in `term`.
+ * Whether to accept a term without proof. If elections keep failing, the quorum may need the voter
+ * that is in that term.
  */
-const isStuck = ({ state }: StepContext, term: Term): boolean =>
-  state.failures >= STUCK_AFTER_FAILURES && term <= LIMITS.unprovenTerm;
+const isStuck = ({ state }: StepContext): boolean => state.failures >= STUCK_AFTER_FAILURES;

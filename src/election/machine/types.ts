@@ -11,7 +11,8 @@
  * current epoch in its term (Schultz, Dardik and Tripakis 2021).
  *
  * Election and certification share one machine because they share the term and the durable state.
- * No safety property depends on time: clocks only decide when a node campaigns.
+ * No safety property depends on time: clocks only decide when a node campaigns, and which messages it
+ * ignores.
  * @module
  */
 
@@ -108,6 +109,8 @@ export interface ElectionContext {
   readonly self: PeerId;
   /** Monotonic clock of this node. */
   readonly now: Millis;
+  /** Unix time in ms. Used only for the term ceiling (term-ceiling.ts). */
+  readonly wallMs: number;
   /** Returns a random number in [0, 1). Used only for jitter. */
   readonly random: () => number;
   readonly timing: Timing;

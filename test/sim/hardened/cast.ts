@@ -45,6 +45,8 @@ export interface Cast {
   readonly withholds: boolean;
   /** Whether it keeps claiming leadership, without an election. */
   readonly usurps: boolean;
+  /** Whether it claims false terms (false-terms.ts). A faulty founder always does. */
+  readonly inflates: boolean;
 }
 
 export function castOf(rng: Rng): Cast {
@@ -62,5 +64,6 @@ export function castOf(rng: Rng): Cast {
     leaves: rng.chance(0.3),
     withholds: rng.chance(0.2),
     usurps: rng.chance(0.5),
+    inflates: faulty === peers[0] || rng.chance(0.3),
   };
 }

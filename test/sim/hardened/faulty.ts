@@ -14,6 +14,7 @@ import type { SimNode } from '../node.ts';
 import { changeText, indexOf, type Link, majorityOf } from '../toy.ts';
 import type { World } from '../world.ts';
 import { type Cast, endorsementBy, OBSERVER, OUTSIDER } from './cast.ts';
+import { claimFalseTerms, falseTerm } from './false-terms.ts';
 import { admission, dismisses, type Hosts, type Peer, type Request, removal } from './hosts.ts';
 
 interface Round {
@@ -39,6 +40,8 @@ export class FaultyHost implements Peer {
     this.#self = world.nodes.get(cast.faulty)!;
     world.trace(this.#self, 'is compromised');
     this.#act();
+    const others = world.list.filter((node) => node !== this.#self);
+    if (cast.inflates) claimFalseTerms(world, this.#self, others);
   }
 
   sees(request: Request, endorsement: Uint8Array): void {
@@ -76,7 +79,10 @@ export class FaultyHost implements Peer {
       this.#cast.usurps && victim.state?.leader?.leader !== this.#self.id
         ? rng.pick([0, 1, 1, 16])
         : 0;
-    const ballot = (victim.hard.term + step) as Term;
+    const ballot =
+      this.#cast.inflates && rng.chance(0.3)
+        ? falseTerm(this.#world, victim)
+        : (Math.min(victim.hard.term + step, Number.MAX_SAFE_INTEGER) as Term);
     const body = this.#forge(parent, ballot);
     const round = { parent, body, ballot, signatures: new Map() };
     this.#rounds.set(indexOf(this.#world.toy.hash(body)), round);
@@ -89,7 +95,10 @@ export class FaultyHost implements Peer {
     const isCertified = signatures.size >= majorityOf(parent.facts.voters.length);
     if (!isCertified && !this.#world.rng.chance(0.1)) return;
     const entry = this.#world.toy.assemble(body, ballot, [...signatures.values()]);
-    this.#send({ type: 'entry', term: ballot, entry });
+    // The term of the message is filtered, but that of the entry is not.
+    const terms = this.#hosts.honest.map(({ hard }) => hard.term);
+    const term = this.#cast.inflates ? this.#world.rng.pick(terms) : ballot;
+    this.#send({ type: 'entry', term, entry });
   }
 
   #send(message: Message): void {

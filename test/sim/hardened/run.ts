@@ -5,6 +5,7 @@
  * owners must be able to remove it and admit a new host (M2).
  */
 import type { PeerId } from '../../../src/base/brands.ts';
+import { isExhaustedTerm } from '../../../src/election/machine/term-ceiling.ts';
 import { endorsersOf } from '../../../src/roster/endorsement.ts';
 import type { Change } from '../../../src/roster/entry.ts';
 import type { SimNode } from '../node.ts';
@@ -167,7 +168,11 @@ export class HardenedRun implements Variant {
             },
           }) => change.kind === 'remove' && change.peer === faulty && change.reason === 'removed',
         );
-        if (isOusted && !this.#hasRecovered) this.#judge.stats.removals++;
+        const { stats } = this.#judge;
+        if (isOusted && !this.#hasRecovered) {
+          stats.removals++;
+          if (stats.falseCertificates > 0) stats.foundersRemoved++;
+        }
         return;
       }
       this.#askForNextChange(head);
@@ -192,7 +197,16 @@ export class HardenedRun implements Variant {
     const endorsers = endorsersOf(head.membership);
     const need = Math.min(endorsers.length, 2);
     const owners = among(endorsers).slice(0, need);
-    if (owners.length < need || among(voters).length < majorityOf(voters.length)) {
+    // Only an entry that the faulty host certified alone excuses a rollback.
+    const isExhausted = head.chain.links.some(
+      (link) =>
+        link.voters.join() === faulty &&
+        isExhaustedTerm(link.entry.body.term, this.#alive[0]!.wallMs),
+    );
+    if (isExhausted && !this.#hasRecovered) {
+      this.#judge.stats.termRollbacks++;
+      this.#recover(head, true);
+    } else if (owners.length < need || among(voters).length < majorityOf(voters.length)) {
       this.#judge.stats.recoveries++;
       this.#recover(head);
     } else if (members.has(faulty)) {
@@ -216,20 +230,20 @@ export class HardenedRun implements Variant {
     let common = newest;
     while (!heads.every((head) => this.#judge.compare(head, common))) common = common.parent!;
     this.#judge.stats.rollbacks++;
-    return this.#recover(common);
+    return this.#recover(common, true);
   }
 
   /**
    * Appends a recovery to `base` on all hosts, undoing any later entries. The faulty host follows, in
    * order to stay in the cluster. test/sim/roster checks the rules of a rollback.
    */
-  #recover(base: Link): Link {
+  #recover(base: Link, isRollback = false): Link {
     const world = this.#world;
     const { keeper, faulty } = this.#cast;
     if (this.#hasRecovered) this.#judge.fail('M2', 'the owners need a second recovery');
     this.#hasRecovered = true;
     const members = this.#alive.map(({ id }) => id).filter((id) => base.facts.members.has(id));
-    const head = world.toy.recover(base, world.rng.chance(0.3) ? [keeper] : members);
+    const head = world.toy.recover(base, world.rng.chance(0.3) ? [keeper] : members, isRollback);
     this.#judge.trust(head);
     world.trace(undefined, `recovery after epoch ${base.epoch}: ${head.facts.voters}`);
     this.#hosts.withdrawAll();

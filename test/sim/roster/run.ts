@@ -26,7 +26,7 @@ function check({ hosts }: World, banned: readonly PeerId[]): void {
     if (intruder !== undefined) throw new Violation('AUTHORIZED', `${nameOf(intruder)} is back`);
     if (!ids(HONEST).every((peer) => members.get(peer)?.voter))
       throw new Violation('RECOVERABLE', 'an honest host is not a voter');
-    if (term > LIMITS.unprovenTerm) throw new Violation('RECOVERABLE', 'the terms are exhausted');
+    if (term > LIMITS.termCeiling) throw new Violation('RECOVERABLE', 'the terms are exhausted');
     const automatic = planVoters({
       self,
       voters,
