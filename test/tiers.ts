@@ -93,6 +93,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/restore-faults',
   'cluster/result-batches',
   'cluster/resume',
+  'cluster/roster-fork',
   'cluster/roster-rollback',
   'cluster/scenarios',
   'cluster/secret-tools',

@@ -55,6 +55,8 @@ const TABLE = {
   removed: { severity: 'error', joiner: '; ' },
   invitation: { severity: 'error', joiner: '; ' },
   clock: { severity: 'error', notify: 'each', joiner: '; ' },
+  'roster-fork': { severity: 'error', notify: 'each', joiner: '; ' },
+  'terms-exhausted': { severity: 'error', notify: 'each', joiner: '; ' },
 
   // The network
   'no-network': { severity: 'error' },

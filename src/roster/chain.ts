@@ -135,6 +135,12 @@ export function hashAt(chain: Chain, epoch: number): Uint8Array | undefined {
   return epoch === 0 ? chain.genesis.hash : chain.links[epoch - 1]?.entry.hash;
 }
 
+/** Whether a chain has the entry with this epoch and hash. */
+export function hasEntry(chain: Chain, epoch: number, hash: Uint8Array): boolean {
+  const known = hashAt(chain, epoch);
+  return known !== undefined && equalBytes(known, hash);
+}
+
 /** Whether the chain has reached the checkpoint's epoch. True if there is no checkpoint. */
 export const isCheckpointReached = (chain: Chain): boolean =>
   chain.checkpoint === undefined || chain.view.epoch >= chain.checkpoint.epoch;
@@ -413,7 +419,10 @@ function fork(ours: Entry, theirs: Entry): BzzzError {
 function forkOf(epoch: number, ours: Uint8Array, theirs: Uint8Array, recovery = ''): BzzzError {
   const both = `conflicting roster entries for epoch ${epoch}: ${toHex(ours)}, ${toHex(theirs)}`;
   const details = { epoch, ours: toHex(ours), theirs: toHex(theirs) };
-  if (recovery === '') return new BzzzError('ROSTER_FORK', both, { details });
+  if (recovery === '') {
+    const hint = 'run `bzzz status` on each host, which shows how to end the fork';
+    return new BzzzError('ROSTER_FORK', both, { hint, details });
+  }
   return new BzzzError('ROSTER_FORK', `${both}; ${recovery}`, {
     hint: SETTLE_FORK,
     details,

@@ -140,6 +140,8 @@ export interface EndorsementsDeps extends Pick<Env, 'clock' | 'log'> {
 /** A waiting change, with the roster's head and the time when this host last heard of it. */
 type Noted = PendingChange & { readonly prev: Uint8Array; readonly at: number };
 
+type Dismissal = Extract<Change, { kind: 'remove' | 'demote' }>;
+
 interface Applicant {
   readonly peerId: PeerId;
   readonly name: string | undefined;
@@ -157,7 +159,7 @@ export class Endorsements {
   #approvals: readonly Approval[] = [];
   #pending: readonly Noted[] = [];
   #applicants: readonly Applicant[] = [];
-  #ousted: { readonly peer: PeerId; readonly prev: Uint8Array; readonly at: number } | undefined;
+  #ousted: (Dismissal & { readonly prev: Uint8Array; readonly at: number }) | undefined;
   #unsubscribe: Cancel | undefined;
 
   /** Registers the handler, so create it before the network starts. */
@@ -488,12 +490,23 @@ export class Endorsements {
       ];
     } else if (dismisses(change)) {
       const old = this.#ousted;
-      if (old && equalBytes(old.prev, prev) && at - old.at < OUST_MS.until) return;
-      this.#ousted = { peer: change.peer, prev, at };
+      // Only one voter is ousted at a time. A leader must not occupy that place by repeating another
+      // host's dismissal, which it never commits.
+      if (!view.voters.includes(change.peer)) return;
+      const takesPriority = old !== undefined && this.#urgency(change) > this.#urgency(old);
+      if (old && equalBytes(old.prev, prev) && at - old.at < OUST_MS.until && !takesPriority)
+        return;
+      this.#ousted = { ...change, prev, at };
       this.#oustTimer.set(OUST_MS.after, () => {
         if (this.isOusted(change.peer)) wakeElection();
       });
     }
+  }
+
+  /** An offline voter cannot block anything, and a demotion may have been endorsed automatically. */
+  #urgency({ kind, peer }: Dismissal): number {
+    if (!this.#deps.direct.connected().includes(peer)) return 0;
+    return kind === 'demote' ? 1 : 2;
   }
 }
 
@@ -504,7 +517,7 @@ const invitationOf = ({ issuer, token }: JoinRequest): ChangeOrigin => ({
   expiresAt: token.expiresAt,
 });
 
-const dismisses = (change: Change): change is Extract<Change, { kind: 'remove' | 'demote' }> =>
+const dismisses = (change: Change): change is Dismissal =>
   change.kind === 'demote' || (change.kind === 'remove' && change.reason === 'removed');
 
 /** For an admission, this is only good for checking that the peer can be admitted. */

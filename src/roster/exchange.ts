@@ -26,11 +26,10 @@
  */
 
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
 import { BzzzError, type ErrorShape, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Step } from '../base/machine-runner.ts';
-import { type Chain, entriesFrom, hashAt, removalOf } from './chain.ts';
+import { type Chain, entriesFrom, hasEntry, removalOf } from './chain.ts';
 import {
   decodeMessage,
   type ExchangeMessage,
@@ -151,7 +150,7 @@ function onHello(state: ExchangeState, hello: Hello, context: ExchangeContext): 
   // The samples are hashes of some of the peer's earlier entries. They only decide where fetching
   // starts. False samples are harmless, since entries are verified.
   const shared = hello.samples
-    .filter((sample) => isAt(chain, sample.epoch, sample.hash))
+    .filter((sample) => hasEntry(chain, sample.epoch, sample.hash))
     .map((sample) => sample.epoch);
   const next = Math.min(Math.max(0, ...shared), chain.view.epoch) + 1;
   return fetchOrFinish({ ...state, peerHead: { epoch, head }, next }, context);
@@ -217,7 +216,7 @@ function fetchOrFinish(state: ExchangeState, context: ExchangeContext): Exchange
   const { chain, remote } = context;
   const { peerHead, next } = state;
   if (peerHead === undefined) throw unexpected('message before "hello"');
-  if (isAt(chain, peerHead.epoch, peerHead.head)) {
+  if (hasEntry(chain, peerHead.epoch, peerHead.head)) {
     const status = chain.view.statusOf(remote);
     const removal = removalOf(chain, remote)?.bytes;
     const done = { type: 'done', standing: status } as const;
@@ -266,11 +265,6 @@ const failed = (state: ExchangeState, error: BzzzError): ExchangeStep => ({
   state: { ...state, phase: 'ended' },
   effects: [{ type: 'fail', error }],
 });
-
-const isAt = (chain: Chain, epoch: number, hash: Uint8Array): boolean => {
-  const ours = hashAt(chain, epoch);
-  return ours !== undefined && equalBytes(ours, hash);
-};
 
 const send = (frame: Uint8Array): ExchangeEffect => ({ type: 'send', frame });
 

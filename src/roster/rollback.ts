@@ -20,6 +20,7 @@ import { compareText, equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Chain, type Rollback, rollBack, truncate, withRollback } from './chain.ts';
+import { endorsersOf } from './endorsement.ts';
 import { type Change, type Entry, hashBody } from './entry.ts';
 import { applyChange, checkRecover, membershipOf, mutableCopy } from './membership.ts';
 import { keptTerm, recoveryBody } from './recovery-rules.ts';
@@ -140,6 +141,31 @@ export function planRestore(chain: Chain, self: PeerId, hosts: readonly PeerId[]
     retracted,
     restore: voters.length > 1 && voters.includes(self) ? 'waiting' : 'ready',
   };
+}
+
+/**
+ * Returns the request that rolls back to `base`, and keeps all its members but `excluded`. In a hardened
+ * cluster, it names as many endorsers as possible as voters, because the others stop endorsing.
+ * @returns undefined if no voter would remain.
+ */
+export function rollbackWithout(
+  base: Chain,
+  excluded: readonly PeerId[],
+): RollbackRequest | undefined {
+  const { members, hardenedAt, epoch } = base.view;
+  const isKept = (peer: PeerId): boolean => !excluded.includes(peer);
+  const former = base.view.voters.filter(isKept);
+  const spares = endorsersOf(base.view).filter(
+    (peer) => isKept(peer) && !members.get(peer)?.noVoter,
+  );
+  const needsSpares = hardenedAt !== undefined || former.length === 0;
+  const voters = [...new Set([...former, ...(needsSpares ? spares : [])])]
+    .slice(0, base.genesis.policy.maxVoters)
+    .sort(compareText);
+  if (voters.length === 0) return undefined;
+  const without = [...new Set(excluded)].sort(compareText);
+  // `readmit` stays empty: only the operator knows whether a host that was once removed may stay.
+  return { fromEpoch: epoch, voters, without, readmit: [] };
 }
 
 function checkHosts(stored: Chain, base: Chain, request: RollbackRequest): void {

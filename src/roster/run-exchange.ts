@@ -91,7 +91,7 @@ async function exchangeFrames(
     state = step.state;
     for (const effect of step.effects) {
       if (effect.type === 'send') outbox.push(effect.frame);
-      else if (effect.type === 'extend') inputs.push(await extend(roster, effect));
+      else if (effect.type === 'extend') inputs.push(await extend(roster, effect, remote));
       else if (effect.type === 'fail') {
         // Try to deliver the refusal. If the peer is gone, report the original error instead.
         await outbox.flushed().catch(() => {});
@@ -99,6 +99,7 @@ async function exchangeFrames(
       } else {
         await outbox.flushed();
         await appendRemoval(roster, state.decision);
+        roster.agreesWith(remote);
         return outcome(deps, state.decision);
       }
     }
@@ -117,9 +118,10 @@ async function nextFrame(stream: FrameStream, outbox: Outbox): Promise<ExchangeI
 async function extend(
   roster: RosterService,
   effect: Extract<ExchangeEffect, { type: 'extend' }>,
+  sender?: PeerId,
 ): Promise<Extract<ExchangeInput, { type: 'extended' | 'refused' }>> {
   try {
-    await roster.extend(effect.entries, effect.from);
+    await roster.extend(effect.entries, effect.from, sender);
     return { type: 'extended' };
   } catch (thrown) {
     return { type: 'refused', error: toBzzzError(thrown) };

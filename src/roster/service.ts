@@ -22,6 +22,7 @@ import {
   type Chain,
   epochOfChange,
   extendWithRollback,
+  hasEntry,
   isCheckpointReached,
   isShareable,
 } from './chain.ts';
@@ -35,6 +36,7 @@ import {
   type EntryBody,
   signBody,
 } from './entry.ts';
+import { currentFork, type Fork, type RivalBranch, verifyRival } from './fork.ts';
 import { checkChange, checkRecover } from './membership.ts';
 import {
   type Consent,
@@ -121,6 +123,8 @@ export class RosterService {
   readonly #writes = new SerialQueue();
   #pastConsents: readonly string[];
   #refused: { readonly refusal: RefusedRecovery; readonly at: number } | undefined;
+  /** The members' conflicting branches. After a restart, the first exchange finds each again. */
+  readonly #rivals = new Map<PeerId, RivalBranch>();
   #waiting = 0;
   #closed = false;
 
@@ -213,6 +217,16 @@ export class RosterService {
     return this.#deps.clock.now() - at < REFUSAL_MS ? refusal : undefined;
   }
 
+  /** The verified conflict between this host's roster and another member's, if there is one. */
+  get fork(): Fork | undefined {
+    return currentFork(this.#chain, this.self, this.#rivals);
+  }
+
+  /** Records that an exchange has found no conflict with the roster of `peer`. */
+  agreesWith(peer: PeerId): void {
+    this.#rivals.delete(peer);
+  }
+
   /** Subscribes to changes. If a listener throws, the error is logged. */
   onChange(listener: RosterListener): () => void {
     this.#listeners.add(listener);
@@ -224,17 +238,20 @@ export class RosterService {
    * @param from the expected epoch of the first entry, if known. With it, entries that this node
    * already has need not be decoded. That matters when a joining host gets the whole roster from
    * several members at once.
+   * @param sender the authenticated peer whose roster has these entries. See {@link fork}.
    * @returns the number of new entries.
    * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; {@link RefusedRecovery} for a recovery to which
    * the local operator has not consented. Unless that is a fork, the entries before the recovery are
    * still appended.
    */
-  extend(entries: readonly Uint8Array[], from?: number): Promise<number> {
+  extend(entries: readonly Uint8Array[], from?: number, sender?: PeerId): Promise<number> {
     return this.#enqueue(async () => {
       const decoded = readEntries(this.#chain, entries, from);
       try {
         return (await this.#append(decoded)).length;
       } catch (thrown) {
+        if (sender !== undefined && toBzzzError(thrown).code === 'ROSTER_FORK')
+          this.#noteRival(sender, decoded);
         const refusal = this.#asRefusal(thrown, decoded);
         if (refusal === undefined) throw thrown;
         if (refusal.code === 'RECOVERY_UNCONFIRMED')
@@ -512,6 +529,18 @@ export class RosterService {
         this.#waiting--;
       }
     });
+  }
+
+  #noteRival(sender: PeerId, entries: readonly Entry[]): void {
+    const { members } = this.view;
+    if (!this.checkpointReached || !members.has(sender)) return;
+    for (const peer of this.#rivals.keys()) if (!members.has(peer)) this.#rivals.delete(peer);
+    // Every exchange repeats the branch, or only its first entry.
+    const known = this.#rivals.get(sender);
+    if (known && entries.every(({ body, hash }) => hasEntry(known.theirs, body.epoch, hash)))
+      return;
+    const rival = verifyRival(this.#chain, entries);
+    if (rival !== undefined) this.#rivals.set(sender, rival);
   }
 
   /** The chain throws these codes only after it has verified the signatures of the entry. */

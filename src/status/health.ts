@@ -14,6 +14,7 @@ import type { MemberNames } from '../net/members/names.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
+import { rosterBlocks } from './roster-blocks.ts';
 
 type Finding = Pick<HealthCheck, 'status' | 'reason'>;
 
@@ -135,7 +136,10 @@ export const unreadyReasons = (node: Node): readonly string[] =>
 
 function roster(node: Node): Finding {
   const { status } = node.roster;
-  if (status === 'member') return HEALTHY;
+  if (status === 'member') {
+    const [block] = rosterBlocks(node);
+    return block === undefined ? HEALTHY : degraded(block.text);
+  }
   const failed = status === 'removed' || (node.clusterMismatch ?? node.joinRefusal) !== undefined;
   return { status: failed ? 'failed' : 'degraded', reason: unreadyReasons(node).join('; ') };
 }

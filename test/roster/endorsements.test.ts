@@ -442,6 +442,25 @@ describe('a host', () => {
     ]);
   });
 
+  it.each([
+    ['the demotion of a voter', demote(ada), []],
+    ['the removal of a non-voter', remove(dov), []],
+    ['the removal of an offline voter', remove(ada), [ada.peerId]],
+  ])('M2: ousts a leader that keeps announcing %s', async (_, decoy, offline) => {
+    const { b, clock, facts, directOf } = await setUp();
+    facts.offline = offline;
+    for (const change of [decoy, remove(cyd), decoy]) {
+      const proposal = { prev: HARDENED.view.head, change };
+      const endorsements = [ada, ben].map((one) =>
+        signEndorsement(HARDENED.view.clusterId, one, proposal),
+      );
+      await endorseRpc.call(directOf(cyd.peerId), ben.peerId, { v: 1, ...proposal, endorsements });
+    }
+    facts.offline = [];
+    clock.advance(2_000);
+    expect(b.endorsements.isOusted(cyd.peerId)).toBe(true);
+  });
+
   it('ignores a voter that does not commit its own removal, while the others have a quorum', async () => {
     const { b, clock, facts, directOf } = await setUp();
     const proposal = { prev: HARDENED.view.head, change: remove(cyd) };

@@ -23,6 +23,7 @@ import { matchesMember, resolvePreferring } from '../../roster/reference.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
 import { tryApprove } from './roster-approvals.ts';
+import { explainingRoster } from './roster-errors.ts';
 
 const badHosts = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, { hint });
@@ -194,8 +195,8 @@ const denyReplacement = operation({
 
 export const replacementRoutes = {
   'GET /v1/replacements': { operation: listReplacements },
-  'GET /v1/replacements/plan': { operation: planReplacement },
-  'POST /v1/replacements': { operation: startReplacement },
-  'POST /v1/replacements/:id/approve': { operation: approveReplacement },
+  'GET /v1/replacements/plan': { operation: explainingRoster(planReplacement) },
+  'POST /v1/replacements': { operation: explainingRoster(startReplacement) },
+  'POST /v1/replacements/:id/approve': { operation: explainingRoster(approveReplacement) },
   'POST /v1/replacements/:id/deny': { operation: denyReplacement },
 } satisfies RouteTable;

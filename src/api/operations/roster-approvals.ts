@@ -19,6 +19,7 @@ import * as s from '../../schemas/schemas.ts';
 import { pendingChangesOf } from '../../status/member-views.ts';
 import type { Viewer } from '../../status/overview/member-changes.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
+import { explainingRoster } from './roster-errors.ts';
 import { checkConfirmed } from './roster-history.ts';
 
 /** A joining host repeats its request within 2 s, and an administrator asks all hosts at once. */
@@ -180,7 +181,7 @@ const harden = operation({
 });
 
 export const rosterApprovalRoutes = {
-  'POST /v1/roster/approve': { operation: approveChange },
+  'POST /v1/roster/approve': { operation: explainingRoster(approveChange) },
   'POST /v1/roster/deny': { operation: withdrawApproval },
   'POST /v1/roster/harden': { operation: harden },
 } satisfies RouteTable;

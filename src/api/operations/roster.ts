@@ -16,6 +16,7 @@ import { rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { checkOperator, rosterApprovalRoutes } from './roster-approvals.ts';
+import { explainingRoster } from './roster-errors.ts';
 import { checkConfirmed, checkDistinct, rosterHistoryRoutes } from './roster-history.ts';
 
 /**
@@ -220,13 +221,13 @@ const revokeInvitation = operation({
 
 export const rosterRoutes = {
   'GET /v1/roster': { operation: getRoster },
-  'POST /v1/roster/promote': { operation: promoteMember },
-  'POST /v1/roster/demote': { operation: demoteMember },
-  'POST /v1/roster/remove': { operation: removeMember },
+  'POST /v1/roster/promote': { operation: explainingRoster(promoteMember) },
+  'POST /v1/roster/demote': { operation: explainingRoster(demoteMember) },
+  'POST /v1/roster/remove': { operation: explainingRoster(removeMember) },
   'POST /v1/roster/recover': { operation: recoverRoster },
   ...rosterHistoryRoutes,
   ...rosterApprovalRoutes,
-  'POST /v1/leave': { operation: leave },
+  'POST /v1/leave': { operation: explainingRoster(leave) },
   'POST /v1/invitations': { operation: createInvitation, status: 201 },
   'GET /v1/invitations': { operation: listInvitations },
   'DELETE /v1/invitations/:id': { operation: revokeInvitation },

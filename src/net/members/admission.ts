@@ -25,7 +25,7 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
+import { NOTHING_LOST } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { graceMs } from '../../base/overload.ts';
 import type { Cancel } from '../../base/ports.ts';
@@ -434,12 +434,12 @@ export class Admission implements MembershipCheck {
   }
 
   #failed(state: PeerState, connection: Connection, thrown: unknown): void {
-    const { code, message, details } = toBzzzError(thrown, 'PEER_UNREACHABLE');
+    const { code, message, hint, details } = toBzzzError(thrown, 'PEER_UNREACHABLE');
     const fields = { peer: state.peer, code, message, details };
     const isUnconfirmed = details.refusal === 'RECOVERY_UNCONFIRMED';
     if (isUnconfirmed || code === 'ROSTER_FORK') this.#refused.add(connection);
     if (!isInconclusive(thrown)) this.#clear(state, connection);
-    if (code === 'ROSTER_FORK') this.#forked(state.peer, message, fields);
+    if (code === 'ROSTER_FORK') this.#forked(state.peer, message, hint, fields);
     else if (code === 'BAD_MESSAGE' && !isUnconfirmed)
       this.#deps.log.warn(
         fields,
@@ -449,11 +449,11 @@ export class Admission implements MembershipCheck {
   }
 
   /** Logs each fork only once, although every exchange rediscovers it. */
-  #forked(peer: PeerId, message: string, fields: object): void {
+  #forked(peer: PeerId, message: string, hint: string, fields: object): void {
     if (this.#forks.get(peer) === message) return;
     this.#forks.set(peer, message);
     this.#deps.log.error(
-      { ...fields, hint: SETTLE_FORK },
+      { ...fields, hint },
       "this host's roster conflicts with the roster of another host",
     );
   }
