@@ -36,11 +36,11 @@ function rollbackFix(request: RollbackRequest | undefined, fromEpoch: number | '
   if (request === undefined) {
     return quoting(
       'compare the output of `bzzz roster history --full` on all hosts, and decide which hosts to keep. On each of them, run',
-      `sudo ${recoverCommand({ voters: ['HOST,...'], fromEpoch, without: ['HOST'] })}`,
+      recoverCommand({ voters: ['HOST,...'], fromEpoch, without: ['HOST'] }),
     );
   }
   return run(
-    `sudo ${recoverCommand(request)}`,
+    recoverCommand(request),
     ' on every host that stays. If one of these voters is lost or untrusted, list it in --without instead',
   );
 }

@@ -22,7 +22,7 @@ const statusOf = async (node: TestNode): Promise<string> => {
 const printedCommand = (node: TestNode): Promise<string> =>
   until(
     `${node.name} shows a rollback`,
-    async () => /sudo bzzz (roster recover [^`\n]+)/.exec(await statusOf(node))?.[1],
+    async () => /bzzz (roster recover [^`\n]+)/.exec(await statusOf(node))?.[1],
   );
 const notified = (event: string) =>
   until(

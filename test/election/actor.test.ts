@@ -39,6 +39,7 @@ function make(): ElectionActor {
     context: (roster) => ({
       self: ben.peerId,
       now: millis(clock.now() + behind),
+      wallMs: 0,
       random: () => 0,
       timing: TIMING,
       roster,

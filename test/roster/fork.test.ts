@@ -181,7 +181,7 @@ describe('an entry with the last term', () => {
     expect(warningsAfter(chainWith([]))).toMatchObject([
       {
         text: expect.stringContaining('ada signed'),
-        command: `sudo bzzz roster recover --voters ${eve.peerId} --from-epoch 1 --without ${ada.peerId}`,
+        command: `bzzz roster recover --voters ${eve.peerId} --from-epoch 1 --without ${ada.peerId}`,
       },
     ]);
   });
