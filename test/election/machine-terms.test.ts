@@ -3,6 +3,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
+import { isExhaustedTerm } from '../../src/election/machine/term-ceiling.ts';
 import type { Message } from '../../src/election/machine/types.ts';
 import { decodeMessage, encodeMessage } from '../../src/election/wire.ts';
 import { Cluster, EMPTY_HARD_STATE } from './harness.ts';
@@ -205,6 +206,11 @@ describe('the term ceiling', () => {
     for (const name of names) cluster.input(name, { type: 'proven', term: term(n) });
     cluster.kill('A');
     removesA(cluster);
+  });
+
+  it('counts a term as exhausted only if the ceiling is over a minute away from it', () => {
+    const high = term(LIMITS.termCeiling + 16 * 2 * MINUTE);
+    expect([MINUTE - 1, MINUTE].map((now) => isExhaustedTerm(high, now))).toEqual([true, false]);
   });
 
   it('M2: lets a voter catch up with one that was pushed as far as possible without proof', () => {
