@@ -67,7 +67,7 @@ const HARDENED_MUTANTS: readonly Mutant[] = [
     snippet: 'return peerOf(change) !== peerOf(subject);',
     replacement: 'return true;',
   }),
-  hardened('a leader inherits an invalid entry', 'M2', 14, {
+  hardened('a leader inherits an invalid entry', 'M2', 43, {
     file: 'src/election/machine/candidate.ts',
     snippet: 'if (brokenRule(roster, accepted.body) !== undefined) return null;',
     replacement: '',
@@ -82,12 +82,12 @@ const HARDENED_MUTANTS: readonly Mutant[] = [
     snippet: ' && !wasLeftOut',
     replacement: '',
   }),
-  hardened('a certificate proves a term above the ceiling', 'M2', 1, {
+  hardened('a certificate proves a term above the ceiling', 'M2', 2, {
     file: 'src/election/machine/terms.ts',
     snippet: 'if (!mayAdopt(step, term)) return;',
     replacement: '',
   }),
-  hardened('the term ceiling does not rise', 'M2', 1, {
+  hardened('the term ceiling does not rise', 'M2', 9, {
     file: TERM_CEILING,
     snippet: 'TERMS_PER_MS = 16',
     replacement: 'TERMS_PER_MS = 0',
