@@ -48,6 +48,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/client-browser',
   'cluster/clocks',
   'cluster/compat-suites',
+  'cluster/compromised-host',
   'cluster/console',
   'cluster/content',
   'cluster/credentials',

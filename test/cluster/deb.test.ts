@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, until } from '../support/cluster.ts';
-import { steps } from '../support/pages.ts';
+import { guide, steps } from '../support/pages.ts';
 import { noScratchSystem } from '../support/scratch-system.ts';
 import { buildPackages, hasDpkg, ServiceHost, SUDO } from '../support/service-host.ts';
 
@@ -257,13 +257,20 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await host.start();
     await isReady();
     const { peerId } = await status();
-    await host.sh(`cd /root; umask 077
-      bzzz recovery keygen ${peerId} --out attic.key >hosts.txt
-      bzzz recovery set hosts.txt
-      bzzz snapshot save lab.snap`);
+    // A directory stands in for the laptop, which logs in to the host as root.
+    const onLaptop = (lines: string) =>
+      host.sh(`${SUDO}
+        ssh() (shift; cd /root; "$@")
+        scp() { cp $(echo "$@" | sed s,attic:,/root/,); }
+        set -e; umask 077; mkdir -p /home/laptop; cd /home/laptop
+        ${lines}`);
+    await onLaptop(`bzzz recovery keygen ${peerId} --out attic.key >hosts.txt
+      ssh attic bzzz recovery set - <hosts.txt
+      ssh attic bzzz snapshot save saved.snap
+      scp attic:saved.snap lab.snap`);
     expect(await host.stop()).toEqual([0, null]);
-    const restore = steps('snapshot:restore', { 'attic,cellar': `${peerId} --yes lab --force` });
-    await host.sh(`${SUDO}\ncd /root\n${restore}`);
+    const restore = guide('snapshot:restore', { 'attic,cellar': `${peerId} --yes lab --force` });
+    await onLaptop(restore.replaceAll('laptop$ ', ''));
     expect(await host.sh('find /var/lib/bzzz/replaced-1 /var/lib/bzzz/db ! -user bzzz')).toBe('');
     await host.start();
     await isReady();

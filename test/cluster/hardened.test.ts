@@ -1,6 +1,6 @@
 /** Hardened clusters with real daemons. The tests of each cluster build on each other. */
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { COMPAT_DIR } from '../../scripts/release/recordings.ts';
@@ -114,7 +114,7 @@ describe('a cluster that is hardened from the start', () => {
     );
     expect(await a.json(['roster', 'approve', m.peerId])).toMatchObject({ state: 'waiting' });
     expect((await b.cli(['roster', 'approve', 'n3'])).stderr).toContain('not a full peer ID');
-    await type(b, `PEER_ID=${m.peerId}\n${steps('hosts:approve')}`);
+    await type(b, steps('hosts:approve', { 'PEER-ID': m.peerId }));
     await hasVoters(a, 'n1,n2,n3');
     await cluster.meshed();
   });
@@ -242,7 +242,7 @@ describe('an ordinary cluster', () => {
     });
     expect(await b.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'done' });
     await until('the entry', async () => (await rosterOf(a)).hardened);
-    const snapshot = join(cluster.home, 'lab.snap');
+    const snapshot = join(a.home, 'lab.snap');
     await a.json(['snapshot', 'save', snapshot]);
     await Promise.all(live.map((node) => node.kill()));
 
@@ -253,8 +253,12 @@ describe('an ordinary cluster', () => {
         BZZZ_NODE_NAME: name,
         BZZZ_DHT_BOOTSTRAP_NODES: `127.0.0.1:${copies[0].port}`,
       });
-      const options = ['-i', `${recoveryKeys.get(name)}`, '--hosts', 'n1,n2', '--yes', 'lab'];
-      await copy.json(['snapshot', 'restore', snapshot, ...options]);
+      const [file, list] = [join(copy.home, 'lab.snap'), join(copy.home, 'hosts.txt')];
+      copyFileSync(snapshot, file);
+      copyFileSync(join(cluster.home, 'hosts.txt'), list);
+      const options = ['--recovery-list', list, '-i', '-', '--hosts', 'n1,n2', '--yes', 'lab'];
+      const key = readFileSync(`${recoveryKeys.get(name)}`);
+      await copy.json(['snapshot', 'restore', file, ...options], key);
     }
     await Promise.all(copies.map((copy) => copy.start()));
     const [first, second] = copies;

@@ -1,31 +1,29 @@
 /**
- * Disaster drills in a hardened cluster with recovery keys, users and a guarded key. After the first
- * `snapshot restore`, the operator runs only commands that bzzz has printed.
+ * Disaster drills in a cluster that was set up by the production guide. After the first
+ * `snapshot restore`, the operator runs only commands that bzzz has printed, including those that
+ * copy files.
  */
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
-import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { type } from '../support/doc-shell.ts';
-import { protect } from '../support/recovery.ts';
-import { Users } from '../support/users.ts';
+import { until } from '../support/cluster.ts';
+import { type Machine, Machines } from '../support/guide-machines.ts';
+import {
+  HOSTS,
+  restoreGuide,
+  setUpProduction,
+  untilHeldBy,
+  untilSettled,
+} from '../support/guide-procedures.ts';
+import { guide, steps } from '../support/pages.ts';
 
 const WAIT_MS = 90_000;
 const DRILL_MS = 900_000;
 
-let cluster: Cluster;
-let users: Users;
-let [attic, cellar, office] = [] as unknown as [TestNode, TestNode, TestNode];
+let machines: Machines;
+let [attic, cellar, office] = [] as unknown as [Machine, Machine, Machine];
 
-const nameOf = (node: TestNode): string => node.env.BZZZ_NODE_NAME as string;
-const statusOf = (node: TestNode) => node.get<StatusResponse>('/v1/status');
-
-async function destroy(node: TestNode): Promise<void> {
-  await node.kill();
-  rmSync(node.dataDir, { recursive: true });
-}
+const statusOf = (node: Machine) => node.get<StatusResponse>('/v1/status');
 
 interface PrintedStep {
   readonly hosts: readonly string[];
@@ -38,31 +36,36 @@ const stepsIn = (printed: string): PrintedStep[] =>
     ([, hosts, text = '', command]) => ({ hosts: hosts?.split(/, | and /) ?? [], text, command }),
   );
 
-/** Knows what happened to the machines and where the key files are, but no command. */
+/** Knows what happened to the machines and what the laptop's files are called, but no command. */
 class Operator {
+  /** The lines that were run, each with its machine. */
   readonly typed: string[] = [];
-  readonly #values: Record<string, string> = { FILE: 'lab.snap', CLUSTER: 'lab' };
-  readonly #taken = new Set<string>();
-  readonly #hosts: readonly TestNode[];
-  readonly #newHost: TestNode;
-  readonly #survivor: TestNode | undefined;
+  readonly #newHost: string;
+  readonly #newKey: string;
+  readonly #hasSurvivor: boolean;
 
-  constructor(hosts: readonly TestNode[], newHost: TestNode, survivor?: TestNode) {
-    this.#hosts = [...hosts, newHost];
+  constructor(newHost: string, { newKey = `${newHost}.key`, hasSurvivor = false } = {}) {
     this.#newHost = newHost;
-    this.#survivor = survivor;
+    this.#newKey = newKey;
+    this.#hasSurvivor = hasSurvivor;
+  }
+
+  /** Takes every step of one printout, without looking again. */
+  async followOnce(printed: string): Promise<void> {
+    for (const line of stepsIn(printed).flatMap((step) => this.#linesOf(step)))
+      await this.#run(line);
   }
 
   /** Takes the steps that `look` prints on `node`, until it prints none. */
-  async follow(node: TestNode, look: string): Promise<void> {
+  async follow(node: Machine, look: string): Promise<void> {
     for (;;) {
       let printed = '';
       const next = await until(
         () => `a new step in\n${printed}\nafter\n${this.typed.join('\n')}`,
         async () => {
-          printed = await type(node, look);
-          const steps = stepsIn(printed);
-          return steps.length === 0 ? 'done' : this.#firstOpen(steps);
+          printed = await node.sh(look);
+          const left = stepsIn(printed);
+          return left.length === 0 ? 'done' : this.#firstOpen(left);
         },
         WAIT_MS,
         1_000,
@@ -72,82 +75,64 @@ class Operator {
       expect(printed.match(/^warning .*$/gm)?.join('\n') ?? '').not.toMatch(
         /start (its daemon|their daemons)|key reshare|has no backup|roster approve|only 2 voters/,
       );
-      this.#taken.add(next.id);
-      await this.#run(next.machine, next.command);
+      await this.#run(next);
       // From now on, the cluster knows that the host is lost.
-      if (next.command.includes('roster replace')) look = 'bzzz status';
+      if (next.includes('roster replace')) look = 'bzzz status';
     }
   }
 
-  #firstOpen(steps: readonly PrintedStep[]) {
-    for (const { hosts, text, command } of steps) {
-      if (command === undefined || command.includes('--dry-run')) return undefined;
-      for (const host of hosts) {
-        const machine = this.#machine(host);
-        const hasSurvived = machine === this.#survivor;
-        if (text.includes(hasSurvived ? 'If the host was lost' : 'if the host survived')) continue;
-        const id = `${machine.name} ${/bzzz (\w+(?: [a-z]+\b)?)/.exec(command)?.[1]}`;
-        if (!this.#taken.has(id)) return { id, machine, command };
-      }
+  #firstOpen(left: readonly PrintedStep[]): string | undefined {
+    // A step is printed again with other arguments, such as the peer ID for its placeholder.
+    const idOf = (line: string): string => /^.*?bzzz \w+(?: [a-z]+\b)?/.exec(line)?.[0] ?? line;
+    for (const step of left) {
+      if (step.command === undefined || step.command.includes('--dry-run')) return undefined;
+      const open = this.#linesOf(step).find((line) => !this.typed.map(idOf).includes(idOf(line)));
+      if (open !== undefined) return open;
     }
     return undefined;
   }
 
-  #machine(host: string): TestNode {
-    // It has no daemon any more.
-    if (host === 'a trusted machine') return office;
-    if (host === 'the new host') return this.#newHost;
-    const found = this.#hosts.find((node) => nameOf(node) === host);
-    if (found === undefined) throw new Error(`a step names the unknown host ${host}`);
-    return found;
+  /** Returns a line for each machine of a step, or none if its condition does not hold. */
+  #linesOf({ hosts, text, command = '' }: PrintedStep): string[] {
+    if ((this.#hasSurvivor ? /if the host was lost/i : /if the host survived/i).test(text))
+      return [];
+    const owner = /^ssh ([a-z]+) /.exec(command)?.[1] ?? this.#newHost;
+    const values: Readonly<Record<string, string>> = {
+      'a trusted machine': 'laptop',
+      'the new host': this.#newHost,
+      ADMIN: 'ada',
+      CLUSTER: 'lab',
+      FILE: 'lab.snap',
+      KEY: owner === this.#newHost ? this.#newKey : `${owner}.key`,
+      NAME: this.#newHost,
+    };
+    const filled = command.replaceAll(/\b[A-Z]+\b/g, (word) => values[word] ?? word);
+    return hosts.map((host) => `${values[host] ?? host}$ ${filled}`);
   }
 
-  async #run(machine: TestNode, printed: string): Promise<void> {
-    const owner = machine === office ? this.#newHost : machine;
-    const values = { ...this.#values, NAME: nameOf(owner), KEY: `${owner.name}.key` };
-    const command = printed.replace(
-      /\b[A-Z][A-Z-]+\b/g,
-      (word) => Reflect.get(values, word) ?? word,
-    );
+  async #run(line: string): Promise<void> {
     const answer = [
-      /roster replace (\S+)/.exec(command)?.[1],
-      command.includes('resume') && 'y',
-      command.includes('roster recover') && 'lab',
-      command.includes('key recover') && 'all',
+      /roster replace (\S+)/.exec(line)?.[1],
+      line.includes('resume') && 'y',
+      line.includes('roster recover') && 'lab',
+      line.includes('key recover') && 'all',
     ].find(Boolean);
-    const output = await type(
-      machine,
-      `cd ${cluster.home}\n${command}`,
-      answer ? `${answer}\n` : undefined,
-    );
-    this.typed.push(`${nameOf(machine)}$ ${printed}`);
-    if (command.includes('snapshot restore')) await machine.start();
-    if (command.includes('invite')) this.#values.INVITATION = /^bzzz\w{100,}/m.exec(output)![0];
-    if (command.includes('bzzz join'))
-      this.#values['PEER-ID'] = machine.peerId = /peer id +(\w+)/.exec(output)![1]!;
+    await machines.follow(line, answer || '');
+    this.typed.push(line);
+    const restored = /ssh (\w+) .*snapshot restore/.exec(line)?.[1];
+    if (restored !== undefined) await machines.get(restored).start();
   }
-}
-
-/** A machine on which the package has just been installed. */
-async function install(name?: string): Promise<TestNode> {
-  const node = await cluster.create();
-  if (name !== undefined) node.setEnv({ BZZZ_NODE_NAME: name });
-  node.options = ['--wait'];
-  node.spawn();
-  await until('the daemon waits', () => statusOf(node));
-  return node;
 }
 
 /** Restores `attic`, and returns the command that the restore points to. */
 async function restore(): Promise<string> {
-  const command = 'bzzz snapshot restore lab.snap -i - --hosts n1,n2 --yes lab < n1.key';
-  const printed = await type(attic, `cd ${cluster.home}\n${command}`);
+  const printed = await machines.follow(restoreGuide('attic'));
   await attic.start();
   return /next: .*`(.*)`/.exec(printed)![1]!;
 }
 
 /** Reports the commands, and checks that the hosts hold the key and have nothing left to report. */
-async function finish(title: string, { typed }: Operator, hosts: readonly TestNode[]) {
+async function finish(title: string, { typed }: Operator, hosts: readonly Machine[]) {
   process.stdout.write(`${title}: ${typed.length} commands\n  ${typed.join('\n  ')}\n`);
   for (const node of hosts) {
     let warnings: readonly string[] = [];
@@ -160,60 +145,79 @@ async function finish(title: string, { typed }: Operator, hosts: readonly TestNo
     expect([status, guard !== undefined]).toEqual(['active', true]);
     expect(parties.map(({ peerId }) => peerId).sort()).toEqual(hosts.map((h) => h.peerId).sort());
   }
-  await users.get('dev').json(['sign', 'release', '--message', title]);
-  const restore = typed.slice(
-    0,
-    typed.findIndex((line) => line.includes('recovery show')),
-  ).length;
-  return { restore, replacement: typed.length - restore };
+  await machines.follow(`laptop$ bzzz sign release --message '${title}'`);
+  const commands = typed.filter((line) => line.includes(' bzzz '));
+  const restore = commands.findIndex((line) => line.includes('recovery keygen'));
+  return { restore, replacement: commands.length - restore };
 }
 
 beforeEach(async () => {
-  cluster = await Cluster.start(3);
-  [attic, cellar, office] = [cluster.node(0), cluster.node(1), cluster.node(2)];
-  await protect(cluster);
-  await attic.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
-  users = await Users.init(cluster, { dev: { may: ['sign:release'] } });
-  const owners = [attic, cellar];
-  await Promise.all(owners.map((node) => node.json(['key', 'rules', 'release', '--guard'])));
-  for (const node of owners) await node.json(['harden', '--yes', 'lab']);
-  await until('every host is hardened', async () =>
-    (await Promise.all(cluster.nodes.map(statusOf))).every(({ hardened }) => hardened),
-  );
+  machines = await Machines.start(HOSTS);
+  [attic, cellar, office] = [machines.get('attic'), machines.get('cellar'), machines.get('office')];
+  await setUpProduction(machines);
 }, 300_000);
-afterEach(() => cluster?.stop());
+afterEach(() => machines?.stop());
 
-const save = (node: TestNode) => node.json(['snapshot', 'save', join(cluster.home, 'lab.snap')]);
+const save = ({ name }: Machine) => machines.follow(guide('snapshot:save', { cellar: name }));
+
+it('replaces a host with the steps that `status --lost` prints once', async () => {
+  await office.wipe();
+  const shed = await machines.addHost('shed');
+  const operator = new Operator('shed');
+  await operator.followOnce(await attic.sh('bzzz status --lost office'));
+  await untilHeldBy([attic, cellar, shed], 'release');
+  const counts = await finish('one host lost', operator, [attic, cellar, shed]);
+  expect(counts).toEqual({ restore: 0, replacement: 6 });
+});
+
+it('restores a host that lost its disk, by the guide', async () => {
+  await attic.wipe();
+  await save(cellar);
+  await machines.follow(guide('restore:host'));
+  await attic.start();
+  await machines.follow('attic$ sudo bzzz resume', 'y');
+  // In a hardened cluster, two hosts approve a demotion.
+  const demote = steps('recovery:demote');
+  await expect(machines.follow(`cellar$ ${demote}`)).rejects.toThrow('APPROVAL_REQUIRED');
+  await machines.follow(`office$ ${demote}`);
+  await machines.follow('attic$ sudo systemctl restart bzzz');
+  await untilSettled(machines);
+  await untilHeldBy(machines.hosts, 'release');
+  await expect.poll(async () => (await statusOf(attic)).warnings).toEqual([]);
+  await office.kill();
+  await machines.follow('laptop$ bzzz sign release --message restored');
+});
 
 it(
   'restores two of three destroyed hosts, replaces the third, and then replaces another',
   async () => {
     await save(office);
-    await Promise.all(cluster.nodes.map(destroy));
-    const shed = await install();
+    await Promise.all(machines.hosts.map((host) => host.wipe()));
+    const shed = await machines.addHost('shed');
     const look = await restore();
     const { findings } = await attic.get<DiagnosisResponse>('/v1/doctor');
     expect(findings.map(({ id }) => id)).toEqual(['steps-remain', 'access-suspended']);
-    const first = new Operator([attic, cellar], shed);
+    const first = new Operator('shed');
     for (const node of [attic, cellar]) await first.follow(node, look);
     const counts = await finish('all hosts lost', first, [attic, cellar, shed]);
-    expect(counts).toEqual({ restore: 3, replacement: 7 });
+    expect(counts).toEqual({ restore: 3, replacement: 6 });
 
-    await destroy(cellar);
-    const namesake = await install('n2');
+    await cellar.wipe();
+    // The new host has the old one's name.
+    await cellar.boot();
     const begin = await until(
       'the warning about the offline host',
-      async () => /if it is lost, `(.*?)`/.exec(await type(attic, look))?.[1],
+      async () => /if it is lost, `(.*?)`/.exec(await attic.sh(look))?.[1],
       WAIT_MS,
       1_000,
     );
     expect((await statusOf(attic)).steps).toBeUndefined();
-    await expect(type(attic, 'bzzz status --lost n4')).rejects.toThrow('n4 is online');
-    const second = new Operator([attic, shed], namesake);
+    await expect(attic.sh('bzzz status --lost shed')).rejects.toThrow('shed is online');
+    const second = new Operator('cellar', { newKey: 'cellar-2.key' });
     await second.follow(attic, begin);
-    expect(await finish('second replacement', second, [attic, shed, namesake])).toEqual({
+    expect(await finish('second replacement', second, [attic, shed, cellar])).toEqual({
       restore: 0,
-      replacement: 7,
+      replacement: 6,
     });
   },
   DRILL_MS,
@@ -222,14 +226,14 @@ it(
 it(
   'restores one host beside a survivor, and replaces the third',
   async () => {
-    await Promise.all([attic, office].map(destroy));
+    await Promise.all([attic, office].map((host) => host.wipe()));
     await save(cellar);
-    const shed = await install();
+    const shed = await machines.addHost('shed');
     const look = await restore();
-    const operator = new Operator([attic, cellar], shed, cellar);
+    const operator = new Operator('shed', { hasSurvivor: true });
     for (const node of [attic, cellar]) await operator.follow(node, look);
     const counts = await finish('one host survived', operator, [attic, cellar, shed]);
-    expect(counts).toEqual({ restore: 4, replacement: 7 });
+    expect(counts).toEqual({ restore: 4, replacement: 6 });
   },
   DRILL_MS,
 );

@@ -1,4 +1,4 @@
-/** `bzzz snapshot rehearse` on the machine of a running, hardened cluster. */
+/** `bzzz snapshot rehearse` on a laptop that can reach a running, hardened cluster. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -16,12 +16,14 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemCode } from '../../src/base/errors.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { SUITES } from '../../src/threshold/suite-names.ts';
-import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
-import { steps } from '../support/pages.ts';
-import { protect } from '../support/recovery.ts';
+import { bzzzPath, type TestNode, until } from '../support/cluster.ts';
+import { type Machine, Machines } from '../support/guide-machines.ts';
+import { HOSTS, setUpOrdinary, setUpRecoveryKeys } from '../support/guide-procedures.ts';
+import { guide, steps } from '../support/pages.ts';
 import { Users } from '../support/users.ts';
 
-let cluster: Cluster;
+let machines: Machines;
+let laptop: Machine;
 let temporary: string;
 let snapshot: string;
 
@@ -35,11 +37,11 @@ interface Report {
 /** Runs the command with the settings of a real host, which it must ignore. */
 function start(args: readonly string[]) {
   const child = spawn(bzzzPath, args, {
-    cwd: cluster.home,
+    cwd: laptop.home,
     env: {
       ...process.env,
-      ...cluster.founder.env,
-      BZZZ_DHT_BOOTSTRAP_NODES: cluster.nodes.map(({ port }) => `127.0.0.1:${port}`).join(),
+      ...machines.get('attic').env,
+      BZZZ_DHT_BOOTSTRAP_NODES: machines.hosts.map(({ port }) => `127.0.0.1:${port}`).join(),
       TMPDIR: temporary,
     },
   });
@@ -81,12 +83,14 @@ async function stateOf(node: TestNode) {
 }
 
 beforeAll(async () => {
-  cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_DIR: 'off' });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
-  [temporary, snapshot] = [join(cluster.home, 'tmp'), join(cluster.home, 'lab.snap')];
+  machines = await Machines.start(HOSTS, { BZZZ_SNAPSHOT_DIR: 'off' });
+  laptop = machines.get('laptop');
+  const [a, b] = [machines.get('attic'), machines.get('cellar')];
+  [temporary, snapshot] = [join(laptop.home, 'tmp'), join(laptop.home, 'lab.snap')];
   mkdirSync(temporary);
-  await protect(cluster);
-  await Users.init(cluster);
+  await setUpOrdinary(machines);
+  await setUpRecoveryKeys(machines);
+  await Users.init({ home: laptop.home, founder: a, nodes: machines.hosts });
   const create = (name: string, ...options: string[]) =>
     a.json(['key', 'create', name, '--threshold', '2', '--parties', '3', ...options]);
   for (const suite of SUITES) await create(suite, '--suite', suite);
@@ -95,32 +99,35 @@ beforeAll(async () => {
   await create('old');
   await Promise.all([a, b].map((node) => node.json(['key', 'retire', 'old', '--yes', 'old'])));
   await a.json(['key', 'create', 'all', '--threshold', '3', '--parties', '3']);
-  await a.json(['cert', 'init', 'tls', '--names', '*.lab', '--out', join(cluster.home, 'ca.pem')]);
+  await a.json(['cert', 'init', 'tls', '--names', '*.lab', '--out', join(a.home, 'ca.pem')]);
   for (const text of ['first', 'second']) await a.json(['put', 'docs/note', '-'], text);
   await a.json(['put', 'docs/large', '-'], randomBytes(3_000_000));
-  await a.json(['put', 'docs/for-n1', '-', '--for', 'n1'], 'secret');
-  await cluster
-    .node(2)
-    .json(['put', 'docs/for-n3', '-', '--for', 'n3', '--ack', 'quorum'], 'secret');
+  await a.json(['put', 'docs/for-attic', '-', '--for', 'attic'], 'secret');
+  await machines
+    .get('office')
+    .json(['put', 'docs/for-office', '-', '--for', 'office', '--ack', 'quorum'], 'secret');
   for (const node of [a, b]) await node.json(['harden', '--yes', 'lab']);
   await until('a snapshot without warnings', async () => {
-    const saved = await a.json<{ warnings: string[]; files: { addresses: number } }>([
-      ...['snapshot', 'save', snapshot],
+    const saved = await b.json<{ warnings: string[]; files: { addresses: number } }>([
+      'snapshot',
+      'save',
+      join(b.home, 'lab.snap'),
     ]);
     return saved.warnings.length === 0 && saved.files.addresses === 4;
   });
+  await machines.follow(guide('snapshot:save'));
 }, 600_000);
-afterAll(() => cluster?.stop());
+afterAll(() => machines?.stop());
 
 it('tests every key and file, opens no socket, and changes nothing in the cluster', async () => {
-  const before = await Promise.all(cluster.nodes.map(stateOf));
-  const { child, ended } = rehearse(snapshot, ['n1', 'n2', 'n3'], '--json');
+  const before = await Promise.all(machines.hosts.map(stateOf));
+  const { child, ended } = rehearse(snapshot, ['attic', 'cellar', 'office'], '--json');
   const sockets = new Set<string>();
   while (!(await Promise.race([ended, sleep(50)])))
     for (const socket of socketsOf(child.pid)) sockets.add(socket);
   const { code, stdout, stderr } = await ended;
   expect.soft([...sockets]).toEqual([]);
-  expect.soft(await Promise.all(cluster.nodes.map(stateOf))).toEqual(before);
+  expect.soft(await Promise.all(machines.hosts.map(stateOf))).toEqual(before);
   expect(stderr).toContain('warning: this machine sees enough shares to compute 13 private keys\n');
   expect(code).toBe(0);
   const report = JSON.parse(stdout) as Report;
@@ -135,31 +142,31 @@ it('tests every key and file, opens no socket, and changes nothing in the cluste
     warnings: [],
   });
   expect(readdirSync(temporary)).toEqual([]);
-  await cluster.node(2).json(['sign', 'all', '--message', 'after the rehearsal']);
+  await machines.get('office').json(['sign', 'all', '--message', 'after the rehearsal']);
 }, 300_000);
 
 it('names the key and the file that two of three recovery keys do not restore', async () => {
-  const [, ...args] = steps('snapshot:rehearse', { attic: 'n1', cellar: 'n2' }).trim().split(' ');
-  const before = await Promise.all(cluster.nodes.map(stateOf));
+  const [, ...args] = steps('snapshot:rehearse').trim().split(' ');
+  const before = await Promise.all(machines.hosts.map(stateOf));
   const { code, stdout, stderr } = await start(args).ended;
-  expect(stdout).toMatch(/^all +ed25519 +failed +needs 1 more recovery key, from n3$/m);
+  expect(stdout).toMatch(/^all +ed25519 +failed +needs 1 more recovery key, from office$/m);
   expect(stdout).toMatch(/^guarded +x25519 +works +proved .*, because it is guarded$/m);
   expect(stdout.match(/ works /g)).toHaveLength(12);
-  expect(stderr).toMatch(/cannot decrypt 1 file, .*recovery key: docs\/for-n3/);
+  expect(stderr).toMatch(/cannot decrypt 1 file, .*recovery key: docs\/for-office/);
   expect(stderr).toContain('cannot restore 1 key');
   expect(code).toBe(5);
-  expect(await Promise.all(cluster.nodes.map(stateOf))).toEqual(before);
+  expect(await Promise.all(machines.hosts.map(stateOf))).toEqual(before);
 }, 300_000);
 
 it('refuses too few keys, a foreign key and a damaged snapshot before it restores', async () => {
-  await cluster.founder.json(['recovery', 'keygen', 'x', '--out', join(cluster.home, 'x.key')]);
+  await laptop.sh('bzzz recovery keygen x --out x.key');
   const bytes = readFileSync(snapshot);
   bytes.writeUInt8(bytes.readUInt8(2_000_000) ^ 1, 2_000_000);
   writeFileSync(`${snapshot}.bad`, bytes);
   for (const [file, hosts, cause] of [
-    [snapshot, ['n1', 'n1'], 'needs 1 more recovery key, from n2 or n3'],
-    [snapshot, ['n1', 'x'], 'recovery key x.key does not open'],
-    [`${snapshot}.bad`, ['n1', 'n2'], 'damaged'],
+    [snapshot, ['attic', 'attic'], 'needs 1 more recovery key, from cellar or office'],
+    [snapshot, ['attic', 'x'], 'recovery key x.key does not open'],
+    [`${snapshot}.bad`, ['attic', 'cellar'], 'damaged'],
   ] as const) {
     const { code, stderr } = await rehearse(file, hosts).ended;
     expect(stderr).toContain(cause);
@@ -170,7 +177,7 @@ it('refuses too few keys, a foreign key and a damaged snapshot before it restore
 }, 300_000);
 
 async function interrupt(signal: NodeJS.Signals): Promise<void> {
-  const { child, ended } = rehearse(snapshot, ['n1', 'n2']);
+  const { child, ended } = rehearse(snapshot, ['attic', 'cellar']);
   await until('both hosts', () => globSync(`${temporary}/*/*/identity.key`).length === 2);
   child.kill(signal);
   expect((await ended).signal).toBe(signal);

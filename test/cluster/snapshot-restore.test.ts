@@ -5,15 +5,15 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { bzzzPath, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { steps } from '../support/pages.ts';
+import { type Machine, Machines } from '../support/guide-machines.ts';
+import { restoreGuide, setUpOrdinary, setUpRecoveryKeys } from '../support/guide-procedures.ts';
+import { guide, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
-import { protect } from '../support/recovery.ts';
 
 const WAIT_MS = 90_000;
 const hasVault = !lacks('vault');
@@ -21,18 +21,20 @@ const hasSops = !['sops', 'age'].some(lacks);
 const VERSIONS = ['first', randomBytes(600_000).toString('hex'), 'third'];
 const ADDRESS = 'ucxl://shared:notes@lab:web/plan';
 
-let cluster: Cluster;
-let attic: TestNode;
-let cellar: TestNode;
-let office: TestNode;
-let shed: TestNode;
+let machines: Machines;
+/** Runs Vault and SOPS. */
+let client: Machine;
+let attic: Machine;
+let cellar: Machine;
+let office: Machine;
+let shed: Machine;
 let vaultAddress: string;
 /** Replaces the address of the HTTP listener in the manual. */
 let listener: Record<string, string>;
 let before: unknown;
 
 /** The developer's own settings must not direct a tool to a real server. */
-const toolEnv = (node: TestNode): NodeJS.ProcessEnv => ({
+const toolEnv = (node: Machine): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(
     Object.keys(process.env)
       .filter((name) => /^(?:VAULT|SOPS|XDG)_|_proxy$/i.test(name))
@@ -44,8 +46,8 @@ const toolEnv = (node: TestNode): NodeJS.ProcessEnv => ({
   DBUS_SESSION_BUS_ADDRESS: 'disabled:',
 });
 
-async function sh(node: TestNode, ...lines: readonly string[]): Promise<string> {
-  const options = { env: toolEnv(node), cwd: cluster.home };
+async function sh(node: Machine, ...lines: readonly string[]): Promise<string> {
+  const options = { env: toolEnv(node), cwd: node.home };
   const { code, stdout, stderr } = await run(
     'sh',
     ['-ec', ['sudo() { "$@"; }', ...lines].join('\n')],
@@ -57,8 +59,8 @@ async function sh(node: TestNode, ...lines: readonly string[]): Promise<string> 
 
 /** Runs a Vault server until it has unsealed itself. @param commands run once it listens. */
 async function unsealVault(commands = ''): Promise<void> {
-  const env = { ...process.env, ...toolEnv(attic) };
-  const child = spawn('sh', ['-c', `exec ${steps('vault:start')}`], { env, cwd: cluster.home });
+  const env = { ...process.env, ...toolEnv(client) };
+  const child = spawn('sh', ['-c', `exec ${steps('vault:start')}`], { env, cwd: client.home });
   const exited = once(child, 'exit');
   let log = '';
   for (const output of [child.stdout, child.stderr]) output.on('data', (chunk) => (log += chunk));
@@ -68,7 +70,7 @@ async function unsealVault(commands = ''): Promise<void> {
       () => log.includes(text),
       WAIT_MS,
     );
-  const ask = (lines: string) => sh(attic, `export VAULT_ADDR=http://${vaultAddress}`, lines);
+  const ask = (lines: string) => sh(client, `export VAULT_ADDR=http://${vaultAddress}`, lines);
   try {
     await logs('server started');
     await ask(commands);
@@ -80,10 +82,10 @@ async function unsealVault(commands = ''): Promise<void> {
   }
 }
 
-const keysOn = (node: TestNode) => node.get<KeyView[]>('/v1/keys');
+const keysOn = (node: Machine) => node.get<KeyView[]>('/v1/keys');
 
 /** What must survive the disaster. */
-const factsOn = async (node: TestNode) => ({
+const factsOn = async (node: Machine) => ({
   wallet: await node.get('/v1/keys/wallet/export?format=ethereum&path=m/0/7'),
   keys: (await keysOn(node)).map(({ keyId, name, threshold, policy, limits, allow }) => ({
     keyId,
@@ -95,10 +97,10 @@ const factsOn = async (node: TestNode) => ({
   })),
 });
 
-const warningsOn = async (node: TestNode): Promise<string> =>
+const warningsOn = async (node: Machine): Promise<string> =>
   (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
 
-async function eventually(node: TestNode, check: (warnings: string) => boolean | Promise<boolean>) {
+async function eventually(node: Machine, check: (warnings: string) => boolean | Promise<boolean>) {
   let warnings = '';
   const probe = async (): Promise<boolean> => {
     warnings = await warningsOn(node);
@@ -107,7 +109,7 @@ async function eventually(node: TestNode, check: (warnings: string) => boolean |
   await until(() => `${node.name}: ${check}\n${warnings}`, probe, WAIT_MS, 250);
 }
 
-const holdsAllKeys = (node: TestNode, holders: number): Promise<void> =>
+const holdsAllKeys = (node: Machine, holders: number): Promise<void> =>
   eventually(node, async () => {
     const held = (await keysOn(node)).filter(({ status }) => status === 'active');
     return held.filter(({ parties }) => parties.length === holders).length === 3;
@@ -117,21 +119,14 @@ async function refreshAll(): Promise<void> {
   for (const { name } of await keysOn(attic)) await attic.post(`/v1/keys/${name}/refresh`);
 }
 
-async function destroy(node: TestNode): Promise<void> {
-  await node.kill();
-  rmSync(node.dataDir, { recursive: true });
-}
-
 beforeAll(async () => {
-  cluster = await Cluster.start(2);
-  [office, cellar] = [cluster.node(0), cluster.node(1)];
+  machines = await Machines.start(['cellar', 'office']);
+  [cellar, office] = [machines.get('cellar'), machines.get('office')];
   const port = await freePort();
-  attic = await cluster.prepare();
-  attic.setEnv({ BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
-  await attic.start();
-  attic.peerId = (await attic.get<{ peerId: string }>('/v1/status')).peerId;
-  await cluster.meshed();
-  await protect(cluster);
+  attic = await machines.addHost('attic', { BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
+  client = await machines.addLaptop('client');
+  await setUpOrdinary(machines, 'office');
+  await setUpRecoveryKeys(machines);
   listener = { 'attic:8750': `127.0.0.1:${port}` };
   for (const [key, tool] of [
     ['secrets', 'sops'],
@@ -140,18 +135,19 @@ beforeAll(async () => {
     await attic.post('/v1/keys', { name: key, suite: 'tdh2', threshold: 2, parties: 3 });
     await sh(attic, 'rm -f attic.pem', steps('transit:token', { secrets: key, sops: tool }));
   }
-  await sh(attic, steps('transit:seal', listener));
+  await attic.sh('scp attic.pem *.token client:');
+  await sh(client, steps('transit:seal', listener));
   await sh(attic, 'bzzz key create wallet --suite ecdsa-secp256k1 --threshold 2 --parties 3');
   const rules = 'bzzz key rules wallet --policy approve';
   await Promise.all([sh(attic, rules), sh(cellar, rules)]);
   for (const text of VERSIONS) {
-    writeFileSync(join(cluster.home, 'plan'), text);
+    office.write('plan', text);
     await sh(office, `bzzz put ${ADDRESS} --file plan`);
   }
   if (hasSops) {
     const encrypt = steps('sops:encrypt', { 'bzzz agent --transit --': '' });
     await sh(
-      attic,
+      client,
       steps('sops:configure'),
       'rm sops-offline.key',
       steps('transit:environment', listener),
@@ -159,8 +155,8 @@ beforeAll(async () => {
     );
   }
   vaultAddress = `127.0.0.1:${await freePort()}`;
-  writeFileSync(
-    join(cluster.home, 'vault.hcl'),
+  client.write(
+    'vault.hcl',
     `disable_mlock = true
     api_addr = "http://${vaultAddress}"
     storage "file" { path = "data" }
@@ -173,14 +169,14 @@ beforeAll(async () => {
   if (hasVault) await unsealVault(steps('vault:init'));
   before = await factsOn(attic);
 });
-afterAll(() => cluster?.stop());
+afterAll(() => machines?.stop());
 
 it('loses all hosts after one snapshot and two refreshes of every key', async () => {
-  await sh(office, 'bzzz snapshot save lab.snap');
+  await machines.follow(guide('snapshot:save', { cellar: 'office' }));
   await refreshAll();
   await refreshAll();
   expect((await keysOn(attic)).map(({ epoch }) => epoch)).toEqual([2, 2, 2]);
-  await Promise.all(cluster.nodes.map(destroy));
+  await Promise.all(machines.hosts.map((host) => host.wipe()));
 });
 
 it('restores two hosts at new addresses, with two commands each', async () => {
@@ -192,12 +188,8 @@ it('restores two hosts at new addresses, with two commands each', async () => {
     BZZZ_DHT_BOOTSTRAP_NODES: `${bootstrap}/p2p/${attic.peerId}`,
   });
   for (const node of [attic, cellar]) {
-    const restore = steps('snapshot:restore', {
-      'attic,cellar': 'n2,n3 --yes lab',
-      attic: node.name,
-    });
-    const printed = await sh(node, restore);
-    expect(printed).toMatch(/recover key wallet:\n.*2 of n2, n3\n.*\n *policy +approve/);
+    const printed = await machines.follow(restoreGuide(node.name));
+    expect(printed).toMatch(/recover key wallet:\n.*2 of attic, cellar\n.*\n *policy +approve/);
     expect(printed).toMatch(/not restored +settings, audit logs, cached signatures/);
     await node.start();
     await sh(node, steps('snapshot:resume', { resume: 'resume --yes' }));
@@ -205,21 +197,22 @@ it('restores two hosts at new addresses, with two commands each', async () => {
     // The consent and the pass survive a crash.
     await attic.kill();
     await attic.start();
-    expect(await warningsOn(attic)).toContain('the restore of the roster is waiting for n2');
+    expect(await warningsOn(attic)).toContain('the restore of the roster is waiting for cellar');
   }
   for (const node of [attic, cellar]) await holdsAllKeys(node, 2);
   expect(await factsOn(cellar)).toEqual(before);
 });
 
 it('returns every key to 2 of 3 by replacing the third host', async () => {
-  shed = await cluster.add('persistent', {}, attic);
-  await cluster.meshed();
-  const replace = 'bzzz roster replace n1 n4 --yes n1';
-  expect(await sh(attic, `${replace} --no-wait`)).toMatch(
-    /on n2, n3, n4: sudo bzzz recovery set.*\n *on n4: sudo bzzz recovery unlock/,
+  shed = await machines.addHost('shed');
+  const join = guide('replace:join', { '--admin ada=ada.pub': '' });
+  await machines.follow(guide('replace:keygen', { 'ada.pub': '' }) + join);
+  const replace = 'bzzz roster replace office shed --yes office';
+  const approve = `${steps('recovery:replace').trim()} --no-wait`;
+  expect(await machines.follow(`attic$ ${approve}\ncellar$ ${approve}`, 'office')).toMatch(
+    /shed:? sudo bzzz recovery unlock/,
   );
-  await protect(cluster);
-  await sh(shed, 'bzzz recovery unlock -i n4.key');
+  await machines.follow(guide('replace:unlock'));
   expect(await sh(cellar, `${replace} --timeout 90s`)).toContain('moved 3 of 3 keys');
   for (const node of [attic, cellar, shed]) await holdsAllKeys(node, 3);
   expect(await factsOn(shed)).toEqual(before);
@@ -235,25 +228,26 @@ it('reads back every file version', async () => {
 it.runIf(hasVault)('unseals Vault with its unchanged configuration', () => unsealVault());
 
 it.runIf(hasSops)('decrypts with the unchanged configuration of SOPS', async () => {
-  expect(await sh(attic, steps('transit:environment', listener), 'sops decrypt db.yaml')).toContain(
-    'hunter2',
-  );
+  expect(
+    await sh(client, steps('transit:environment', listener), 'sops decrypt db.yaml'),
+  ).toContain('hunter2');
 });
 
 it('does not let a second restore vote in the recovered cluster', async () => {
-  await sh(attic, 'bzzz snapshot save new.snap');
+  await machines.follow(guide('snapshot:save', { cellar: 'attic', 'lab.snap': 'new.snap' }));
   await refreshAll();
-  await destroy(cellar);
-  await sh(cellar, 'bzzz snapshot restore lab.snap -i n2.key --hosts n2,n3 --yes lab');
+  await cellar.wipe();
+  await machines.follow(restoreGuide('cellar'));
   await cellar.start();
   await eventually(cellar, (warnings) => /already recovered.*without --hosts/.test(warnings));
   await cellar.kill();
 });
 
 it('rejoins the living cluster and gets current shares, with one command', async () => {
-  await sh(cellar, 'bzzz snapshot restore new.snap -i n2.key --force');
+  const filled = { attic: 'cellar', 'lab.snap': 'new.snap', restore: 'restore --force' };
+  await machines.follow(guide('restore:host', filled));
   await cellar.start();
   await holdsAllKeys(cellar, 3);
-  const epochsOn = async (node: TestNode) => (await keysOn(node)).map(({ epoch }) => epoch);
+  const epochsOn = async (node: Machine) => (await keysOn(node)).map(({ epoch }) => epoch);
   expect(await epochsOn(cellar)).toEqual(await epochsOn(attic));
 });

@@ -157,7 +157,7 @@ async function problemOf({ command, inline }: Found): Promise<string | undefined
 /** The name of each block that a test runs, found by searching for calls of `steps` and `guide`. */
 const typedByTests: ReadonlySet<string> = new Set(
   readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
+    .filter((name) => name.endsWith('.test.ts') || name.endsWith('guide-procedures.ts'))
     .flatMap((name) => [
       ...readFileSync(join(root, 'test', name), 'utf8').matchAll(
         /\b(?:steps|guide)\(\s*'([^']+)'/g,

@@ -2,14 +2,16 @@
  * Runs "Set up a production cluster" from the Debian package on three hosts that find each other by
  * mDNS, and from the client package on a laptop.
  */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { run } from '../support/cluster.ts';
-import { Host, invitationIn } from '../support/lan-hosts.ts';
+import { bzzzPath, run } from '../support/cluster.ts';
+import { fillIn } from '../support/guide-machines.ts';
+import { HOSTS, setupGuide } from '../support/guide-procedures.ts';
+import { Host } from '../support/lan-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
-import { blocksOf, steps } from '../support/pages.ts';
+import { promptedLines, steps } from '../support/pages.ts';
 import { noScratchSystem } from '../support/scratch-system.ts';
 import { buildPackages, hasDpkg, ServiceHost, SUDO } from '../support/service-host.ts';
 import { lacksSsh } from '../support/sshd.ts';
@@ -18,36 +20,7 @@ const missing = hasDpkg ? (lanMissing() ?? noScratchSystem()) : 'there is no dpk
 if (missing !== undefined) console.warn(`skipped: the package on three hosts: ${missing}`);
 
 const HERE = process.arch === 'arm64' ? 'arm64' : 'amd64';
-const NAMES = ['attic', 'cellar', 'office'];
 const WAIT = { timeout: 60_000, interval: 1_000 };
-
-/** The commands up to the first signature. */
-const commands = (): readonly string[] =>
-  [
-    steps('production:keygen'),
-    steps('production:init'),
-    steps('production:join'),
-    steps('production:approve'),
-    steps('production:login'),
-    steps('production:sign'),
-  ].flatMap((typed) => typed.trim().split('\n'));
-
-/** The machine and command in each line of a page's blocks. */
-const prompted = (page: string, prefix: string) =>
-  blocksOf(page)
-    .filter(({ name }) => name?.startsWith(prefix))
-    .flatMap(({ text }) => [...text.matchAll(/^(\w+)\$ +(.*)$/gm)])
-    .map(([, machine = '', command = '']) => ({ machine, command }));
-
-const script = prompted('docs/how-to/production.md', 'production:').slice(0, commands().length);
-
-it('the page has at most twelve commands up to the first signature, and the README repeats them', () => {
-  expect(script.map(({ command }) => command)).toEqual(commands());
-  expect(script.length).toBeLessThanOrEqual(12);
-  expect(script.at(-1)?.command).toMatch(/^bzzz sign /);
-  expect(steps('package:setup').trim().split('\n')).toEqual(commands());
-  expect(prompted('README.md', 'package:setup')).toEqual(script);
-});
 
 describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () => {
   let directory: string;
@@ -69,6 +42,12 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
       const user = command.startsWith('sudo ') ? '' : 'sudo -u member env HOME=/home/member';
       return host(machine).sh(`${SUDO}\ncd /mnt; ${user} ${command} 2>&1`);
     }
+    const [, files, target = ''] = /^scp (.*) (\w+):$/.exec(command) ?? [];
+    if (files !== undefined) {
+      for (const file of files.split(' '))
+        copyFileSync(join(laptop.home, file), join(directory, target, file));
+      return '';
+    }
     const printed = await laptop.type(`{\n${command}\n} </dev/null 2>&1`);
     const [, output = '', code] = /^(.*?)(\d+) $/s.exec(printed) ?? [];
     if (code !== '0') throw new Error(`${command} -> ${code}\n${output}`);
@@ -81,8 +60,8 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'bzzz-package-'));
     buildPackages(join(directory, 'build'), HERE);
-    lan = new Lan(NAMES.length + 1);
-    laptop = new Host(directory, lan.namespace(NAMES.length), 'laptop');
+    lan = new Lan(HOSTS.length + 1);
+    laptop = new Host(directory, lan.namespace(HOSTS.length), 'laptop');
     const packed = await run('npm', ['run', 'pack:client', '--', '--out', laptop.home]);
     expect(packed.code, packed.stderr).toBe(0);
     await type(
@@ -90,15 +69,18 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
       `export npm_config_prefix=$HOME/.local npm_config_offline=true
       PATH=$HOME/.local/bin:${dirname(process.execPath)}:$PATH
       ${steps('laptop:install')}
-      mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`,
+      mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519
+      cp .ssh/id_ed25519.pub ada.pub`,
     );
-    await run('chmod', ['755', directory]);
-    copyFileSync(join(laptop.home, '.ssh/id_ed25519.pub'), join(directory, 'ada.pub'));
     const install = `${SUDO}\ncd /mnt; USER=member; useradd --create-home $USER`;
     await Promise.all(
-      NAMES.map(async (name, i) => {
+      HOSTS.map(async (name, i) => {
+        // Each host sees only its own folder, as /mnt.
+        const folder = join(directory, name);
+        mkdirSync(folder, { mode: 0o755 });
+        await run('cp', ['-rl', join(directory, 'build'), folder]);
         const one = await ServiceHost.open(
-          directory,
+          folder,
           `BZZZ_NODE_NAME=${name} BZZZ_LOG_LEVEL=warn`,
           lan.place(i).prefix,
         );
@@ -119,20 +101,12 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
   it('produces a signature', async () => {
     // Do not wait for the services here. The first commands must wait for them.
     for (const one of hosts.values()) await one.start();
-    const values = new Map<string, string>();
-    for (const { machine, command } of script) {
-      const filled = command.replace(/\b[A-Z][A-Z-]+\b/, (word) => values.get(word) ?? word);
-      const output = await type(machine, filled);
-      const [, peerId] = /bzzz roster approve (\w{40,})/.exec(output) ?? [];
-      if (peerId !== undefined) values.set('PEER-ID', peerId);
-      if (command.includes('> hosts.txt'))
-        copyFileSync(join(laptop.home, 'hosts.txt'), join(directory, 'hosts.txt'));
-      if (command.includes(' init ')) expect(output).toContain('`bzzz invite --hosts 2`');
-      if (command.includes(' invite ')) values.set('INVITATION', invitationIn(output));
-      if (command.includes(' access link')) {
-        expect(output).toMatch(/^bzzz-link\S+\n$/);
-        values.set('LINK', output.trim());
-      }
+    const history: { line: string; output: string }[] = [];
+    for (const { machine, command: line } of promptedLines(setupGuide())) {
+      const output = await type(machine, fillIn(line, history));
+      history.push({ line, output });
+      if (line.includes(' init ')) expect(output).toContain('`bzzz invite`');
+      if (line.includes(' access link')) expect(output).toMatch(/^bzzz-link\S+\n$/);
     }
     const verify = 'bzzz verify release --message hello --signature-file hello.sig';
     expect(await type('laptop', verify)).toMatch(/^valid: key release/m);
@@ -141,8 +115,8 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
 
   it('gives a hardened cluster with a guarded, protected key', async () => {
     expect(hasSigned).toBe(true);
-    const keyFiles = readFileSync(join(directory, 'hosts.txt'), 'utf8').trim().split('\n');
-    for (const name of NAMES) {
+    const keyFiles = readFileSync(join(laptop.home, 'hosts.txt'), 'utf8').trim().split('\n');
+    for (const name of HOSTS) {
       expect(await json(name, 'bzzz status')).toMatchObject({ hardened: true });
       const list = await json(name, 'bzzz recovery show');
       const lines = list.hosts.map(
@@ -161,8 +135,13 @@ describe.skipIf(missing !== undefined || lacksSsh())('the production setup', () 
 
   it('saves snapshots that a recovery key opens', async () => {
     expect(hasSigned).toBe(true);
-    const verify = `sudo bzzz snapshot verify $(ls /var/lib/bzzz/snapshots/*.snap | tail -1) -i laptop/keys/attic.key`;
-    await expect.poll(() => type('attic', verify), WAIT).toMatch(/^release /m);
+    // The client package cannot read snapshots, so the laptop uses the full program.
+    const verify = async () => {
+      await type('attic', 'sudo cp $(ls /var/lib/bzzz/snapshots/*.snap | tail -1) lab.snap');
+      copyFileSync(join(directory, 'attic/lab.snap'), join(laptop.home, 'lab.snap'));
+      return type('laptop', `${bzzzPath} snapshot verify lab.snap -i keys/attic.key`);
+    };
+    await expect.poll(verify, WAIT).toMatch(/^release /m);
   }, 600_000);
 
   it('leaves only the notes that the page lists', async () => {

@@ -66,6 +66,8 @@ if [ -f /dev/stdin ]; then cat | sh "$login" "$*"; else sh "$login" "$*"; fi`,
   set -- "$@" "$word"
 done
 exec cp "$@"`,
+  'patched-bzzz': `exec ${shellQuote(process.execPath)} --disable-proto=delete \
+    ${shellQuote(join(import.meta.dirname, 'patched-daemon.ts'))} "$@"`,
 };
 
 const PROMPT = /(?:confirm[^\n]*:|\?|\[y\/n\]:?) $/i;
@@ -134,15 +136,22 @@ export class Machine extends TestNode {
     return output;
   }
 
-  /** Starts the service unless it runs, and waits until it answers or is waiting to be set up. */
+  /** Starts the service unless it runs, and waits until it answers. */
   async boot(): Promise<void> {
     if (this.running) return;
-    const before = await this.log();
     this.spawn();
-    await until(`the service on ${this.name}`, async () => {
-      const log = await this.log();
-      return (log !== before && /bzzz init.*\n$/.test(log)) || this.get('/v1/status');
-    });
+    await until(`the service on ${this.name}`, () => this.get('/v1/status'));
+  }
+
+  /**
+   * Starts a member's daemon with modified behaviour, until its next start.
+   * @param change the patching module, relative to this folder.
+   */
+  async startPatched(change: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
+    this.program = join(dirname(this.login), 'patched-bzzz');
+    this.spawn({ CHANGE: join(import.meta.dirname, change), ...env });
+    this.program = bzzzPath;
+    await this.ready();
   }
 
   /** Kills the daemon and deletes all files. */
@@ -233,6 +242,10 @@ export class Machines {
     machine.setEnv(env);
     this.#machines.set(machine.name, machine);
     return machine;
+  }
+
+  get hosts(): readonly Machine[] {
+    return [...this.#machines.values()].filter((machine) => !(machine instanceof Laptop));
   }
 
   get(name: string): Machine {

@@ -19,7 +19,9 @@ import { sha256 } from '../../src/base/bytes.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
 import type { AccessResponse } from '../../src/schemas/access-schemas.ts';
 import { admin, firstList, user } from '../access/support.ts';
-import { bzzzPath, type Cluster, type RunResult, run, until } from './cluster.ts';
+import { bzzzPath, type Cluster, type RunResult, run, type TestNode, until } from './cluster.ts';
+
+type Hosts = Pick<Cluster, 'home' | 'founder'> & { readonly nodes: readonly TestNode[] };
 
 /** A user's own machine, which has no daemon. */
 export class TestUser {
@@ -30,7 +32,7 @@ export class TestUser {
   /** Tests of the client package replace it. */
   program = bzzzPath;
 
-  constructor(cluster: Cluster, name: string) {
+  constructor(cluster: Hosts, name: string) {
     this.name = name;
     this.home = join(cluster.home, `user-${name}`);
     this.file = join(this.home, `${name}.login`);
@@ -66,9 +68,9 @@ export class TestUser {
 
 export class Users {
   readonly link: string;
-  readonly #cluster: Cluster;
+  readonly #cluster: Hosts;
 
-  private constructor(cluster: Cluster, link: string) {
+  private constructor(cluster: Hosts, link: string) {
     this.#cluster = cluster;
     this.link = link;
   }
@@ -78,7 +80,7 @@ export class Users {
    * @param others more users, whose keys are `keyOf(name)`. The keys in their permissions must exist.
    */
   static async init(
-    cluster: Cluster,
+    cluster: Hosts,
     others: Readonly<Record<string, Partial<User>>> = {},
   ): Promise<Users> {
     const { founder } = cluster;

@@ -1,0 +1,23 @@
+/** Checks the promises of the README and SECURITY.md against the guides and their tests. */
+import { expect, it } from 'vitest';
+import { setupGuide } from '../support/guide-procedures.ts';
+import { guide, promptedLines, readPage } from '../support/pages.ts';
+
+it('the README has the bzzz commands of the production guide, and at most thirteen', () => {
+  const readme = promptedLines(guide('package:setup'));
+  const production = promptedLines(setupGuide());
+  expect(readme).toEqual(production.filter(({ command }) => /\bbzzz /.test(command)));
+  expect(readme.length).toBeLessThanOrEqual(13);
+  expect(readme.at(-1)?.command).toMatch(/^bzzz sign /);
+});
+
+it('every "No" for a hardened cluster in SECURITY.md has a test with the title of its row', () => {
+  const table = /^\| The attacker tries to .* Hardened cluster \|\n(?:\|.*\n)+/m;
+  const rows = table.exec(readPage('SECURITY.md'))?.[0].matchAll(/^\| (.*?) \|.*\| (.*) \|$/gm);
+  const denied = [...(rows ?? [])].filter(([, , hardened = '']) => /^\W*No\b/.test(hardened));
+  const tests = readPage('test/cluster/compromised-host.test.ts').matchAll(/^it\((['"])(.*?)\1/gm);
+  expect(denied.length).toBeGreaterThan(0);
+  expect([...tests].map(([, , title]) => title)).toEqual(
+    denied.map(([, goal = '']) => `cannot ${goal.replace(/^./, (c) => c.toLowerCase())}`),
+  );
+});
