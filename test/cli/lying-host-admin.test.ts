@@ -75,7 +75,7 @@ const LIES: Record<string, (world: Awaited<ReturnType<typeof setUp>>) => unknown
   'responds with malformed entries': ({ a }) => Object.assign(a, { serve: () => [{ id: 1 }] }),
   hangs: ({ a }) => Object.assign(a, { serve: () => undefined }),
   'swaps names and pretends to act': ({ a, b, swapped, override }) => {
-    a.users = a.users.map((user) => ({ ...user, may: ['sign:forged'] }));
+    a.users = a.users.map((user) => ({ ...user, may: ['write:forged'] }));
     override(a, {
       '/v1/roster': { ...swapped, hardened: false },
       '/v1/keys': [],
@@ -117,6 +117,9 @@ describe.each(Object.entries(LIES))('a host that %s', (name, lie) => {
       0,
       expect.stringMatching(new RegExp(world.withIds(output), 's')),
     ]);
+    // A mock that rejects the login would never get to lie.
+    if (name.startsWith('swaps'))
+      expect((await world.bzzz('whoami --endpoint a')).stdout).toContain('forged');
     if (path) expect(world.b.served).toContain(path);
   });
 
