@@ -87,6 +87,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/records',
   'cluster/recovery-drills',
   'cluster/recovery-keys',
+  'cluster/recovery-list',
   'cluster/rehearsal',
   'cluster/release-build',
   'cluster/release-record',

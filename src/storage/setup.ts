@@ -53,6 +53,13 @@ export async function initNode(
       hint: 'add --admin NAME=FILE, or run `bzzz recovery set FILE` once all hosts have joined',
     });
   }
+  const hosts = choices.recovery?.map(({ host }) => host) ?? [];
+  const repeated = hosts.find((host, i) => hosts.indexOf(host) < i);
+  if (repeated !== undefined) {
+    throw new BzzzError('BAD_REQUEST', `recovery list: ${repeated} is listed twice`, {
+      hint: 'delete its old line; a new cluster needs one line for each host',
+    });
+  }
   const setup = await plan(dir, nodeName, choices);
   const paths = await prepareDataDir(dir);
   const { peerId, written } = await createNode(

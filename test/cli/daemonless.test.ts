@@ -112,7 +112,10 @@ describe('the choices for a new cluster', () => {
 
   it('a bad key file or list changes nothing', async () => {
     const JOIN = ['join', await invitationTo('lab')];
+    const lines = await readFile(at('hosts.txt'), 'utf8');
+    await writeFile(at('twice.txt'), lines.replace('office', 'cellar'));
     for (const [name, args, message] of [
+      ['attic', [...INIT, ...ADMIN, ...list('twice.txt')], /cellar is listed twice/],
       ['attic', [...INIT, '--admin', 'ada.pub'], /NAME=FILE/],
       ['attic', [...INIT, '--admin', `ada=${at('missing.pub')}`], /missing.pub/],
       ['attic', [...INIT, '--admin', `ada=${at('hosts.txt')}`], /hosts.txt/],

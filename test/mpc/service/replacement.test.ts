@@ -8,7 +8,7 @@ import type { HostPair } from '../../../src/mpc/replacement/plan.ts';
 import { isUnderway } from '../../../src/mpc/replacement/underway.ts';
 import { REPLACE_TOPIC, replacementMessage } from '../../../src/mpc/replacement/wire.ts';
 import { type ClusterOptions, forever, TestCluster, type TestNode, until } from './cluster.ts';
-import { protect } from './protect.ts';
+import { protect, unlock } from './protect.ts';
 
 let cluster: TestCluster;
 let [a, b, c, old, next] = [] as unknown as [TestNode, TestNode, TestNode, TestNode, TestNode];
@@ -224,4 +224,23 @@ it('tells the operator of a reshare or a replacement who refused it, and for how
   await until('the refusal', () => planOn(a).keys[0]?.reason?.includes('refused') === true);
   expect(planOn(a).keys[0]?.reason).toMatch(new RegExp(`${b.peerId}.*within 11 minutes`));
   expect(planOn(a).keys[0]?.reason).not.toContain(old.peerId);
+});
+
+it("names the holders that the new host's recovery list omits, also on that host", async () => {
+  await start();
+  const keys = await protect([a, b, old], cluster.nodes);
+  await create('release', [a, b, old]);
+  await protect([next]);
+  await unlock(next, keys);
+  await lose(old);
+  for (const node of [a, b]) await approve(node);
+  for (const node of [a, next]) {
+    await until(`${node.name} has the reports`, () => planOn(node).preparations !== undefined);
+    expect(planOn(node).preparations).toEqual([
+      { peerId: next.peerId, command: 'recovery set', unlisted: ids(a, b) },
+    ]);
+  }
+  await protect([next], cluster.nodes);
+  await settled(a);
+  expect(statesOn(a)).toEqual({ release: 'done' });
 });
