@@ -50,6 +50,7 @@ const LOCATIONS = [
   'bin/start.mjs: .cache/bzzz /usr/',
   'src/auth/credentials/ssh-keys.ts: .ssh',
   'src/cli/local-cluster/cluster.ts: /tmp /var/tmp',
+  'src/cli/terminal/file-owner.ts: /etc/passwd',
 ];
 
 const root = resolve(import.meta.dirname, '../..');
