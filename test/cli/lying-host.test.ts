@@ -61,8 +61,16 @@ it('writes no certificate with an invalid signature', async () => {
 describe('facts about a key', () => {
   it('need two hosts, unless the user chooses one', async () => {
     const { a, b, c, bzzz } = await setUp();
-    serve([a], { 'keys/k/export': { text: 'false\n' }, 'keys/k/verify': { valid: true } });
-    serve([b, c], { 'keys/k/export': { text: 'true\n' }, 'keys/k/verify': { valid: false } });
+    serve([a], {
+      'keys/k': KEY,
+      'keys/k/export': { text: 'false\n' },
+      'keys/k/verify': { valid: true },
+    });
+    serve([b, c], {
+      'keys/k': KEY,
+      'keys/k/export': { text: 'true\n' },
+      'keys/k/verify': { valid: false },
+    });
     const exported = () => bzzz('key export k --format pem');
     expect(await exported()).toMatchObject({ stdout: 'true\n', stderr: '' });
     expect((await bzzz('verify k --message m --signature 00 --json')).code).toBe(1);
@@ -76,7 +84,7 @@ describe('facts about a key', () => {
   it('come from one host, with a warning, if the link has only two', async () => {
     const { a, b, link, home } = await fakeCluster();
     mesh(a, b);
-    serve([a], { 'keys/k/export': { text: 'pem\n' } });
+    serve([a], { 'keys/k': KEY, 'keys/k/export': { text: 'pem\n' } });
     b.mode = 'down';
     const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, hosts: a.view }) };
     const result = await inProcess(['key', 'export', 'k', '--format', 'pem'], { home, env });
