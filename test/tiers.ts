@@ -64,6 +64,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faulty-member',
   'cluster/greedy-writer',
   'cluster/hardened',
+  'cluster/join-admin',
   'cluster/replace-hardened',
   'cluster/health',
   'cluster/host-keys',

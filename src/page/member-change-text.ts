@@ -126,7 +126,7 @@ export function approvalAdvice(pending: MemberChange, view: Viewpoint): readonly
   const { change, origin, approve, recover, isMisled } = pending;
   if (isMisled) {
     const text =
-      'This host cannot approve, because the new host has other users or an outdated or forged roster. ' +
+      'This host cannot approve, because the new host was first invited before a roster recovery, or has other users or an outdated or forged roster. ' +
       'Compare `bzzz user ls` on the members. Then join that host again, with an empty data directory and an invitation from another member.';
     return [{ text }];
   }

@@ -148,6 +148,20 @@ export function hasGenuineAnchors({
   return !isForkable && (accessList === undefined || hasAccessList(accessList));
 }
 
+/** Whether the new host's anchors are this host's own, but a recovery has followed them. */
+export function predatesRecovery({
+  join,
+  chain,
+  hasAccessList,
+}: Pick<EndorserFacts, 'join' | 'chain' | 'hasAccessList'>): boolean {
+  if (join?.anchors === undefined) return false;
+  const { checkpoint, accessList } = join.anchors;
+  const known = hashAt(chain, checkpoint.epoch);
+  if (known === undefined || !equalBytes(known, checkpoint.head)) return false;
+  if (accessList !== undefined && !hasAccessList(accessList)) return false;
+  return chain.view.recoveries.some((epoch) => epoch > checkpoint.epoch);
+}
+
 const isPlaceholder = ({ change, invitationId }: Proposal): boolean =>
   change.kind === 'admit' &&
   change.role === 'observer' &&

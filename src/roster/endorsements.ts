@@ -35,6 +35,7 @@ import {
   isSameSubject,
   mayEndorse,
   peerOf,
+  predatesRecovery,
   type Subject,
 } from './endorsement-rules.ts';
 import {
@@ -467,7 +468,16 @@ export class Endorsements {
       if (others.filter(({ isMisled }) => isMisled).length >= MAX_PENDING) return;
       this.#pending = [
         ...others,
-        { change, endorsedBy, waitingFor: [], isMisled: true, origin: invitation, prev, at },
+        {
+          change,
+          endorsedBy,
+          waitingFor: [],
+          isMisled: true,
+          predatesRecovery: predatesRecovery(facts),
+          origin: invitation,
+          prev,
+          at,
+        },
       ];
       return;
     }

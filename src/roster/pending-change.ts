@@ -26,6 +26,8 @@ export interface PendingChange {
   readonly waitingFor: readonly PeerId[];
   /** Set if the new host has a roster or an access list that this host cannot confirm. */
   readonly isMisled?: boolean;
+  /** Set if a recovery followed the new host's first invitation, which explains `isMisled`. */
+  readonly predatesRecovery?: boolean;
   /** Undefined if the endorser has not described its approval, as in release 0.5. */
   readonly origin?: ChangeOrigin | undefined;
 }
@@ -97,6 +99,13 @@ export function pendingText(
       ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? (change.name ?? 'a new host') : nameOf(change.peer)}`
       : 'hardening the cluster';
   const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
+  if (pending.predatesRecovery) {
+    return {
+      text: `this host cannot approve ${what}${by} because that host was first invited before a roster recovery`,
+      remedy: `run \`bzzz invite\`, and join that host again ${REJOIN_AFTER_RECOVERY}`,
+      command: 'bzzz invite',
+    };
+  }
   if (isMisled) {
     return {
       text: `this host cannot approve ${what}${by} because that host has other users or an outdated or forged roster`,
@@ -129,5 +138,7 @@ export function approvalRequired(pending: PendingChange, self: PeerId): BzzzErro
 
 /** The remedy for the joining host. It uses no text from a member, which could name another peer ID. */
 export const joinerRemedy = (self: string): string =>
-  `run \`sudo bzzz roster approve ${self}\` on a member other than the inviting host; ` +
-  `if this host replaces another, instead run \`sudo bzzz roster replace OLD ${self}\` on each remaining host`;
+  `unless it replaces a host, run \`sudo bzzz roster approve ${self}\` on a member other than its inviter`;
+
+/** A host accepts a recovery only from its first invitation, or as a member. */
+export const REJOIN_AFTER_RECOVERY = 'with an empty data directory and a new invitation';

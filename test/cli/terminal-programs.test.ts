@@ -195,6 +195,13 @@ describe('the text of status', () => {
     );
   });
 
+  it("prints a remedy once, although a component's reason repeats it", async () => {
+    const waiting = warning('awaiting-approval', 'it waits', 'approve it');
+    const components = [{ component: 'roster', status: 'degraded', reason: sentenceOf(waiting) }];
+    const text = await textWith({ components, warningDetails: [waiting] });
+    expect(text.match(/it waits.*/g)).toEqual(['it waits: approve it', 'it waits']);
+  });
+
   it('prints a remaining step once, although the warnings repeat it', async () => {
     const steps = [{ hosts: ['attic'], text: 'unlock it', command: null }];
     const warningDetails = [...stepWarnings(steps), warning('backup', 'sad', 'smile')];
@@ -227,6 +234,14 @@ describe('the wait for admission', () => {
 
   it('recognizes a missing approval by its ID', async () => {
     expect(await outcome({ warningDetails: [waiting] })).toEqual(['approval', []]);
+  });
+
+  it('fails with the difference if this host refuses the cluster', async () => {
+    const warningDetails = [warning('cluster-mismatch', 'another key', 'start again')];
+    await expect(outcome({ warningDetails })).rejects.toMatchObject({
+      message: 'another key',
+      hint: 'start again',
+    });
   });
 
   it('prints the sentences of a 0.5 daemon after the timeout', async () => {

@@ -124,7 +124,10 @@ async function setUp(chain = HARDENED) {
   async function open(signer: Signer, store = memoryKeyValue()) {
     const env = { signer, clock, log: quietLogger };
     const roster = await RosterService.open(
-      { genesis: chain.genesis.bytes },
+      {
+        genesis: chain.genesis.bytes,
+        checkpoint: { epoch: chain.view.epoch, head: chain.view.head },
+      },
       { ...env, store: store.sub('roster') },
     );
     await roster.extend(bytesOf(chain));
@@ -263,7 +266,7 @@ describe('a host', () => {
     const { b, c, joinOf } = await setUp();
     await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
     await waits(c.roster.propose(...joinOf(cyd, eve, anchors)));
-    expect(b.endorsements.pending()).toMatchObject([{ isMisled: true }]);
+    expect(b.endorsements.pending()).toMatchObject([{ isMisled: true, predatesRecovery: false }]);
     expect(b.endorsements.applicants()).toEqual([]);
   });
 
@@ -288,6 +291,17 @@ describe('a host', () => {
     skewTo(APPROVAL_MS);
     await a.roster.propose(...joinOf(ada, eve, checkpointOf(alone)));
     expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
+  });
+
+  it('blames a recovery, and no forgery, if a host was invited before it', async () => {
+    const recovery = recoveryAfter(HARDENED, [ada, ben, cyd]);
+    const { b, c, clock, joinOf } = await setUp(
+      extendChain(HARDENED, [recovery], () => true).chain,
+    );
+    clock.skew(recovery.body.time + APPROVAL_MS + 1 - clock.wallMs());
+    await waits(c.roster.propose(...joinOf(cyd, eve, checkpointOf(HARDENED))));
+    const { text } = pendingText(b.endorsements.pending()[0]!, ben.peerId);
+    expect(text).toMatch(/because that host was first invited before a roster recovery$/);
   });
 
   it('endorses the use of its own invitation, unless it is revoked', async () => {

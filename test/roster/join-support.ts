@@ -63,6 +63,7 @@ export class Net {
     const membership = new MembershipRequests({
       ...deps,
       invitations,
+      readAccessList: async () => Uint8Array.of(7),
       forward: async (to, request) => {
         this.asked.push(to);
         if (this.rejections.length > 0) throw this.rejections.shift();

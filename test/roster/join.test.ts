@@ -11,7 +11,11 @@ import { parseInvitation } from '../../src/roster/invitation.ts';
 import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { signerOfSecret, signToken } from '../../src/roster/invitation-token.ts';
 import { acceptJoinResponse, isFinalRefusal } from '../../src/roster/join.ts';
-import { decodeMembershipResponse, encodeLeave } from '../../src/roster/join-wire.ts';
+import {
+  decodeMembershipResponse,
+  encodeLeave,
+  encodeListRequest,
+} from '../../src/roster/join-wire.ts';
 import { testClock, testRandom } from '../support/world.ts';
 import { FakeElection } from './certifier.ts';
 import {
@@ -48,6 +52,21 @@ async function pair(): Promise<{ net: Net; founder: Host; member: Host }> {
   const member = await net.add(ben, undefined, bytesOf(founder.roster.chain));
   return { net, founder, member };
 }
+
+test('sends the access list only to a host with a usable invitation, without admitting it', async () => {
+  const { founder } = await pair();
+  const invitation = await invite(founder);
+  const request = encodeListRequest(invitation, cyd, 'ab'.repeat(32));
+  const sendAs = (peer: PeerId) => founder.membership.serveJoin(request, peer);
+  expect(decodeMembershipResponse(await sendAs(cyd.peerId))).toHaveProperty('accessList.0', 7);
+  expect(outcomeOf(await sendAs(dov.peerId))).toBe('INVALID_INVITATION');
+  expect(outcomeOf(await founder.membership.serveForwarded(request, ben.peerId))).toBe(
+    'BAD_MESSAGE',
+  );
+  expect(founder.roster.view.statusOf(cyd.peerId)).toBe('stranger');
+  await founder.invitations.revoke(toHex(invitation.token.id));
+  expect(outcomeOf(await sendAs(cyd.peerId))).toBe('INVITATION_REVOKED');
+});
 
 describe('joining the cluster', () => {
   test('with an invitation string admits a host with role, name and proof', async () => {

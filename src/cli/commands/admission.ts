@@ -6,6 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../base/errors.ts';
+import { CLUSTER_MISMATCH } from '../../base/hints.ts';
 import { sentenceOf } from '../../base/warning.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
@@ -32,7 +33,11 @@ export async function waitForAdmission(
     const { warningDetails = [] } = status;
     if (status.warningDetails === undefined) sentences = status.warnings;
     const mismatch = warningDetails.find(({ id }) => id === 'cluster-mismatch');
-    if (mismatch) throw new BzzzError('NOT_A_MEMBER', mismatch.text, { hint: mismatch.remedy });
+    if (mismatch)
+      throw new BzzzError('NOT_A_MEMBER', mismatch.text, {
+        why: CLUSTER_MISMATCH,
+        hint: mismatch.remedy,
+      });
     if (warningDetails.some(({ id }) => id === 'awaiting-approval')) return 'approval';
     const roster = status.components.find(({ component }) => component === 'roster');
     // A host that rejoins counts as removed until it is admitted.

@@ -90,7 +90,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ...approvalsRow(s.pendingApprovals),
     ...warningSentences(s).map((text) => ['warning', text] as const),
   ]) +
-  (s.components.length === 0 ? '' : `\n${healthText(s.components)}`) +
+  (s.components.length === 0 ? '' : `\n${healthText(withoutRemedies(s))}`) +
   // An older daemon's steps are already among its sentences.
   (s.warningDetails === undefined ? '' : stepsText(s.steps ?? []));
 
@@ -137,6 +137,16 @@ function warningSentences({ warnings, warningDetails }: StatusResponse): readonl
     group.map((one, i) => (i === group.length - 1 ? sentenceOf(one) : one.text)).join('; '),
   );
 }
+
+/** A component's reason can quote a warning, whose remedy is already shown above the table. */
+const withoutRemedies = ({ components, warningDetails = [] }: StatusResponse): readonly Health[] =>
+  components.map((health) => ({
+    ...health,
+    reason: warningDetails.reduce(
+      (reason, one) => reason.replace(sentenceOf(one), () => one.text),
+      health.reason ?? '',
+    ),
+  }));
 
 /** Shown only if hosts run different versions, as during a rolling upgrade. */
 function versionsRow(versions: StatusResponse['versions']): readonly (readonly [string, string])[] {

@@ -11,7 +11,6 @@ import { withSudo } from '../../base/hints.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
-import { joinerRemedy } from '../../roster/pending-change.ts';
 import type { InitResponse, JoinResponse } from '../../schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
@@ -176,6 +175,10 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     [isAdmitted, needsApproval] = [state === 'member', state === 'approval'];
     const { cluster } = joined;
     const later = `no host in cluster ${cluster} has admitted this host yet; the daemon will keep trying`;
+    if (admins && state === 'waiting')
+      context.warnAlways([
+        'the check of the cluster may not have finished; run `bzzz status` for its result',
+      ]);
     context.inform(isAdmitted ? `joined cluster ${cluster}` : later);
   } else if (running === 'guest') {
     context.inform('the daemon is requesting admission with the new invitation');
@@ -188,13 +191,19 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     if (isAdmitted && hasUsers)
       return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
     if (isAdmitted) return `run ${bzzz('roster')} to list the hosts in the cluster`;
-    if (needsApproval) return joinerRemedy(joined.peerId);
+    if (needsApproval) return approvalStep(joined.peerId, recovery !== undefined);
     const check = `run ${bzzz('status')} to check whether this host has ${admins ? 'accepted the cluster and ' : ''}been admitted`;
     return daemon === undefined && running === null
       ? `start the daemon with ${start} to finish joining the cluster, then ${check}`
       : check;
   });
 }
+
+const approvalStep = (peerId: string, hasList: boolean): string =>
+  `run \`sudo bzzz roster approve ${peerId}\` on a member other than the inviting host; if this host replaces another, instead ` +
+  (hasList
+    ? `copy your recovery list to each remaining host, and run \`sudo bzzz roster replace OLD ${peerId} --recovery LIST\` there`
+    : `run \`sudo bzzz roster replace OLD ${peerId}\` on each remaining host`);
 
 /**
  * Joins without a daemon, by writing the identity and the invitation to this user's data directory.

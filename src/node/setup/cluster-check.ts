@@ -9,6 +9,7 @@
  */
 import { decodeSignedList, type SignedList } from '../../access/list.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { CLUSTER_MISMATCH } from '../../base/hints.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { JoinVetting, Vetted } from '../../net/members/ports.ts';
 import { type Chain, isCheckpointReached } from '../../roster/chain.ts';
@@ -129,7 +130,7 @@ export class ClusterCheck implements JoinVetting {
     const inviter = hostText(view.members.get(issuer) ?? { peerId: issuer });
     const message = `this host refuses the cluster to which ${inviter} invited it: ${text}`;
     const hint = ifMistaken ? `${ifMistaken}; otherwise ${START_AGAIN}` : START_AGAIN;
-    this.#refusal = new BzzzError('NOT_A_MEMBER', message, { hint });
+    this.#refusal = new BzzzError('NOT_A_MEMBER', message, { why: CLUSTER_MISMATCH, hint });
     log.error({ code: this.#refusal.code, hint }, message);
   }
 }

@@ -100,8 +100,9 @@ export interface Applicant {
   readonly listed: readonly string[];
 }
 
+/** Hosts choose their names, so the end of the peer ID follows. Commands accept it too. */
 export const hostText = ({ peerId, name }: Pick<Member, 'peerId' | 'name'>): string =>
-  name === undefined ? peerId : `${name} (${peerId})`;
+  name === undefined ? peerId : `${name} (..${peerId.slice(-6)})`;
 
 /** Checks a roster before the applicant's admission, or with it. */
 export function rosterDifference(chain: Chain, self: Applicant): Difference | undefined {
@@ -131,47 +132,64 @@ function memberDifference(chain: Chain, self: Applicant): Difference | undefined
     };
   }
   const named = others.filter(({ name }) => isListedName(self, name));
-  for (const [name, hosts] of Map.groupBy(named, (member) => member.name)) {
+  for (const hosts of Map.groupBy(named, ({ name }) => name).values()) {
     if (hosts.length === 1) continue;
     return {
-      text: `several members have the name ${name}: ${hosts.map(({ peerId }) => peerId).join(', ')}`,
+      text: `several members have the same name: ${hosts.map(hostText).join(', ')}`,
       ifMistaken: `if you are replacing that host, finish the replacement, ${JOIN_AGAIN}`,
     };
   }
-  if (named.length === others.length) return undefined;
-  const endorsed = endorsedHosts(chain, self);
-  const unknown = others.find((one) => !named.includes(one) && !endorsed.has(one.peerId));
-  return (
-    unknown && {
-      text: `its member ${hostText(unknown)} has no line in --recovery, and was not admitted by two hosts that have one`,
+  const listed = listedHosts(chain, self);
+  const rest = others.filter(({ peerId }) => !listed.has(peerId));
+  if (rest.length === 0) return undefined;
+  const endorsed = endorsedHosts(chain, listed);
+  const unknown = rest.find(({ peerId }) => !endorsed.has(peerId));
+  if (unknown === undefined) return undefined;
+  const unvouched = 'and was not admitted by two hosts that --recovery identifies';
+  if (named.includes(unknown)) {
+    return {
+      text: `its member ${hostText(unknown)} took the name of a former member, ${unvouched}`,
       ifMistaken:
-        "if you set up that host yourself, repeat `bzzz join` with the owners' complete list, never one from a host",
-    }
-  );
+        "if you replaced that host yourself, run `bzzz status` on its successor, write that peer ID instead of the name in the owners' list, and repeat `bzzz join`",
+    };
+  }
+  return {
+    text: `its member ${hostText(unknown)} has no line in the recovery list, ${unvouched}`,
+    ifMistaken:
+      "if you set up that host yourself, repeat `bzzz join` with the owners' complete list, never one from a host",
+  };
 }
 
 /**
- * Returns the hosts whose admission two known hosts endorsed, or that were members when two known
- * hosts hardened the cluster. Such a host is then known too.
- *
- * A listed name identifies a host only if no other host has ever had it. The founder could otherwise
- * admit its own host under that name, use its endorsement, and let it leave before the real one joins.
+ * Returns the current and former members that the list identifies. A name counts only if no other host
+ * has ever had it. The founder could otherwise admit its own host under the name of one that joins
+ * later, and use that second endorsement to add another, or to swap an honest host for a namesake.
  */
-function endorsedHosts({ genesis, links }: Chain, self: Applicant): ReadonlySet<PeerId> {
-  const bodies = links.map(({ entry }) => entry.body);
+function listedHosts({ genesis, links }: Chain, self: Applicant): ReadonlySet<string> {
   const admissions = [
     { peer: genesis.founder, name: genesis.founderName },
     { peer: self.peerId, name: self.name },
-    ...bodies.flatMap(({ change }) => (change.kind === 'admit' ? change : [])),
+    ...links.flatMap(({ entry: { body } }) => (body.change.kind === 'admit' ? body.change : [])),
   ];
   const listed = new Set(self.listed.filter(isPeerId));
   for (const [name, hosts] of Map.groupBy(admissions, (one) => one.name)) {
     const [only, other] = new Set(hosts.map(({ peer }) => peer));
     if (only && !other && isListedName(self, name)) listed.add(only);
   }
+  return listed;
+}
+
+/**
+ * Returns the members whose admission two listed hosts endorsed, or that were members when two listed
+ * hosts hardened the cluster. The endorsement of such a member then counts too.
+ */
+function endorsedHosts(
+  { genesis, links }: Chain,
+  listed: ReadonlySet<string>,
+): ReadonlySet<PeerId> {
   const members = new Set([genesis.founder]);
   const endorsed = new Set<PeerId>();
-  for (const body of bodies) {
+  for (const { body } of links.map(({ entry }) => entry)) {
     const { change, endorsements = [] } = body;
     if (change.kind === 'remove') {
       members.delete(change.peer);

@@ -23,6 +23,7 @@ import {
   decodeMembershipResponse,
   encodeJoin,
   encodeLeave,
+  encodeListRequest,
   encodeMembershipResponse,
 } from '../../../src/roster/join-wire.ts';
 import { recoverRpc } from '../../../src/roster/recovery-wire.ts';
@@ -75,6 +76,16 @@ const membershipRequests: Samples = {
   ),
   response: sample(
     { ok: true, epoch, entries: [bytes(9)] },
+    encodeMembershipResponse,
+    decodeMembershipResponse,
+  ),
+  'request, list': sample(
+    { hash: 'ab'.repeat(32) },
+    ({ hash }) => encodeListRequest(ticket, ben, hash),
+    readRequest,
+  ),
+  'response, list': sample(
+    { ok: true, epoch, entries: [], accessList: bytes(9) },
     encodeMembershipResponse,
     decodeMembershipResponse,
   ),

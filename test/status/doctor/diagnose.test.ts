@@ -50,6 +50,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
     'identity-copied',
   ],
   [running(warned('old-release')), 'old-release'],
+  [running(warned('cluster-mismatch')), 'cluster-mismatch'],
   [running({ standing: 'removed' }), 'removed'],
   [running({ ...late, refusal }), 'invitation'],
   [running({ members: [2, 3].map((i) => member(i, { aheadMs: 60_000 })) }), 'clock'],
