@@ -64,5 +64,9 @@ export const access = z.strictObject({
     member.extend({ hash: hex.nullable().meta({ description: 'The list that it last reported' }) }),
   ),
   warnings: names,
+  fork: z
+    .string()
+    .optional()
+    .meta({ description: 'Describes a fork of a hardened roster, during which `link` is null' }),
 });
 export type AccessResponse = ViewOf<typeof access>;

@@ -197,7 +197,9 @@ describe('the text of status', () => {
 
   it("prints a remedy once, although a component's reason repeats it", async () => {
     const waiting = warning('awaiting-approval', 'it waits', 'approve it');
-    const components = [{ component: 'roster', status: 'degraded', reason: sentenceOf(waiting) }];
+    const components = [
+      { component: 'roster', status: 'degraded', reason: sentenceOf(waiting) },
+    ] as never;
     const text = await textWith({ components, warningDetails: [waiting] });
     expect(text.match(/it waits.*/g)).toEqual(['it waits: approve it', 'it waits']);
   });

@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
+import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const JOIN = 'bzzz join INVITATION --admin ada=ada.pub --recovery hosts.txt';
 const BOB = '--admin bob=bob.pub';
@@ -72,3 +73,27 @@ it('tells a waiting host that it has missed a recovery', async () => {
   await machines.follow('attic$ bzzz roster recover --voters attic', 'lab');
   await reports(machines.get('office'), /recovery since this host was first invited.* empty data/);
 }, 600_000);
+
+it.skipIf(oldReleaseMissing())(
+  'is never ignored by release 0.5',
+  async () => {
+    const { program } = openOldRelease();
+    const machines = await founded();
+    const [attic, office] = [machines.get('attic'), machines.get('office')];
+    const failureOf = async (line: string) => (await machines.attempt(line)).failed?.output;
+    for (const host of [attic, office]) {
+      await host.kill('SIGTERM');
+      host.program = program;
+      await host.boot();
+    }
+    expect(await failureOf(`cellar$ ${JOIN} ${BOB}`)).toContain('if that host runs release 0.5');
+    expect(await machines.follow(`cellar$ ${JOIN}`)).toContain('joined cluster lab');
+    expect(await failureOf(`office$ ${JOIN}`)).toContain('daemon is too old');
+    await office.kill();
+    await machines.follow(`office$ ${JOIN}`);
+    office.spawn();
+    await until('the old daemon exits', () => !office.running);
+    expect(await office.log()).toContain('setup.cbor');
+  },
+  600_000,
+);

@@ -786,6 +786,7 @@ export interface NodeRoutes {
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string; hash: string | null }[];
       warnings: string[];
+      fork?: string;
     };
   };
   'POST /v1/access': { body: { list: string }; result: { hash: string } };
@@ -812,6 +813,7 @@ export interface NodeRoutes {
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string; hash: string | null }[];
       warnings: string[];
+      fork?: string;
     };
   };
   'POST /v1/tokens': {

@@ -182,6 +182,12 @@ export async function printLink(context: Context): Promise<void> {
   }
   const access = await accessWithAllHosts(context);
   if (access.list === null) throw noList();
+  if (access.fork !== undefined) {
+    throw new BzzzError('ROSTER_FORK', access.fork, {
+      why: 'a link from a forked roster may name hosts that the owners never admitted',
+      hint: 'in a new cluster, reinstall the founder and start again; otherwise run `bzzz status` for the repair',
+    });
+  }
   if (access.link === null) {
     throw new BzzzError('NOT_FOUND', 'no host has an address for logins', {
       why: access.warnings.join('; ') || 'no host has a network listener',
