@@ -142,6 +142,16 @@ describe('the roster, as office sees it', () => {
       /not admitted by two/,
     ],
     ['a host that the founder endorsed twice', [joins(mole, 'mole', founder)], /no line/],
+    [
+      "a host that cellar's earlier namesake endorsed",
+      [
+        joins(fake, 'cellar'),
+        joins(mole, 'mole', fake),
+        leaves(fake),
+        joins(cellar, 'cellar', mole),
+      ],
+      /mole .* no line/,
+    ],
     ['a namesake in place of cellar', SWAP, /took the name/],
     ['a recovery without cellar', [CELLAR, 'recover'], /in control, without cellar/],
     ['a recovery without itself', [joins(office, 'office'), 'recover'], /right to endorse/],

@@ -25,4 +25,5 @@ it('prints no link during a fork, unless only the equivocator has the other bran
     stdout: '',
     stderr: expect.stringMatching(/signed both.*ROSTER_FORK/s),
   });
+  expect(await host.call('GET', '/v1/access')).toMatchObject({ link: null });
 }, 120_000);
