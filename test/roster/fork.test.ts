@@ -162,6 +162,12 @@ describe('a faulty host', () => {
     expect(fork).toMatchObject({ epoch: 8, equivocators: [], rollback: undefined });
   });
 
+  it('causes no rollback with a branch that only it has', async () => {
+    const b = await host(ben, append(BASE, admit(eve), [ada, ben], [ada, ben]));
+    const [fork] = await meet(b, await host(ada, leaving([ada, cyd])));
+    expect(fork).toMatchObject({ equivocators: [ada.peerId], rollback: undefined });
+  });
+
   it('cannot hide a real fork behind an older one', async () => {
     const b = await host(ben, append(BASE, admit(eve), [ada, ben], [ada, ben]));
     await meet(b, await host(cyd, leaving([ada, cyd])));
