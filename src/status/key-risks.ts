@@ -137,7 +137,7 @@ function holderRisks(facts: RiskFacts): readonly Warning[] {
         `${who} holders to ${verbsOf(needAll)} and cannot tolerate an outage`,
         quoting(
           'add a holder with',
-          reshareCommand(first),
+          reshareCommand({ name: first.health?.reference ?? first.name }),
           `, or ${ignoreAdvice(facts, 'key-needs-all')}`,
         ),
       ),
