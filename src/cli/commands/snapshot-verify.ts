@@ -3,6 +3,8 @@
  * their seals, which is the only way to detect a holder that encrypted something else.
  * @module
  */
+
+import type { Link } from '../../access/link.ts';
 import type { SignedList } from '../../access/list.ts';
 import { openHostState, wipeHostState } from '../../backup/host-state.ts';
 import { type SnapshotKey, usableSet } from '../../backup/snapshot/contents.ts';
@@ -14,11 +16,13 @@ import {
   type SnapshotContents,
 } from '../../backup/snapshot/read.ts';
 import { planAccess } from '../../backup/snapshot/restore-access.ts';
+import { distrustSource } from '../../backup/snapshot/restore-host.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { sourceName } from '../../base/secret-file-shell.ts';
+import { trustedLink } from '../../client/known-hosts.ts';
 import { DECRYPT_OFFLINE, isUnreadable, unreadableText } from '../../ucxl/encrypted/unreadable.ts';
 import { openSeals } from '../offline/sealed-shares.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
@@ -26,6 +30,7 @@ import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
 import { type Identity, readIdentities } from '../terminal/recovery-key-file.ts';
 import { fields, table } from '../terminal/text.ts';
+import { differenceFromLink } from './snapshot-login.ts';
 import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
 interface ListReport {
@@ -193,6 +198,16 @@ async function* stdinOf({ io }: Context): AsyncGenerator<Uint8Array> {
   for await (const part of io.stdin) yield typeof part === 'string' ? Buffer.from(part) : part;
 }
 
+/** @throws CONFLICT if the snapshot is of another cluster, or has a host that the link lacks. */
+function checkAgainst(link: Link, snapshot: SnapshotContents): void {
+  const why = differenceFromLink(snapshot, link);
+  if (why === undefined) return;
+  throw new BzzzError('CONFLICT', `snapshot ${snapshot.file} does not match your login`, {
+    why,
+    hint: `if you have changed the hosts, use a snapshot and a login from after that change; otherwise ${distrustSource(snapshot)}`,
+  });
+}
+
 export async function verifySnapshot(
   context: Context,
   path: string,
@@ -204,6 +219,7 @@ export async function verifySnapshot(
     });
   }
   checkOneStdin([path, ...keyFiles]);
+  const login = context.options.login === true ? await context.login() : undefined;
   using cleanup = new DisposableStack();
   const identities = await readIdentities(context, keyFiles, cleanup);
   const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) => {
@@ -212,6 +228,7 @@ export async function verifySnapshot(
       ? readSnapshot('stdin', stdinOf(context), options)
       : openSnapshot(path, options);
   });
+  if (login !== undefined) checkAgainst(trustedLink(login), snapshot);
   const opened: OpenedSeals[] = [];
   for (const identity of identities) opened.push(await tryRecoveryKey(snapshot, identity));
   const { file } = snapshot;
@@ -239,6 +256,7 @@ export async function verifySnapshot(
       },
     );
   }
+  if (login !== undefined) context.inform('the cluster and its hosts match your login');
   if (valid) return;
   throw new BzzzError('INSUFFICIENT_PARTIES', `snapshot ${file} is intact but incomplete`, {
     why: manifest.problems.join('; '),

@@ -32,7 +32,10 @@ export function addSnapshot(program: Command, act: Act): void {
   snapshot
     .command('verify')
     .description('Check a snapshot and list its contents; needs no daemon')
-    .examples('bzzz snapshot verify lab.snap', 'bzzz snapshot verify lab.snap -i - < attic.key')
+    .examples(
+      'bzzz snapshot verify lab.snap --login',
+      'bzzz snapshot verify lab.snap -i - < attic.key',
+    )
     .argument('<file>', 'Snapshot file, or - for stdin')
     .option(
       '-i, --identity <file>',
@@ -40,6 +43,10 @@ export function addSnapshot(program: Command, act: Act): void {
       repeated,
     )
     .addHelpText('after', OFF_CLUSTER_HELP)
+    .addHelpText(
+      'after',
+      '\nWith --login, the snapshot must also match the hosts that your saved login trusts.',
+    )
     .action(
       act<{ identity?: readonly string[] }>(async (context, { identity = [] }, [file = '']) =>
         (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
