@@ -11,6 +11,10 @@ import { ENDPOINTS_PER_HOST, withPlaceholders } from './known-hosts.ts';
 /** The most differences listed in an error. */
 const MAX_LISTED = 6;
 
+/** A third link settles nothing in a new cluster, because a lying founder agrees with either host. */
+const IF_NEW = 'if the cluster is new, reinstall its hosts and repeat the setup';
+const USE_NEITHER = `get both links again; if they still differ, suspect the two hosts that printed them and the host that invited these; ${IF_NEW}; otherwise, compare \`bzzz roster --full\` on all hosts`;
+
 const differ = (what: string, first: string, second: string): string[] =>
   first === second ? [] : [`${what} is ${first} in the first link and ${second} in the second`];
 
@@ -22,7 +26,6 @@ const providersText = ({ providers }: Link): string =>
 const kindOf = ({ hardened }: Link): string => (hardened ? 'hardened' : 'not hardened');
 
 const clusterDifferences = (first: Link, second: Link): string[] => [
-  ...differ('the cluster ID', first.clusterId, second.clusterId),
   ...differ('the cluster name', first.clusterName, second.clusterName),
   ...differ('the cluster', kindOf(first), kindOf(second)),
   ...differ('the identity provider', providersText(first), providersText(second)),
@@ -62,6 +65,12 @@ function mergeEndpoints(entries: readonly HostAddress[]): readonly string[] {
  * @throws CONFLICT; BAD_USAGE if `without` is not needed.
  */
 export function mergeLinks(first: Link, second: Link, without?: string): Link {
+  if (first.clusterId !== second.clusterId) {
+    throw new BzzzError('CONFLICT', 'the two links are of different clusters', {
+      why: differ('the cluster ID', first.clusterId, second.clusterId).join(),
+      hint: USE_NEITHER,
+    });
+  }
   const all = [...first.hosts, ...second.hosts];
   const hosts = all.filter(
     (host, i) => all.findIndex(({ peerId }) => peerId === host.peerId) === i,
@@ -82,8 +91,8 @@ export function mergeLinks(first: Link, second: Link, without?: string): Link {
         '; ',
       ),
       hint: only
-        ? `get both links again; if they still differ, that host or one that printed a link may be compromised; to log in without trusting that host, add --without ${only.peerId}`
-        : 'get both links again; if they still differ, use neither, and compare `bzzz roster --full` on all hosts to find the one that lies; if the cluster is new, repeat its setup',
+        ? `get both links again; if they still differ, that host or one that printed a link may be compromised; ${IF_NEW}; otherwise, use the link of a third host, or log in without trusting that host: add --without ${only.peerId}`
+        : USE_NEITHER,
     });
   }
   if (without !== undefined && !isLeftOut) {

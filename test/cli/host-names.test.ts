@@ -103,6 +103,7 @@ it('tells hosts with the same name apart, and prints whole IDs with --full', asy
 it('replaces peer IDs in a message, but not in an address', () => {
   const text = `${PEER_A} is unreachable at /ip4/10.0.0.2/tcp/4750/p2p/${PEER_A}`;
   expect(replaceIds(text, () => '$&')).toBe(text.replace(PEER_A, '$$&'));
+  expect(replaceIds(`attic (${PEER_A})`, () => 'attic')).toBe(`attic (${PEER_A})`);
 });
 
 it('names the hosts on which a hint says to run a command, but keeps the command', async () => {

@@ -117,9 +117,11 @@ export const namesOrIds = async (context: Context, client: ControlClient): Promi
 /** Matches peer ids, except those in an address such as `/p2p/ID`. */
 const PEER_ID = /(?<!\/)12D3KooW[1-9A-HJ-NP-Za-km-z]{44}/g;
 
-/** Replaces the peer ids in a message with host names. */
+/** Replaces the peer ids in a message with host names, except in the form `NAME (ID)`. */
 export const replaceIds = (text: string, nameOf: NameLookup): string =>
-  text.replaceAll(PEER_ID, (peerId) => nameOf(peerId));
+  text.replaceAll(PEER_ID, (peerId, at: number) =>
+    text[at - 1] === '(' && text[at + peerId.length] === ')' ? peerId : nameOf(peerId),
+  );
 
 /** The shortest interval at which a stream fetches the names again. */
 const REFETCH_MS = 1_000;
