@@ -71,6 +71,8 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/key-conflicts',
   'cluster/key-recovery',
   'cluster/key-rotation',
+  'cluster/lying-host-changes',
+  'cluster/lying-host-setup',
   'cluster/large-files',
   'cluster/login',
   'cluster/manage-people',
