@@ -48,8 +48,11 @@ function resolveNewHost(node: Node, reference: string): PeerId {
   }
   // An approved replacement can still be shown and denied after its new host has gone away.
   const isKnown = role !== undefined || endorsements.isApproved({ kind: 'admit', peer });
-  checkMember('new host', peer, () => isKnown || roster.view.members.has(peer));
-  return peer;
+  if (isKnown || roster.view.members.has(peer)) return peer;
+  throw new BzzzError('NOT_A_MEMBER', `new host ${peer} is not a member of the cluster`, {
+    why: 'this host has not received a request to admit it either',
+    hint: 'check that the new host is running, and that `bzzz roster --full` there lists this host; if it does not, its inviter gave it a false invitation',
+  });
 }
 
 /** @throws BAD_REQUEST, NOT_FOUND, NOT_A_MEMBER; CONFLICT for an ambiguous name. */

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -53,7 +54,7 @@ export async function unlock(context: Context, file: string): Promise<void> {
   }
   const { key } = first;
   const client = await context.client({ waitForStart: true });
-  const list = await client.invoke('GET /v1/recovery');
+  const list = await listOnceAdmitted(context, client, key);
   checkOwnKey(list, key, sourceName(file));
   const [clusterId, host] = [list.clusterId as ClusterId, list.self as PeerId];
   const timeoutMs = context.sessionTimeouts().client;
@@ -81,6 +82,33 @@ export async function unlock(context: Context, file: string): Promise<void> {
     fields([['unlocked until', unlockedUntil], ...keys.flatMap(rowOf)]),
   );
   if (firstError !== undefined) throw firstError;
+}
+
+const ADMISSION = { timeoutMs: 15_000, pollMs: 200 } as const;
+
+/**
+ * A new host learns of its admission and applies its list a moment after `roster replace --no-wait`
+ * has returned, and this command comes next.
+ * @throws NOT_FOUND if the host is still not a member.
+ */
+async function listOnceAdmitted(
+  context: Context,
+  client: ControlClient,
+  key: RecoveryKey,
+): Promise<RecoveryListView> {
+  const end = performance.now() + Math.min(ADMISSION.timeoutMs, context.timeoutMs ?? Infinity);
+  for (;;) {
+    const list = await client.invoke('GET /v1/recovery');
+    const isWaiting = list.waiting?.some(({ recipient }) => recipient === key.recipient);
+    if (!isWaiting || list.hosts.length > 0) return list;
+    if (performance.now() > end) {
+      throw new BzzzError('NOT_FOUND', 'no recovery key is listed for this host yet', {
+        why: 'its list takes effect once the host is admitted',
+        hint: 'run `bzzz status` for the approval that it needs, then repeat this command',
+      });
+    }
+    await sleep(ADMISSION.pollMs, undefined, { signal: context.signal });
+  }
 }
 
 function rowOf({ name, state, error }: KeyResult): readonly (readonly [string, string])[] {
