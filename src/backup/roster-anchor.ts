@@ -8,8 +8,13 @@
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
-import { type Chain, type Checkpoint, hashAt, isCheckpointReached } from '../roster/chain.ts';
+import {
+  type Chain,
+  type Checkpoint,
+  hasEntry,
+  hashAt,
+  isCheckpointReached,
+} from '../roster/chain.ts';
 import { nextExclusion } from '../roster/exclusions.ts';
 
 /**
@@ -36,11 +41,8 @@ export function rosterDoubt(
   nameOf: (peer: PeerId) => string,
 ): string | undefined {
   const { view, links, membership, rollback } = chain;
-  if (anchor !== undefined) {
-    const hash = hashAt(chain, anchor.epoch);
-    if (hash === undefined || !equalBytes(hash, anchor.head))
-      return `it lacks roster entry ${anchor.epoch} as this host knew it`;
-  }
+  if (anchor !== undefined && !hasEntry(chain, anchor.epoch, anchor.head))
+    return `it lacks roster entry ${anchor.epoch} as this host knew it`;
   if (view.hardenedAt === undefined) return undefined;
   for (const { entry } of links.slice(anchor?.epoch ?? view.hardenedAt)) {
     const { change, epoch } = entry.body;

@@ -1,5 +1,5 @@
 /**
- * Compares a snapshot with the hosts that a login trusts, for `snapshot verify --login`. Pure.
+ * Compares a snapshot with the hosts that a login trusts, for `snapshot verify --match-login`. Pure.
  *
  * Anyone can encrypt to a recovery key, so the host that saves a snapshot can invent a whole cluster
  * that the owners' keys open. Nothing in the file exposes that. The login was confirmed by two hosts

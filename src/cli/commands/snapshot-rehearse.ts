@@ -33,7 +33,7 @@ import { COMPLETE_IT, manifestJson } from './texts/snapshot-text.ts';
 export interface RehearseFlags {
   readonly identity: readonly string[];
   readonly recoveryList?: string;
-  readonly acceptRoster?: boolean;
+  readonly strict?: boolean;
 }
 
 interface KeyReport extends Verdict {

@@ -52,7 +52,7 @@ export interface RestoreFlags {
   readonly identity: readonly string[];
   readonly hosts?: readonly string[];
   readonly recoveryList?: string;
-  readonly acceptRoster?: boolean;
+  readonly strict?: boolean;
   readonly force?: boolean;
   readonly yes?: string;
 }
@@ -133,23 +133,22 @@ async function prepare(
 }
 
 /**
- * Returns a warning if the roster may be forged. Without an anchor, a seal cannot show which
- * recoveries its host has accepted, so they are no reason to refuse.
- * @throws CONFLICT if the host's seal contradicts the roster, unless the owner accepts that.
+ * Returns a warning if the roster may be forged. A genuine one looks the same after a recovery that
+ * this host missed, so a refusal is optional.
+ * @throws CONFLICT instead, with `--strict`.
  */
 function checkRoster(
   snapshot: Snapshot,
   { peerId, rosterAnchor }: HostState,
   conflict: string | undefined,
-  isAccepted: boolean,
+  isStrict: boolean,
 ): readonly string[] {
   const why = conflict ?? rosterDoubt(snapshot.chain, peerId, rosterAnchor, snapshot.nameOf);
   if (why === undefined) return [];
-  if (isAccepted || (conflict === undefined && rosterAnchor === undefined))
-    return [`the roster may be forged, unless you recovered it yourself: ${why}`];
+  if (!isStrict) return [`the roster may be forged, unless you recovered it yourself: ${why}`];
   throw new BzzzError('CONFLICT', `cannot trust the roster in ${snapshot.file}`, {
     why,
-    hint: `${distrustSource(snapshot)}. Add --accept-roster only if your own \`bzzz roster recover\` or restore explains this`,
+    hint: `${distrustSource(snapshot)}. Omit --strict only if your own \`bzzz roster recover\` or restore explains this`,
   });
 }
 
@@ -161,13 +160,10 @@ export function checkRestore(
   { snapshot, state, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'hosts'>,
   { list, conflict, warnings: listWarnings }: BoundList,
   keys: readonly RecoveryKey[],
-  {
-    recoveryList: listFile,
-    acceptRoster = false,
-  }: Pick<RestoreFlags, 'recoveryList' | 'acceptRoster'>,
+  { recoveryList: listFile, strict = false }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
   const self = state.peerId;
-  const warnings = [...checkRoster(snapshot, state, conflict, acceptRoster), ...listWarnings];
+  const warnings = [...checkRoster(snapshot, state, conflict, strict), ...listWarnings];
   const own = listedKey(list, self, keys);
   const doubt = doubtAbout(snapshot, state);
   const isInDoubt = doubt !== undefined;

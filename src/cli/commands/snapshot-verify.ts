@@ -33,6 +33,11 @@ import { fields, table } from '../terminal/text.ts';
 import { differenceFromLink } from './snapshot-login.ts';
 import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
+export interface VerifyFlags {
+  readonly identity?: readonly string[];
+  readonly matchLogin?: boolean;
+}
+
 interface ListReport {
   readonly hash: string;
   readonly serial: number;
@@ -198,6 +203,14 @@ async function* stdinOf({ io }: Context): AsyncGenerator<Uint8Array> {
   for await (const part of io.stdin) yield typeof part === 'string' ? Buffer.from(part) : part;
 }
 
+async function linkOfLogin(context: Context): Promise<Link> {
+  const login = await context.asUser().login();
+  if (login !== undefined) return trustedLink(login);
+  throw new BzzzError('BAD_USAGE', '--match-login requires a login', {
+    hint: "run it on a machine that logged in before the failure; otherwise use --full instead, and compare the peer IDs with your records or with another host's snapshot",
+  });
+}
+
 /** @throws CONFLICT if the snapshot is of another cluster, or has a host that the link lacks. */
 function checkAgainst(link: Link, snapshot: SnapshotContents): void {
   const why = differenceFromLink(snapshot, link);
@@ -211,7 +224,7 @@ function checkAgainst(link: Link, snapshot: SnapshotContents): void {
 export async function verifySnapshot(
   context: Context,
   path: string,
-  keyFiles: readonly string[],
+  { identity: keyFiles = [], matchLogin = false }: VerifyFlags,
 ): Promise<void> {
   if (path === '-' && context.io.stdin.isTTY === true) {
     throw new BzzzError('BAD_USAGE', 'cannot read a snapshot from a terminal', {
@@ -219,7 +232,7 @@ export async function verifySnapshot(
     });
   }
   checkOneStdin([path, ...keyFiles]);
-  const login = context.options.login === true ? await context.login() : undefined;
+  const link = matchLogin ? await linkOfLogin(context) : undefined;
   using cleanup = new DisposableStack();
   const identities = await readIdentities(context, keyFiles, cleanup);
   const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) => {
@@ -228,7 +241,7 @@ export async function verifySnapshot(
       ? readSnapshot('stdin', stdinOf(context), options)
       : openSnapshot(path, options);
   });
-  if (login !== undefined) checkAgainst(trustedLink(login), snapshot);
+  if (link !== undefined) checkAgainst(link, snapshot);
   const opened: OpenedSeals[] = [];
   for (const identity of identities) opened.push(await tryRecoveryKey(snapshot, identity));
   const { file } = snapshot;
@@ -256,7 +269,7 @@ export async function verifySnapshot(
       },
     );
   }
-  if (login !== undefined) context.inform('the cluster and its hosts match your login');
+  if (link !== undefined) context.inform('the cluster and its hosts match your login');
   if (valid) return;
   throw new BzzzError('INSUFFICIENT_PARTIES', `snapshot ${file} is intact but incomplete`, {
     why: manifest.problems.join('; '),

@@ -9,6 +9,7 @@ import { commaList, repeated } from '../terminal/input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import type { RehearseFlags } from './snapshot-rehearse.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
+import type { VerifyFlags } from './snapshot-verify.ts';
 import { OFF_CLUSTER_HELP, PIPING_HELP } from './texts/recovery-key-help.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
@@ -33,7 +34,7 @@ export function addSnapshot(program: Command, act: Act): void {
     .command('verify')
     .description('Check a snapshot and list its contents; needs no daemon')
     .examples(
-      'bzzz snapshot verify lab.snap --login',
+      'bzzz snapshot verify lab.snap --match-login',
       'bzzz snapshot verify lab.snap -i - < attic.key',
     )
     .argument('<file>', 'Snapshot file, or - for stdin')
@@ -42,14 +43,11 @@ export function addSnapshot(program: Command, act: Act): void {
       'Also open the seals of this recovery key (repeatable)',
       repeated,
     )
+    .option('--match-login', 'Refuse a cluster or a host that your login does not trust')
     .addHelpText('after', OFF_CLUSTER_HELP)
-    .addHelpText(
-      'after',
-      '\nWith --login, the snapshot must also match the hosts that your saved login trusts.',
-    )
     .action(
-      act<{ identity?: readonly string[] }>(async (context, { identity = [] }, [file = '']) =>
-        (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
+      act<VerifyFlags>(async (context, flags, [file = '']) =>
+        (await import('./snapshot-verify.ts')).verifySnapshot(context, file, flags),
       ),
     );
   snapshot
@@ -66,7 +64,7 @@ export function addSnapshot(program: Command, act: Act): void {
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--accept-roster', 'Accept a roster that one host could have forged')
+    .option('--strict', 'Refuse a roster that one host could have forged')
     .addHelpText('after', OFF_CLUSTER_HELP)
     .action(
       act<RehearseFlags>(async (context, flags, [file = '']) =>
@@ -77,7 +75,7 @@ export function addSnapshot(program: Command, act: Act): void {
     .command('restore')
     .description('Restore the host that a recovery key belongs to (the daemon must be stopped)')
     .examples(
-      'bzzz snapshot restore lab.snap -i - < attic.key',
+      'bzzz snapshot restore lab.snap --recovery-list hosts.txt --strict -i - < attic.key',
       'bzzz snapshot restore lab.snap -i - --hosts attic,cellar --yes lab < attic.key',
     )
     .argument('<file>', 'Snapshot file')
@@ -95,7 +93,7 @@ export function addSnapshot(program: Command, act: Act): void {
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--accept-roster', 'Accept a roster that one host could have forged')
+    .option('--strict', 'Refuse a roster that one host could have forged')
     .option('--force', "Move this host's existing data aside")
     .option(...YES)
     .addHelpText('after', PIPING_HELP);
