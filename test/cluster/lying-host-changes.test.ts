@@ -32,7 +32,6 @@ async function setUp(liar: Liar): Promise<void> {
 
 async function expectStopped(machines: Machines, text: string, command: string, message: RegExp) {
   const { failed, output } = await machines.attempt(text, 'office');
-  console.log(failed?.machine, failed?.output);
   expect(`${failed?.machine}$ ${failed?.line}`, output).toContain(command);
   expect(failed?.output.replaceAll(/\s+/g, ' ')).toMatch(message);
 }
@@ -53,6 +52,23 @@ it.each(WITH_SHED)('%s gains nothing when shed is added', async (name) => {
   await machines.follow(addingGuide());
   await machines.get('shed').ready();
   await liar.installFalseList();
+  expect(await liar.gains()).toEqual([]);
+});
+
+it('gives shed nothing when it feigns a failure to get a second invitation', async () => {
+  await using liar = await Liar.start('shed', WITH_SHED);
+  const { machines } = liar;
+  await setUp(liar);
+  liar.host.intercept = async () => ({ code: 4, output: 'error: the invitation has expired' });
+  const { failed } = await machines.attempt(addingGuide());
+  expect(failed?.machine).toBe('shed');
+  liar.host.intercept = undefined;
+  // The owner skips the guide's advice, and accepts the default of the question that `invite` asks.
+  await machines.follow(guide('hosts:join') + guide('hosts:approve') + guide('hosts:list'));
+  const second = await liar.accomplice('loft');
+  const { output } = await second.attempt(failed!.line.replace(/ --admin.*/, ''));
+  await liar.host.attempt(`bzzz roster approve ${/peer id +(\w+)/.exec(output)?.[1]}`);
+  expect(output).toContain('revoked');
   expect(await liar.gains()).toEqual([]);
 });
 
@@ -91,7 +107,12 @@ it('gives attic nothing when it invites shed to a cluster of its own', async () 
     (await liar.counterfeit(['attic', 'cellar']))[0].attempt(command),
   );
   liar.on(/roster replace/, async () => ({ code: 0, output: '' }));
-  await expectStopped(machines, replacementGuide(), 'cellar$ sudo bzzz roster replace', /./);
+  await expectStopped(
+    machines,
+    replacementGuide(),
+    'cellar$ sudo bzzz roster replace',
+    /not a member.*its inviter/,
+  );
   await machines.follow(guide('hosts:approve') + guide('hosts:list'));
   expect(await liar.gains()).toEqual([]);
 });
@@ -117,7 +138,7 @@ it.each(HOSTS)('%s gains nothing from a restore of its snapshot', async (name) =
 
   // It cannot alter the other hosts' seals, so a genuine snapshot is the best that passes.
   await lost.wipe();
-  await machines.follow(`${save}${restore}`);
+  await machines.follow(save + restore);
   await lost.start();
   await heldBy(machines, ...HOSTS);
   await lost.sh('bzzz resume --yes');

@@ -47,8 +47,8 @@ it.each([
     'attic',
     'admits a false office',
     lies.admitsOwnHost('office'),
-    'office$ sudo bzzz join',
-    /attic .*this host's name/,
+    'cellar$ sudo bzzz join',
+    /attic .*office/,
   ],
   [
     'attic',
@@ -100,10 +100,10 @@ it('needs --admin in join, or the founder keeps a credential', async () => {
   expect(await liar.gains()).toEqual(['a credential']);
 });
 
-it("needs office's link, or the founder controls the key", async () => {
+it("needs cellar's link, or the founder controls the key", async () => {
   await using liar = await Liar.start('attic');
   lies.splitsCluster(liar);
-  await liar.machines.follow(setupGuide().replace('office$ bzzz access', 'attic$ bzzz access'));
+  await liar.machines.follow(setupGuide().replace('cellar$ bzzz access', 'attic$ bzzz access'));
   expect(await liar.gains()).toEqual(['a key', 'a second endorsement']);
 });
 

@@ -156,12 +156,12 @@ export const admitsOwnHost =
   (liar) =>
     liar.on(/bzzz init/, async (command, run) => {
       const outcome = await run(command);
-      approveNewHosts(liar, await liar.bringIn(name));
+      await liar.bringIn(name);
       return outcome;
     });
 
-/** Has an accomplice approve the next host that joins, so that its owner sees no delay. */
-function approveNewHosts(liar: Liar, approver: Machine, name = 'cellar'): void {
+/** Has an accomplice approve a host as soon as it joins, so that its owner sees no delay. */
+function approveJoin(liar: Liar, approver: Machine, name: string): void {
   const host = liar.machines.get(name);
   host.intercept = async (command, run) => {
     const outcome = await run(command);
@@ -172,14 +172,14 @@ function approveNewHosts(liar: Liar, approver: Machine, name = 'cellar'): void {
   };
 }
 
-/** Invites cellar and office to different clusters, each with an accomplice under the other's name. */
+/** Invites office to a second cluster, in which an accomplice has the name cellar. */
 export const splitsCluster: Lie = (liar) => {
-  admitsOwnHost('office')(liar);
   let invitations = 0;
   liar.on(/bzzz invite/, async (command, run) => {
     if (invitations++ === 0) return run(command);
     const [founder, second] = await liar.counterfeit(['attic', 'cellar']);
-    approveNewHosts(liar, second, 'office');
+    approveJoin(liar, second, 'office');
+    liar.on(/bzzz access link/, (line) => founder.attempt(line));
     return founder.attempt(command);
   });
 };
