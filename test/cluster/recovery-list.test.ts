@@ -128,7 +128,8 @@ async function withOwnRecovery(host: Machine): Promise<Uint8Array> {
   const { chain, rows } = await openSnapshot(path);
   const store = scratchStore(new Map(rows.roster));
   await saveRoster(store, { entries: [recoveryAfter(chain, [signer])] });
-  const forged: KeyValueRow[] = await Array.fromAsync(store.entries());
+  const forged: KeyValueRow[] = [];
+  for await (const row of store.entries()) forged.push(row);
   await using reader = new ArchiveReader(fileSource(path)(), path);
   const writer = new ArchiveWriter(await reader.head());
   const parts = [writer.start(), ...rowEntries('roster', forged).map((one) => writer.add(one))];
