@@ -9,6 +9,7 @@ import {
   setUpProduction,
   untilHeldBy,
 } from '../support/guide-procedures.ts';
+import { guide } from '../support/pages.ts';
 
 let machines: Machines;
 
@@ -34,6 +35,13 @@ it('sets up a cluster and signs', async () => {
   await setUpProduction(machines);
   await machines.follow('laptop$ bzzz verify release --message hello --signature-file hello.sig');
   await expectProtected('release');
+});
+
+it('rebuilds a lost recovery list from the key files', async () => {
+  const laptop = machines.get('laptop');
+  const list = await laptop.sh('cat hosts.txt; rm hosts.txt');
+  await machines.follow(guide('recovery:rebuild'));
+  expect(laptop.read('hosts.txt')).toBe(list);
 });
 
 it('replaces a lost host', async () => {
