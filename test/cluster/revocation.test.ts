@@ -45,7 +45,7 @@ it.skipIf(lacksSsh())(
   async () => {
     const { founder } = cluster;
     const deploy = userInfo().username;
-    await inHome(steps('staff:init', { deploy }));
+    await inHome(users.admin.shell(steps('staff:init', { deploy })));
     const { keyId } = await founder.get<AuthorityView>('/v1/ca/staff');
     const bob = await users.add('bob', '--may', 'read:handbook/');
     await inHome(users.admin.shell(steps('staff:grant')));
@@ -117,7 +117,7 @@ it.skipIf(lacksSsh())(
 );
 
 it("renews a server's certificate with its own login, until it is revoked", async () => {
-  const setup = steps('manual:init') + users.admin.shell(steps('manual:user'));
+  const setup = users.admin.shell(steps('manual:init') + steps('manual:user'));
   expect(await inHome(`${setup}\n${steps('manual:issue')}`)).toContain('main.crt: OK');
   const [, renew] = /^ExecStart=(.*)/m.exec(steps('manual:timer', { systemctl: 'echo' }))!;
   expect(await inHome(`${renew} --force`)).toContain('reload postgresql');

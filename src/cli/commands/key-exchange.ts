@@ -60,6 +60,8 @@ async function exportKey(context: Context, name: string, options: ExportOptions)
       ({ file }) => [file],
     );
   }
+  const { noteIfUnconfirmed } = await import('../terminal/unconfirmed.ts');
+  await noteIfUnconfirmed(context, client);
 }
 
 async function exported(

@@ -21,6 +21,7 @@ import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import { serialText } from '../../../formats/x509-parts.ts';
 import { encodeRequest } from '../../../formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
+import { noteIfUnconfirmed } from '../../terminal/unconfirmed.ts';
 import { findCaKey, randomSerial, validFor } from './ca-key.ts';
 import { clockWarnings, signInTime } from './clocks.ts';
 import { asManagedCa, type ManagedCa, requiredUnlessManaged } from './managed.ts';
@@ -107,6 +108,7 @@ export async function createRoot(
     expires: timeText(root.until),
     ...(warnings.length > 0 && { warnings }),
   });
+  await noteIfUnconfirmed(context, key.client);
 }
 
 export async function createRequest(
@@ -121,4 +123,5 @@ export async function createRequest(
     : encodeRequest({ subject, publicKey: key.publicKey, extensions: CA_EXTENSIONS });
   const signed = await key.sign(body);
   await write(pemText('certificate signing request', signed), { subject: subjectText(subject) });
+  await noteIfUnconfirmed(context, key.client);
 }

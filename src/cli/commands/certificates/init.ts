@@ -13,6 +13,7 @@ import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
 import { type NewKeyOptions, optionalKeyFields } from '../../terminal/key-options.ts';
 import { printNextStep } from '../../terminal/next-step.ts';
+import { noteIfUnconfirmed } from '../../terminal/unconfirmed.ts';
 import { clockWarnings } from './clocks.ts';
 import { describeCa, openCaOutput } from './show.ts';
 
@@ -57,6 +58,7 @@ export async function init(context: Context, name: string, options: InitOptions)
   const { warnings: fromHost = [] } = created;
   const warnings = [...fromHost, ...roots.flatMap((root) => clockWarnings(client, root))];
   await write(text, { ...summary, holders, threshold: key.threshold, warnings });
+  await noteIfUnconfirmed(context, client);
   await warnIfUnguarded(context, client, key, options);
   if (!isSsh && !isConstrained && options.nameConstraints === undefined) {
     context.warn([

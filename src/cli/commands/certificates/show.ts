@@ -20,6 +20,7 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { prepareOutput } from '../../terminal/stream-files.ts';
+import { noteIfUnconfirmed } from '../../terminal/unconfirmed.ts';
 import { keyOfView } from './managed.ts';
 import { openOutput, printSummary, type Summary } from './x509-files.ts';
 
@@ -111,9 +112,13 @@ export async function openCaOutput(
 }
 
 export async function show(context: Context, key: string, out: string | undefined): Promise<void> {
-  const view = await confirmedCa(await context.client({ waitForStart: true }), key);
+  const client = await context.client({ waitForStart: true });
+  const view = await confirmedCa(client, key);
   const { text, summary } = describeCa(view);
-  if (out === undefined) return printSummary(context, undefined, summary);
-  const write = await openCaOutput(context, out, view.ca.kind, view);
-  await write(text, summary);
+  if (out === undefined) printSummary(context, undefined, summary);
+  else {
+    const write = await openCaOutput(context, out, view.ca.kind, view);
+    await write(text, summary);
+  }
+  await noteIfUnconfirmed(context, client);
 }
