@@ -7,7 +7,7 @@ import { shellQuote } from '../base/shell-quote.ts';
 
 /** For a host that cannot reach the current access list by signed steps. */
 export const INSTALL_LIST =
-  'have an administrator save the output of `bzzz access export --history`, and run `bzzz access init --from FILE` on the host';
+  'have an administrator save the output of `bzzz access export --history` on their own machine, and run `bzzz access init --from FILE` on the host';
 
 /** Precedes other advice about differing lists. A list that owners installed looks like a forgery. */
 export const FINISH_REPLACEMENT =

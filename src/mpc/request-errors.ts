@@ -69,7 +69,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   [
     'list',
     () =>
-      'compare `bzzz access export` on the hosts, and install the correct list with `bzzz access init`',
+      "compare `bzzz access export` on the hosts, and install the list from an administrator's machine with `bzzz access init --from FILE`",
   ],
   [
     'stopped',

@@ -8,10 +8,12 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { createList, type SignedList } from '../../src/access/list.ts';
 import type { HostAddress } from '../../src/access/types.ts';
+import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
 import { listRequest } from '../../src/cli/commands/users/connect.ts';
+import { formatYaml } from '../../src/cli/commands/users/list-yaml.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
@@ -81,6 +83,30 @@ describe('facts about a key', () => {
     expect((await bzzz('key export k --format pem --endpoint a')).stdout).toBe('false\n');
   });
 
+  it.each([
+    { hardened: true, terminal: true, flags: ['--endpoint', 'a'], isNoted: true },
+    { hardened: true, terminal: true, flags: [], isNoted: false },
+    { hardened: true, terminal: false, flags: ['--endpoint', 'a'], isNoted: false },
+    { hardened: false, terminal: true, flags: ['--endpoint', 'a'], isNoted: false },
+  ])(
+    'have a note if one host vouches for them: %j',
+    async ({ hardened, terminal, flags, isNoted }) => {
+      const { hosts, link, home } = await fakeCluster();
+      const ca = { ...KEY, keyId: 'a1'.repeat(32), ca: { kind: 'ssh' }, allow: [] };
+      serve(hosts, { 'keys/k': ca, 'keys/k/export': { text: 'pem\n' }, 'ca/k': ca });
+      const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, ...(hardened && { hardened }) }) };
+      for (const line of ['key export k', 'cert show k --out -']) {
+        const { code, stderr } = await inProcess([...line.split(' '), ...flags], {
+          home,
+          env,
+          terminal,
+        });
+        expect(code, stderr).toBe(0);
+        expect(stderr.includes('only one host vouches')).toBe(isNoted);
+      }
+    },
+  );
+
   it('come from one host, with a warning, if the link has only two', async () => {
     const { a, b, link, home } = await fakeCluster();
     mesh(a, b);
@@ -111,6 +137,69 @@ describe('facts about a key', () => {
     const { stderr } = await bzzz('cert ca k --subject CN=lab --endpoint a');
     expect(existsSync(`${name}.crt`)).toBe(false);
     expect(stderr).toContain('invalid key name');
+  });
+});
+
+describe('a falsified file for `access init --from`', () => {
+  const [realId, falseId] = ['a1'.repeat(32) as KeyId, 'b2'.repeat(32) as KeyId];
+  const ada = { ...admin('ada'), may: ['sign:k'] };
+  const real = createList({
+    ...firstList([admin('ada')]).list,
+    keys: [['k', realId]],
+    users: [ada],
+  });
+  const users = [{ ...ada, credentials: admin('eve').credentials }];
+
+  async function install(
+    answer: string | undefined,
+    flags: string[] = [],
+    hash: string = real.hash,
+  ) {
+    const { a, link, home } = await fakeCluster();
+    const { clusterId } = real.list;
+    const access = {
+      ...listRequest(real),
+      hash,
+      clusterId,
+      host: a.address.peerId,
+      members: [],
+      hosts: [],
+      warnings: [],
+      link: null,
+    };
+    serve([a], { access, 'access/init': access, 'access/history': { lists: [] }, keys: [] });
+    const file = join(home, 'team.yaml');
+    writeFileSync(file, formatYaml({ ...real.list, keys: [['k', falseId]], users }));
+    const { stderr } = await inProcess(
+      ['access', 'init', '--from', file, '--endpoint', 'a', ...flags],
+      {
+        home,
+        env: { BZZZ_TOKEN: loginText(link) },
+        terminal: answer !== undefined,
+        input: `${answer ?? ''}\n`,
+      },
+    );
+    return { stderr, isInstalled: a.requests('/v1/access/init').length > 0 };
+  }
+
+  it('is shown on a terminal, and installed only after a yes', async () => {
+    const { stderr, isInstalled } = await install('');
+    expect(stderr).toContain(`change key k from ID ${realId} to ${falseId}`);
+    expect(stderr).toMatch(/change user ada\n +- credential SHA256:.*\n +\+ credential SHA256:/);
+    expect(isInstalled).toBe(false);
+    expect(await install('y')).toMatchObject({ isInstalled: true });
+  });
+
+  it('does not replace a list other than the one that was compared', async () => {
+    const { stderr, isInstalled } = await install('y', [], 'c3'.repeat(32));
+    expect(stderr).toContain('changed during the prompt');
+    expect(isInstalled).toBe(false);
+  });
+
+  it('causes no prompt in a script', async () => {
+    expect(await install(undefined)).toMatchObject({ isInstalled: true });
+    for (const flag of ['--yes', '--json'])
+      expect(await install('', [flag])).toMatchObject({ isInstalled: true });
   });
 });
 

@@ -136,15 +136,22 @@ it('needs a second administrator under a quorum of two', async () => {
 
 it('lets the owners replace the list, from YAML or from a history', async () => {
   const { founder, nodes } = cluster;
-  await type(founder, steps('people:owner-export'));
-  const yaml = readFileSync(join(founder.home, 'team.yaml'), 'utf8').replace(
+  const [first, second, compare] = steps('people:owner-export').split('\n');
+  const toLaptop = `cd '${ada.home}'\n`;
+  await type(founder, `${toLaptop}${first}\nsed -i 's/name: max/name: eve/' attic.yaml`);
+  await type(cluster.node(1), toLaptop + second);
+  expect(await shell(ada, compare!, 1)).toContain('name: eve');
+  expect(existsSync(join(ada.home, 'replacement.yaml'))).toBe(false);
+  await type(founder, toLaptop + first);
+  await shell(ada, compare!);
+  const yaml = readFileSync(join(ada.home, 'replacement.yaml'), 'utf8').replace(
     'quorum: 2',
     'quorum: 1',
   );
   for (const node of nodes.slice(0, 2)) {
     // PowerShell saves redirected output like this.
     writeFileSync(
-      join(node.home, 'team.yaml'),
+      join(node.home, 'replacement.yaml'),
       `\ufeff${yaml.replaceAll('\n', '\r\n')}`,
       'utf16le',
     );

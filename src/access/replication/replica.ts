@@ -297,7 +297,7 @@ function install(state: Replica, list: SignedList, connected: readonly PeerId[])
   if (hasAdopted(state, list.hash)) {
     throw new BzzzError('CONFLICT', 'this host has already replaced that access list', {
       why: 'the changes that followed it would be valid again',
-      hint: 'run `bzzz access export`, edit the result, and install it with `bzzz access init --from FILE`',
+      hint: "run `bzzz access export` on an administrator's machine, or on two hosts whose output is equal; edit the result, and install it with `bzzz access init --from FILE`",
     });
   }
   const awaited = state.peers.filter((peer) => connected.includes(peer));

@@ -9,9 +9,11 @@ import type { SignedList } from '../../../access/list.ts';
 import { findUser } from '../../../access/permissions.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import { differences } from '../../../client/admin/differences.ts';
 import { listName, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
@@ -31,13 +33,22 @@ import {
   usage,
 } from './options.ts';
 import { SKIP_PROVIDER_CHECK } from './providers.ts';
-import { type ChangeOptions, DRY_RUN, linesText, requireLogin, runChange } from './run-change.ts';
+import {
+  type ChangeOptions,
+  confirmChange,
+  DRY_RUN,
+  differenceLines,
+  linesText,
+  requireLogin,
+  runChange,
+} from './run-change.ts';
 import { exportList, omittedHosts, printLink } from './show.ts';
 
 interface InitOptions
   extends Pick<UserOptions, 'sshKey' | 'may' | 'allow'>,
     Pick<ApplyOptions, 'restore'> {
   readonly from?: string;
+  readonly yes?: boolean;
 }
 
 /** Reads the input before the daemon is contacted. */
@@ -70,8 +81,8 @@ function otherHostWarnings(
 ): readonly string[] {
   const repair =
     from === undefined
-      ? 'save the output of `bzzz access export --history` on a host with the correct list, and run `bzzz access init --from FILE` on the others'
-      : 'run `bzzz access init --from FILE` with the same file on every host';
+      ? 'have an administrator save the output of `bzzz access export --history` on their own machine, and run `bzzz access init --from FILE` on each host with the wrong list'
+      : 'copy the same file from your own machine to every host, and run `bzzz access init --from FILE` there';
   const namesOf = (test: (hash: string | null) => boolean): string =>
     joinNames(members.filter(({ hash }) => test(hash)).map(({ name }) => name));
   const missing = namesOf((hash) => hash === null);
@@ -80,6 +91,31 @@ function otherHostWarnings(
     missing && `no access list was reported by ${missing}; run the same command there`,
     different && `the access list on ${different} differs; ${repair}`,
   ].filter((text) => text !== '');
+}
+
+/**
+ * No signature protects the file, so the owner's review is its only check.
+ * @throws BAD_USAGE if the owner declines; CONFLICT if the review is outdated.
+ */
+async function review(
+  context: Context,
+  client: ControlClient,
+  current: SignedList | undefined,
+  next: SignedList,
+): Promise<void> {
+  context.io.err.write(
+    linesText([
+      ...differenceLines(current, next),
+      'Continue only if you expect every change, including each fingerprint and key ID.',
+    ]),
+  );
+  await confirmChange(context, `Install ${listName(next)}?`);
+  const { hash } = await client.invoke('GET /v1/access');
+  if (hash === (current?.hash ?? null) || hash === next.hash) return;
+  throw new BzzzError('CONFLICT', "this host's access list changed during the prompt", {
+    why: 'the file would undo that change, so it was not installed',
+    hint: 'repeat the command to see the new differences',
+  });
 }
 
 async function init(
@@ -93,11 +129,13 @@ async function init(
   const { clusterName: cluster, hardened } = await client.invoke('GET /v1/whoami');
   const past = before.list === null ? [] : (await survey(deps)).past;
   const chosen = await choose({ deps, past, clusterId: before.clusterId as ClusterId });
+  const status = chosen.list.hash === before.hash ? 'unchanged' : 'installed';
+  const asks = options.from !== undefined && !options.yes && context.interactive && !context.json;
+  if (asks && status === 'installed') await review(context, client, past.at(-1), chosen.list);
   const after = await client.invoke('POST /v1/access/init', { json: listRequest(chosen.list) });
   // The host may have fetched later changes from the others at once.
   const { base, past: chain } = await survey(deps);
   const { link } = after;
-  const status = chosen.list.hash === before.hash ? 'unchanged' : 'installed';
   const changes = differences(past.at(-1)?.list, base.list);
   const removed = (past.at(-1)?.list.users ?? []).filter((one) => !findUser(base.list, one.name));
   const hasCa = removed.length > 0 && (await client.invoke('GET /v1/keys')).some(({ ca }) => ca);
@@ -168,6 +206,7 @@ export function addAccess(program: Command, act: Act): void {
     .option(...ALLOW)
     .option('--from <file>', 'Install the list in a YAML or history file, without signatures')
     .option(...RESTORE)
+    .option('--yes', 'Do not ask before installing a file')
     .action(act<InitOptions>((context, options, [name]) => init(context, name, options)));
   access
     .command('link')

@@ -58,17 +58,22 @@ export const linkOf = (login: Login, { list }: SignedList): Link => ({
 export const linesText = (lines: readonly string[]): string =>
   lines.map((line) => `${visible(line)}\n`).join('');
 
+export function differenceLines(
+  before: SignedList | undefined,
+  after: SignedList,
+): readonly string[] {
+  const lines = differences(before?.list, after.list);
+  return [
+    `changes to ${before ? listName(before) : 'an empty list'}:`,
+    ...(lines.length > 0 ? lines : ['none']).map((line) => `  ${line}`),
+  ];
+}
+
 /** Everything shown comes from the bytes that will be signed. */
 export function reviewLines({ next, parents }: Proposal): readonly string[] {
   const signers = new Set(parents.flatMap(({ list }) => signersOf(list, next)));
   return [
-    ...parents.flatMap((parent) => {
-      const lines = differences(parent.list, next.list);
-      return [
-        `changes to ${listName(parent)}:`,
-        ...(lines.length > 0 ? lines : ['none']).map((line) => `  ${line}`),
-      ];
-    }),
+    ...parents.flatMap((parent) => differenceLines(parent, next)),
     ...(signers.size > 0 ? [`already signed by ${joinNames([...signers])}`] : []),
   ];
 }
@@ -123,7 +128,7 @@ export async function runChange(
     if (prompts || !(context.json || context.quiet))
       context.io.err.write(linesText([heading, ...reviewLines(proposal)]));
     context.warn(proposal.warnings);
-    if (prompts) await askToSign(context);
+    if (prompts) await confirmChange(context, 'Sign this change?');
     if (!skipProviderCheck) await checkNewProviders(proposal, context.signal);
   };
   const sign = async (content: Uint8Array): Promise<Uint8Array> => {
@@ -232,8 +237,9 @@ function checkOffboarded(
   );
 }
 
-async function askToSign({ io }: Context): Promise<void> {
-  io.err.write('Sign this change? [y/N] ');
+/** @throws BAD_USAGE unless the user answers yes. */
+export async function confirmChange({ io }: Context, question: string): Promise<void> {
+  io.err.write(`${question} [y/N] `);
   if (/^y(?:es)?$/i.test(await readLine(io.stdin))) return;
   throw new BzzzError('BAD_USAGE', 'the change was not confirmed', {
     why: 'nothing was changed',
