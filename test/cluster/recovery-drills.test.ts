@@ -126,7 +126,7 @@ class Operator {
 
 /** Restores `attic`, and returns the command that the restore points to. */
 async function restore(): Promise<string> {
-  const printed = await machines.follow(restoreGuide('attic'));
+  const printed = await machines.follow(guide('restore:check') + restoreGuide('attic'));
   await attic.start();
   return /next: .*`(.*)`/.exec(printed)![1]!;
 }
@@ -173,7 +173,7 @@ it('replaces a host with the steps that `status --lost` prints once', async () =
 it('restores a host that lost its disk, by the guide', async () => {
   await attic.wipe();
   await save(cellar);
-  await machines.follow(guide('restore:host'));
+  await machines.follow(guide('restore:check') + guide('restore:host'));
   await attic.start();
   await machines.follow('attic$ sudo bzzz resume', 'y');
   // In a hardened cluster, two hosts approve a demotion.
@@ -203,7 +203,6 @@ it(
     expect(counts).toEqual({ restore: 3, replacement: 6 });
 
     await cellar.wipe();
-    // The new host has the old one's name.
     await cellar.boot();
     const begin = await until(
       'the warning about the offline host',
@@ -213,6 +212,12 @@ it(
     );
     expect((await statusOf(attic)).steps).toBeUndefined();
     await expect(attic.sh('bzzz status --lost shed')).rejects.toThrow('shed is online');
+    // The new host reuses the name, so the guide says to remove the old one first.
+    const remove = 'sudo bzzz roster remove cellar';
+    await expect(machines.follow(`attic$ ${remove}`, 'cellar')).rejects.toThrow(
+      'APPROVAL_REQUIRED',
+    );
+    await machines.follow(`shed$ ${remove}`, 'cellar');
     const second = new Operator('cellar', { newKey: 'cellar-2.key' });
     await second.follow(attic, begin);
     expect(await finish('second replacement', second, [attic, shed, cellar])).toEqual({
