@@ -77,7 +77,8 @@ export function verifyRival(chain: Chain, entries: readonly Entry[]): RivalBranc
 
 /**
  * Returns the fork to report, if any. A rollback or recovery ends a fork, and so does the removal of
- * the member that has the rival branch.
+ * the member that has the rival branch. A recovery that came with this host's invitation or admission
+ * does not, because the founder could have forged it.
  */
 export function currentFork(
   chain: Chain,
@@ -85,9 +86,12 @@ export function currentFork(
   rivals: ReadonlyMap<PeerId, RivalBranch>,
 ): Fork | undefined {
   const { members, recoveries } = chain.view;
+  const joinedAt = Math.max(members.get(self)?.since ?? 0, chain.checkpoint?.epoch ?? 0);
   const forks = [...rivals].flatMap(([peer, rival]): Fork[] => {
     const epoch = (rival.base.view.epoch + 1) as Epoch;
-    const isSettled = !hasEntry(chain, epoch, rival.ours) || recoveries.some((at) => at > epoch);
+    const isSettled =
+      !hasEntry(chain, epoch, rival.ours) ||
+      recoveries.some((at) => at > Math.max(epoch, joinedAt));
     if (isSettled || !members.has(peer)) return [];
     const rollback = mergingRollback(chain, rival, self, peer);
     return [{ epoch, peer, equivocators: rival.equivocators, rollback }];

@@ -6,6 +6,7 @@ import type { Signer } from '../../src/base/ports.ts';
 import { type Chain, extendChain, truncate } from '../../src/roster/chain.ts';
 import { signEndorsement } from '../../src/roster/endorsement.ts';
 import type { Change } from '../../src/roster/entry.ts';
+import { currentFork, verifyRival } from '../../src/roster/fork.ts';
 import { runExchange } from '../../src/roster/run-exchange.ts';
 import { exhaustionWarnings, forkWarning } from '../../src/status/roster-blocks.ts';
 import {
@@ -117,6 +118,31 @@ describe('two honest hosts on different branches', () => {
     );
     for (const fork of forks)
       expect(forkWarning(fork!, nameOf).command).toContain('--from-epoch EPOCH');
+  });
+
+  it('report a fork that the founder hid behind recoveries before they joined', async () => {
+    const recovered = (chain: Chain): Chain =>
+      extendChain(chain, [recoveryAfter(chain, [ada])], () => true).chain;
+    const branch = (name: string): Chain =>
+      [ben, cyd].reduce(
+        (chain, one) => append(chain, admit(one), [], [ada]),
+        recovered(chainWith([admit(eve, { name })])),
+      );
+    const [ours, theirs] = [branch('office'), branch('cellar')];
+    const rivals = new Map([
+      [
+        cyd.peerId,
+        verifyRival(
+          ours,
+          theirs.links.map((link) => link.entry),
+        )!,
+      ],
+    ]);
+    expect(currentFork(ours, ben.peerId, rivals)).toMatchObject({
+      epoch: 1,
+      equivocators: [ada.peerId],
+    });
+    expect(currentFork(recovered(ours), ben.peerId, rivals)).toBeUndefined();
   });
 
   it('stop reporting once the other host has the same roster', async () => {

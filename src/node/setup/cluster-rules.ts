@@ -12,8 +12,7 @@ import { credentialText } from '../../access/list-rules.ts';
 import type { AccessList, User } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { Chain } from '../../roster/chain.ts';
-import { endorsersOf, openEndorsement } from '../../roster/endorsement.ts';
-import { ENDORSEMENTS_NEEDED } from '../../roster/entry.ts';
+import { endorsersOf } from '../../roster/endorsement.ts';
 import { isPeerId } from '../../roster/reference.ts';
 import type { Member, Role } from '../../roster/types.ts';
 
@@ -23,7 +22,7 @@ export interface Difference {
   readonly ifMistaken?: string;
 }
 
-const JOIN_AGAIN = 'then join with a new invitation';
+const JOIN_AGAIN = 'then join with a new invitation from the same inviter';
 const CORRECT_ADMINS =
   'if --admin was wrong or incomplete, repeat `bzzz join` with public keys from the administrators themselves, never from a host';
 
@@ -96,7 +95,7 @@ export interface Applicant {
   readonly name: string;
   /** The role in its invitation. */
   readonly role: Role;
-  /** The names and peer IDs in the owners' recovery list. Empty without `--recovery`. */
+  /** The names and peer IDs in the owners' recovery list, in the order of joining. Empty without `--recovery`. */
   readonly listed: readonly string[];
 }
 
@@ -113,14 +112,16 @@ export function rosterDifference(chain: Chain, self: Applicant): Difference | un
   if (own?.isPlaceholder || own?.wasLeftOut)
     return { text: 'it admitted this host without the right to endorse changes' };
   if (self.listed.length === 0) return undefined;
-  return memberDifference(chain, self) ?? endorserDifference(chain, self);
+  return (
+    nameDifference(chain, self) ?? lineDifference(chain, self) ?? endorserDifference(chain, self)
+  );
 }
 
 /** A host can choose another's peer ID as its name. */
 const isListedName = ({ listed }: Applicant, name: string | undefined): boolean =>
   name !== undefined && !isPeerId(name) && listed.includes(name);
 
-function memberDifference(chain: Chain, self: Applicant): Difference | undefined {
+function nameDifference(chain: Chain, self: Applicant): Difference | undefined {
   const others = [...chain.view.members.values()].filter(
     ({ peerId }) => peerId !== self.peerId && !self.listed.includes(peerId),
   );
@@ -139,71 +140,48 @@ function memberDifference(chain: Chain, self: Applicant): Difference | undefined
       ifMistaken: `if you are replacing that host, finish the replacement, ${JOIN_AGAIN}`,
     };
   }
-  const listed = listedHosts(chain, self);
-  const rest = others.filter(({ peerId }) => !listed.has(peerId));
-  if (rest.length === 0) return undefined;
-  const endorsed = endorsedHosts(chain, listed);
-  const unknown = rest.find(({ peerId }) => !endorsed.has(peerId));
-  if (unknown === undefined) return undefined;
-  const unvouched = 'and was not admitted by two hosts that --recovery identifies';
-  if (named.includes(unknown)) {
+  return undefined;
+}
+
+/** Returns the other hosts whose lines precede this host's. Of several lines for a name, the last counts. */
+function earlierLines({ listed, peerId, name }: Applicant): ReadonlySet<string> {
+  const own = listed.lastIndexOf(listed.includes(peerId) ? peerId : name);
+  return new Set(listed.slice(0, Math.max(0, own)).filter((host) => host !== name));
+}
+
+/**
+ * The founder can invent any names and any history until the second host joins. That host therefore
+ * knows from the list that it is the second, and accepts only one other member. Every later admission
+ * then needs an honest endorser, so the order of the later hosts does not matter.
+ */
+function lineDifference({ view }: Chain, self: Applicant): Difference | undefined {
+  const earlier = earlierLines(self);
+  const isSecond = earlier.size < 2;
+  const others = [...view.members.values()].filter(({ peerId }) => peerId !== self.peerId);
+  const isPersistent = ({ role }: Member): boolean => role === 'persistent';
+  const isNew =
+    others.filter(isPersistent).length < 2 &&
+    (isSecond || ![...view.formerMembers.values()].some(isPersistent));
+  const checked = isNew ? others : others.filter(isPersistent);
+  const byName = checked.filter(({ peerId }) => !self.listed.includes(peerId));
+  const unlisted = byName.find(({ name }) => !isListedName(self, name));
+  if (unlisted !== undefined) {
     return {
-      text: `its member ${hostText(unknown)} took the name of a former member, ${unvouched}`,
+      text: `its member ${hostText(unlisted)} has no line in the recovery list`,
       ifMistaken:
-        "if you replaced that host yourself, run `bzzz status` on its successor, write that peer ID instead of the name in the owners' list, and repeat `bzzz join`",
+        "if you set up that host yourself, repeat `bzzz join` with the owners' complete list, never one from a host; if you have renamed it, first replace the name in its line with the peer ID from `bzzz status` on that host",
     };
   }
-  return {
-    text: `its member ${hostText(unknown)} has no line in the recovery list, ${unvouched}`,
-    ifMistaken:
-      "if you set up that host yourself, repeat `bzzz join` with the owners' complete list, never one from a host",
-  };
-}
-
-/**
- * Returns the current and former members that the list identifies. A name counts only if no other host
- * has ever had it. The founder could otherwise admit its own host under the name of one that joins
- * later, and use that second endorsement to add another, or to swap an honest host for a namesake.
- */
-function listedHosts({ genesis, links }: Chain, self: Applicant): ReadonlySet<string> {
-  const admissions = [
-    { peer: genesis.founder, name: genesis.founderName },
-    { peer: self.peerId, name: self.name },
-    ...links.flatMap(({ entry: { body } }) => (body.change.kind === 'admit' ? body.change : [])),
-  ];
-  const listed = new Set(self.listed.filter(isPeerId));
-  for (const [name, hosts] of Map.groupBy(admissions, (one) => one.name)) {
-    const [only, other] = new Set(hosts.map(({ peer }) => peer));
-    if (only && !other && isListedName(self, name)) listed.add(only);
-  }
-  return listed;
-}
-
-/**
- * Returns the members whose admission two listed hosts endorsed, or that were members when two listed
- * hosts hardened the cluster. The endorsement of such a member then counts too.
- */
-function endorsedHosts(
-  { genesis, links }: Chain,
-  listed: ReadonlySet<string>,
-): ReadonlySet<PeerId> {
-  const members = new Set([genesis.founder]);
-  const endorsed = new Set<PeerId>();
-  for (const { body } of links.map(({ entry }) => entry)) {
-    const { change, endorsements = [] } = body;
-    if (change.kind === 'remove') {
-      members.delete(change.peer);
-      endorsed.delete(change.peer);
+  if (!isSecond || checked.length < 2) return undefined;
+  // The founder's line gets no exception, because the founder can take a later host's name too.
+  const early = byName.find(({ name = '' }) => !earlier.has(name));
+  return (
+    early && {
+      text: `it already has a member ${hostText(early)}, although the recovery list puts that host after this one`,
+      ifMistaken:
+        "if you have already run `bzzz init` or `bzzz join` on that host yourself, put the owners' list in the order of joining, and repeat `bzzz join`",
     }
-    if (change.kind !== 'admit' && change.kind !== 'harden') continue;
-    const known = endorsements
-      .map((one) => openEndorsement(genesis.clusterId, body, one))
-      .filter((peer) => members.has(peer) && (listed.has(peer) || endorsed.has(peer)));
-    if (change.kind === 'admit') members.add(change.peer);
-    if (new Set(known).size < ENDORSEMENTS_NEEDED) continue;
-    for (const peer of change.kind === 'admit' ? [change.peer] : members) endorsed.add(peer);
-  }
-  return endorsed;
+  );
 }
 
 /** Any member can forge a recovery that names only itself, and a new host accepts it unasked. */

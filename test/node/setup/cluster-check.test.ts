@@ -26,6 +26,7 @@ import {
   fay as mole,
   cyd as office,
   openNode,
+  promote,
   recoveryAfter,
   remove,
   dov as shed,
@@ -116,8 +117,13 @@ describe('the roster, as office sees it', () => {
   it.each<[string, Step[]]>([
     ['the setup', [CELLAR, joins(office, 'office', cellar)]],
     [
-      'unlisted hosts that two hosts admitted',
-      [CELLAR, joins(shed, 'shed', cellar), joins(mole, 'loft', shed)],
+      'an observer whose endorser was replaced',
+      [
+        joins(shed, 'shed'),
+        [admit(mole, { role: 'observer' }), founder, shed],
+        leaves(shed),
+        CELLAR,
+      ],
     ],
     ['its removed predecessor', [CELLAR, joins(shed, 'office', cellar), leaves(shed)]],
     [
@@ -132,27 +138,10 @@ describe('the roster, as office sees it', () => {
     ['its namesake', FAKE, /has this host's name/],
     ['a name twice', [joins(fake, 'cellar'), joins(cellar, 'cellar', fake)], /same name/],
     [
-      'a host that its namesake endorsed',
-      [...FAKE, joins(mole, 'mole', fake), leaves(fake)],
-      /mole .* no line/,
+      'an unlisted host that two hosts admitted',
+      [CELLAR, joins(shed, 'shed', cellar)],
+      /shed .* no line/,
     ],
-    [
-      "a host that the founder's namesake endorsed",
-      [joins(fake, 'host-a'), joins(mole, 'mole', fake), leaves(fake)],
-      /not admitted by two/,
-    ],
-    ['a host that the founder endorsed twice', [joins(mole, 'mole', founder)], /no line/],
-    [
-      "a host that cellar's earlier namesake endorsed",
-      [
-        joins(fake, 'cellar'),
-        joins(mole, 'mole', fake),
-        leaves(fake),
-        joins(cellar, 'cellar', mole),
-      ],
-      /mole .* no line/,
-    ],
-    ['a namesake in place of cellar', SWAP, /took the name/],
     ['a recovery without cellar', [CELLAR, 'recover'], /in control, without cellar/],
     ['a recovery without itself', [joins(office, 'office'), 'recover'], /right to endorse/],
     ['another name for it', [joins(office, 'cellar')], /admitted this host as cellar/],
@@ -163,14 +152,31 @@ describe('the roster, as office sees it', () => {
     ],
   ])('must not have %s', (_, steps, text) => expect(check(steps)).toMatch(text));
 
-  it('may have a successor under the same name that two listed hosts admitted', () => {
+  it('may have successors under the old names, whose lines were appended', () => {
     const steps = [
       CELLAR,
       joins(shed, 'shed', cellar),
       leaves(cellar),
       joins(mole, 'cellar', shed),
+      leaves(shed),
     ];
-    expect(check(steps, { listed: [...self.listed, 'shed'] })).toBeUndefined();
+    const listed = ['host-a', 'shed', 'cellar', 'cellar', 'shed'];
+    expect(check(steps, { name: 'shed', listed })).toBeUndefined();
+    expect(
+      check([...steps, joins(fake, 'shed', mole)], { listed: [...listed, 'office'] }),
+    ).toBeUndefined();
+  });
+
+  it('may have a later host, if two new hosts join at once', () => {
+    expect(
+      check([CELLAR, joins(shed, 'shed', cellar)], { listed: [...self.listed, 'shed'] }),
+    ).toBeUndefined();
+  });
+
+  it('offers the peer ID for a renamed host', () => {
+    expect(rosterDifference(history(HARDEN, joins(cellar, 'old')), self)?.ifMistaken).toMatch(
+      /renamed.*peer ID/,
+    );
   });
 
   it('matches a listed peer ID with the host, never with its name', () => {
@@ -188,12 +194,46 @@ describe('the roster, as office sees it', () => {
     expect(check(FAKE, { listed: [] })).toBeUndefined();
   });
 
-  it('may have the members with which two listed hosts hardened it', () => {
-    const ordinary: Step[] = [[admit(cellar, { name: 'cellar' })], [admit(mole)]];
-    const hardenedWith = (who: Signer) => history(...ordinary, [{ kind: 'harden' }, founder, who]);
-    expect(rosterDifference(history(...ordinary), self)?.text).toBe('it is not hardened');
-    expect(rosterDifference(hardenedWith(cellar), self)).toBeUndefined();
-    expect(rosterDifference(hardenedWith(mole), self)?.text).toContain('no line');
+  it('must be hardened', () => {
+    expect(rosterDifference(history(), self)?.text).toBe('it is not hardened');
+  });
+});
+
+describe('the roster, as the second host sees it', () => {
+  const check = (steps: Step[], listed = self.listed) =>
+    rosterDifference(history(HARDEN, ...steps), {
+      ...self,
+      peerId: cellar.peerId,
+      name: 'cellar',
+      listed,
+    })?.text;
+  const FAKE = joins(fake, 'office');
+  const PROMOTE: Step = [promote(fake), founder];
+  const FOUNDER_LEAVES: Step[] = [FAKE, [promote(fake), founder, fake], leaves(founder)];
+
+  it.each<[string, Step[], string[]?]>([
+    ["under a later host's name", [FAKE]],
+    ['behind a recovery', [FAKE, 'recover', PROMOTE]],
+    ['that comes with the admission', [FAKE, joins(cellar, 'cellar', fake)]],
+    ['that is temporary', [[admit(fake, { name: 'office', role: 'temporary' }), founder]]],
+    ['after the founder left', [...FOUNDER_LEAVES, [admit(mole, { name: 'host-a' }), fake]]],
+    ['if the founder is listed by peer ID', [FAKE], [founder.peerId, 'cellar', 'office']],
+    ['if the founder has two lines', [FAKE], ['host-a', 'host-a', 'cellar', 'office']],
+    ["if the founder took a later host's name", [FAKE], ['office', 'cellar', 'host-a']],
+  ])('must not have another host of the founder %s', (_, steps, listed) => {
+    expect(check(steps, listed)).toContain('puts that host after this one');
+  });
+
+  it('must not have an observer that a former member endorsed', () => {
+    expect(
+      check([FAKE, [admit(mole, { role: 'observer' }), founder, fake], leaves(fake)]),
+    ).toContain('no line');
+  });
+
+  it('may have one member with any line, and others by peer ID', () => {
+    expect(check([CELLAR], ['cellar', 'office', 'host-a'])).toBeUndefined();
+    expect(check(FOUNDER_LEAVES)).toBeUndefined();
+    expect(check([FAKE], ['host-a', 'cellar', fake.peerId])).toBeUndefined();
   });
 });
 
