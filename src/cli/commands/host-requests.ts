@@ -20,7 +20,7 @@ import { refreshHosts } from '../terminal/failover.ts';
 type Request<T> = (host: ControlClient) => Promise<T>;
 
 /** The other hosts learn of a new leader within a heartbeat. */
-const LEADER_POLLS = { count: 10, everyMs: 200 } as const;
+const LEADER_POLLS = { forMs: 2_000, everyMs: 200 } as const;
 
 /** Accepts the additional fields of a later release. @throws BAD_MESSAGE. */
 function validated<T>(schema: z.ZodType, response: T): T {
@@ -51,7 +51,7 @@ async function onAllHosts<T>(
   return responses;
 }
 
-/** Tries the hosts in turn, after any error. The request must be harmless to repeat. */
+/** Tries the hosts in turn, after any error. The request must throw only if it is safe to repeat. */
 async function onAnyHost<T>(context: Context, request: Request<T>): Promise<HostResponse<T>> {
   const failures: HostResponse<BzzzError>[] = [];
   for (const client of await allHosts(context)) {
@@ -158,8 +158,11 @@ interface Leader {
   readonly term: number;
 }
 
-/** Returns undefined during an election, or if no two witnesses agree. */
-async function confirmedLeader(client: ControlClient): Promise<Leader | undefined> {
+/** Returns undefined during an election, or if no two witnesses respond and agree. */
+async function confirmedLeader(
+  context: Context,
+  client: ControlClient,
+): Promise<Leader | undefined> {
   try {
     const { responses, isConfirmed } = await bestEffortRead(client, async (host) => {
       const { peerId, term } = await host.invoke('GET /v1/leader');
@@ -167,29 +170,54 @@ async function confirmedLeader(client: ControlClient): Promise<Leader | undefine
     });
     return isConfirmed ? responses[0] : undefined;
   } catch (thrown) {
-    if (toBzzzError(thrown).code === 'NO_LEADER') return undefined;
-    throw thrown;
+    if (context.signal.aborted) throw thrown;
+    return undefined;
   }
 }
 
-/** Asks the hosts in turn, until two witnesses report the new leader. */
+const leaderSchema = z.object({ peerId: z.string(), term: z.number() });
+
+/**
+ * A repeated transfer would move the leadership twice, and even a failed request may have taken effect.
+ * The next host is therefore asked only if two witnesses still report the old leader and term.
+ */
 export async function transferOnAny(
   context: Context,
   client: ControlClient,
   reference: string | undefined,
 ): Promise<Leader> {
   const to = reference === undefined ? undefined : await confirmedPeerId(client, reference);
-  const before = to === undefined ? await confirmedLeader(client) : undefined;
+  const json = to === undefined ? {} : { to };
+  const before = await confirmedLeader(context, client);
+  const warnUnconfirmed = (): void =>
+    context.warnAlways([
+      'two hosts have not confirmed the new leader; compare `bzzz leader --endpoint HOST` for each host',
+    ]);
+  const transfer = async (host: ControlClient): Promise<Leader> =>
+    validated(leaderSchema, await host.invoke('POST /v1/leader/transfer', { json }));
+  if (before === undefined) {
+    const claimed = await transfer(client);
+    warnUnconfirmed();
+    return claimed;
+  }
   const { value } = await onAnyHost(context, async (host) => {
-    await host.invoke('POST /v1/leader/transfer', { json: to === undefined ? {} : { to } });
-    for (let poll = 0; poll < LEADER_POLLS.count; poll++) {
-      const now = await confirmedLeader(client);
-      if (now && now.peerId === (to ?? now.peerId) && now.term !== before?.term) return now;
+    const outcome = await transfer(host).catch((thrown: unknown) => toBzzzError(thrown));
+    const untilMs = performance.now() + LEADER_POLLS.forMs;
+    let now: Leader | undefined;
+    do {
+      now = await confirmedLeader(context, client);
+      if (now && (to === undefined ? now.term !== before.term : now.peerId === to)) return now;
       await sleep(LEADER_POLLS.everyMs);
+    } while (performance.now() < untilMs);
+    if (now?.term !== before.term) {
+      warnUnconfirmed();
+      return outcome;
     }
-    throw new BzzzError('NO_QUORUM', 'two hosts have not confirmed the new leader', {
+    if (outcome instanceof BzzzError) throw outcome;
+    throw new BzzzError('NO_QUORUM', 'two hosts still report the old leader', {
       hint: 'compare `bzzz leader --endpoint HOST` for each host',
     });
   });
+  if (value instanceof BzzzError) throw value;
   return value;
 }
