@@ -53,7 +53,7 @@ office$ ${JOIN}
 cellar$ bzzz roster approve PEER-ID
 office$ bzzz access link`);
   const [, fingerprint] = (await laptop.sh('ssh-keygen -l -f bob.pub')).split(' ');
-  expect(await machines.get('office').sh('bzzz user ls')).toContain(`  ${fingerprint}\n`);
+  expect(await machines.get('office').sh('bzzz user ls 2>&1')).toContain(`  ${fingerprint}\n`);
 }, 600_000);
 
 it('refuses a member with its own name until that member is gone', async () => {

@@ -90,17 +90,24 @@ export async function listUsers(context: Context, only: string | undefined): Pro
     user.status,
     [...user.may, ...user.allow].join(', '),
   ]);
+  const columns = table(
+    ['NAME', 'ADMIN', 'EXPIRES', 'STATUS', 'PERMISSIONS'],
+    rows,
+    context.tableWidth,
+  );
+  const credentials = ['CREDENTIALS', ...users.map((user) => user.credentials.join(', '))];
+  // Scripts read the permissions up to the end of the line, also with --full.
+  const isPiped = context.io.out.isTTY !== true;
+  const overview = isPiped ? columns : appendColumn(columns, credentials);
   context.result(
     { hash: base.hash, serial, quorum, users, warnings: [...warnings, ...expiring] },
-    () =>
-      only === undefined
-        ? appendColumn(
-            table(['NAME', 'ADMIN', 'EXPIRES', 'STATUS', 'PERMISSIONS'], rows, context.tableWidth),
-            ['CREDENTIALS', ...users.map(({ credentials }) => credentials.join(', '))],
-          )
-        : users.map(detailsText).join(''),
+    () => (only === undefined ? overview : users.map(detailsText).join('')),
     () => users.map(({ name }) => name),
   );
+  if (isPiped && only === undefined && !context.json && !context.quiet)
+    context.io.err.write(
+      fields(users.map((user) => [`credentials of ${user.name}`, user.credentials.join(', ')])),
+    );
   if (!context.quiet) context.warn(expiring);
 }
 
