@@ -181,9 +181,13 @@ function restoredHosts({ hosts }: RiskFacts): readonly Warning[] {
     const text = `${host} was restored from a backup and does not vote in elections`;
     const restart = `restart the daemon on ${host}`;
     if (restored === 'demoted' || !isVoter) return [warning('restored', text, restart)];
+    // A restored host abstains unless it is the only voter.
+    const able = voting.filter(({ isDown }) => !isDown);
     const recover = quoting(
-      'because too few voters remain to demote the host, choose one voter and run',
-      'bzzz roster recover --voters HOST',
+      `because too few voters remain to demote the host, choose ${able.length > 1 ? 'at least two voters that were not restored' : 'one voter'} and run`,
+      able.length > 1
+        ? 'bzzz roster recover --voters HOST,HOST'
+        : 'bzzz roster recover --voters HOST',
       ' on every host',
     );
     const { remedy, command } = canElect ? demote : recover;

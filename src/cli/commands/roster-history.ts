@@ -100,11 +100,12 @@ export interface RollbackOptions {
 export async function rollBack(context: Context, options: RollbackOptions): Promise<void> {
   const { voters, fromEpoch, without = [], readmit = [], dryRun, yes } = options;
   const client = await context.client({ waitForStart: true });
-  const { cluster } = await client.invoke('GET /v1/roster');
+  const { cluster, hardened } = await client.invoke('GET /v1/roster');
   const common = { fromEpoch, confirm: cluster };
   const plan = await client.invoke('POST /v1/roster/rollback', {
     json: { ...common, voters, without, readmit, dryRun: true },
   });
+  if (hardened) warnOfSoleEndorser(context, voters);
   if (dryRun) return context.result(plan, () => planText(context, plan));
   const isSilent = yes !== undefined && (context.json || context.quiet);
   if (!isSilent) context.io.err.write(planText(context, plan));
@@ -116,6 +117,14 @@ export async function rollBack(context: Context, options: RollbackOptions): Prom
   const json = { ...common, voters: plan.voters, without: plan.without, readmit: plan.readmit };
   const result = await client.invoke('POST /v1/roster/rollback', { json });
   context.result(result, () => resultText(context, result));
+}
+
+/** In a hardened cluster, only the voters of a recovery remain endorsers. */
+export function warnOfSoleEndorser(context: Context, voters: readonly string[]): void {
+  if (new Set(voters).size > 1) return;
+  context.warnAlways([
+    `${voters[0]} will be the sole endorser, and can then admit and remove hosts alone; name at least two voters, unless you are evicting the other host or no other can vote`,
+  ]);
 }
 
 export async function cancelRollback(context: Context): Promise<void> {

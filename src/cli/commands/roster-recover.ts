@@ -12,7 +12,12 @@ import type { Context } from '../terminal/context.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
-import { cancelRollback, type RollbackOptions, rollBack } from './roster-history.ts';
+import {
+  cancelRollback,
+  type RollbackOptions,
+  rollBack,
+  warnOfSoleEndorser,
+} from './roster-history.ts';
 
 export interface RecoverOptions extends Partial<Omit<RollbackOptions, 'fromEpoch'>> {
   readonly fromEpoch?: string;
@@ -54,6 +59,7 @@ export async function recover(context: Context, options: RecoverOptions): Promis
   if (fromEpoch !== undefined) return rollBack(context, { ...options, voters, fromEpoch });
   const client = await context.client({ waitForStart: true });
   const roster = await client.invoke('GET /v1/roster');
+  if (roster.hardened) warnOfSoleEndorser(context, voters);
   await requireName(context, options.yes, recoveryPrompt(roster, voters));
   const json = { voters, confirm: roster.cluster };
   const done = await client.invoke('POST /v1/roster/recover', { json });
@@ -69,9 +75,7 @@ function recoveryPrompt(roster: RosterResponse, voters: readonly string[]): Prom
     `New voters: ${list(voters)}\n` +
     'Continue only if a majority of the voters is permanently lost. If those voters are still\n' +
     'running, the cluster will split, and the new voters will reject hosts that follow the old ones.\n' +
-    (roster.hardened
-      ? 'Afterward, only the new voters approve changes of the members. A single one controls the cluster.\n'
-      : '');
+    (roster.hardened ? 'Afterward, only the new voters approve changes of the members.\n' : '');
   return { text, subject: 'cluster', names: [roster.cluster] };
 }
 
