@@ -17,7 +17,7 @@ import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
-import { type Chain, hashAt } from './chain.ts';
+import { type Chain, hasEntry } from './chain.ts';
 import type { Proposal } from './endorsement.ts';
 import { type Change, ENDORSEMENTS_NEEDED } from './entry.ts';
 import { blockedMembers } from './exclusions.ts';
@@ -57,8 +57,7 @@ export const isSameSubject = (a: Subject | Change, b: Subject | Change): boolean
  */
 export function isInForce(chain: Chain, approval: Approval, nowMs: number): boolean {
   const { subject, epoch, head, expiresAt } = approval;
-  const known = hashAt(chain, epoch);
-  if (nowMs >= expiresAt || known === undefined || !equalBytes(known, head)) return false;
+  if (nowMs >= expiresAt || !hasEntry(chain, epoch, head)) return false;
   return chain.links.slice(epoch).every(
     ({
       entry: {
@@ -135,8 +134,7 @@ export function hasGenuineAnchors({
   // Only a modified host omits them, and it needs no deceiving.
   if (join?.anchors === undefined) return true;
   const { checkpoint, accessList } = join.anchors;
-  const known = hashAt(chain, checkpoint.epoch);
-  if (known === undefined || !equalBytes(known, checkpoint.head)) return false;
+  if (!hasEntry(chain, checkpoint.epoch, checkpoint.head)) return false;
   // A host is a member at a checkpoint before its removal, and would unpin its anchors there.
   const removedAt = chain.membership.removed.get(join.peer) ?? 0;
   if (checkpoint.epoch < Math.max(chain.view.hardenedAt ?? 0, removedAt)) return false;
@@ -156,8 +154,7 @@ export function predatesRecovery({
 }: Pick<EndorserFacts, 'join' | 'chain' | 'hasAccessList'>): boolean {
   if (join?.anchors === undefined) return false;
   const { checkpoint, accessList } = join.anchors;
-  const known = hashAt(chain, checkpoint.epoch);
-  if (known === undefined || !equalBytes(known, checkpoint.head)) return false;
+  if (!hasEntry(chain, checkpoint.epoch, checkpoint.head)) return false;
   if (accessList !== undefined && !hasAccessList(accessList)) return false;
   return chain.view.recoveries.some((epoch) => epoch > checkpoint.epoch);
 }
