@@ -238,15 +238,15 @@ export const ERRORS = {
   ]),
   INVITATION_EXPIRED: kind(7, 403, [
     'invitations expire after one hour unless --ttl is specified',
-    'run `bzzz invite` on a voter to create a new invitation',
+    'run `bzzz invite` on the same inviting host to create a new invitation',
   ]),
   INVITATION_USED: kind(7, 403, [
     'an invitation can be used only once unless it was created with --hosts',
-    'run `bzzz invite` on a voter to create a new invitation; add --hosts N to invite several hosts',
+    'run `bzzz invite` on the same inviting host to create a new invitation; add --hosts N to invite several hosts',
   ]),
   INVITATION_REVOKED: kind(7, 403, [
     'the invitation was revoked with `bzzz invite revoke`',
-    'run `bzzz invite` on a voter to create a new invitation',
+    'run `bzzz invite` on the same inviting host to create a new invitation',
   ]),
   INVITATION_FOREIGN: kind(7, 403, [
     'an invitation is valid only for the cluster that issued it',

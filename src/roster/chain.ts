@@ -397,7 +397,7 @@ function assertCheckpoint(checkpoint: Checkpoint, hash: Uint8Array): void {
   const error = forkOf(checkpoint.epoch, checkpoint.head, hash);
   throw new BzzzError('ROSTER_FORK', 'the roster does not match the checkpoint in the invitation', {
     why: error.message,
-    hint: 'request a new invitation; the received roster differs from the roster of the inviting host',
+    hint: 'request a new invitation from the same inviter; the received roster differs from the roster of the inviting host',
     details: error.details,
   });
 }

@@ -99,7 +99,7 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
   if (context.tokenStatus === 'unknown') {
     throw new BzzzError('INVALID_INVITATION', 'the issuing host has no record of this invitation', {
       why: "the issuing host's data directory may have been restored from an older backup",
-      hint: 'request a new invitation',
+      hint: 'request a new invitation from the same inviter',
     });
   }
   if (context.tokenStatus === 'silent') {
@@ -108,7 +108,7 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
       'the host that issued the invitation is not responding',
       {
         why: `${issuer} must confirm that the invitation has not been revoked`,
-        hint: 'start the daemon on the issuing host, or request a new invitation from another voter',
+        hint: 'start the daemon on the issuing host; only if it is lost, request a new invitation from another voter',
       },
     );
   }
@@ -117,7 +117,7 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
       'INVALID_INVITATION',
       'the invitation was created before the cluster was hardened',
       {
-        hint: 'request a new invitation',
+        hint: 'request a new invitation from the same inviter',
       },
     );
   }

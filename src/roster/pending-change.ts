@@ -102,7 +102,7 @@ export function pendingText(
   if (pending.predatesRecovery) {
     return {
       text: `this host cannot approve ${what}${by} because that host was first invited before a roster recovery`,
-      remedy: `run \`bzzz invite\`, and join that host again ${REJOIN_AFTER_RECOVERY}`,
+      remedy: `run \`bzzz invite\` on the same inviter if it is still a voter, and join that host again ${REJOIN_AFTER_RECOVERY}`,
       command: 'bzzz invite',
     };
   }
@@ -110,7 +110,7 @@ export function pendingText(
     return {
       text: `this host cannot approve ${what}${by} because that host has other users or an outdated or forged roster`,
       remedy:
-        'compare `bzzz user ls` on the members; then join that host again, with an empty data directory and an invitation from another member',
+        'compare `bzzz user ls` on the members; then revoke the invitation and join that host again, with an empty data directory and an invitation from another member',
       command: 'bzzz user ls',
     };
   }
@@ -119,7 +119,9 @@ export function pendingText(
   const run = `run \`${command}\` on ${hosts.join(endorsedBy.length === 0 ? ', ' : ' or ')}`;
   const condition = approvalCondition(change, replacement !== undefined);
   const recovery = recoveryCommand(pending, self, nameOf);
-  const lost = recovery ? `; if that host is lost or compromised, first run \`${recovery}\`` : '';
+  const lost = recovery
+    ? `; if that host is lost or compromised, first run \`${recovery}\`, which leaves ${nameOf(self)} in sole control`
+    : '';
   return {
     text: `${what}${by} is waiting for approval`,
     remedy: `${condition}, ${run}${lost}`,

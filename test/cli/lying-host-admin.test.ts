@@ -5,7 +5,7 @@ import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { serveApprovals } from '../../src/cli/ui/approvals.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { type FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
-import { inProcess } from './harness.ts';
+import { inProcess, type Options } from './harness.ts';
 import { invitationTo } from './invitation.ts';
 
 const invitation = await invitationTo('lab');
@@ -57,7 +57,8 @@ async function setUp(hardened = true) {
   const env = { BZZZ_TOKEN: loginText({ ...link, hardened }) };
   const withIds = (text: string): string =>
     text.replace('ID-A', a.address.peerId).replace('ID-B', b.address.peerId);
-  const bzzz = (line: string) => inProcess(withIds(line).split(' '), { home, env });
+  const bzzz = (line: string, options: Partial<Options> = {}) =>
+    inProcess(withIds(line).split(' '), { home, env, ...options });
   const approved = () =>
     [b, c].flatMap((host) => host.requests('/v1/roster/approve').map(({ fields }) => fields.peer));
   return { ...cluster, roster, swapped, override, bzzz, withIds, approved };
@@ -188,4 +189,92 @@ it('lists a host that fails in the web UI only until it is removed', async () =>
   mesh(b, c);
   b.removed = c.removed = [a.address.peerId];
   expect(await list()).toMatchObject({ failures: [] });
+});
+
+describe('`leader transfer`', () => {
+  const PATH = '/v1/leader/transfer';
+
+  it.each(['confirm', 'disagree'])('is not repeated if the witnesses then %s', async (mode) => {
+    const { a, b, hosts, bzzz } = await setUp();
+    let transfers = 0;
+    for (const [i, host] of hosts.entries()) {
+      const { serve } = host;
+      host.serve = (request, response) => {
+        const next = { peerId: b.address.peerId, term: mode === 'confirm' ? 2 : 2 + i };
+        if (request.path === '/v1/leader' && transfers > 0) return next;
+        if (request.path !== PATH) return serve(request, response);
+        transfers++;
+        return host === a && mode === 'confirm' ? failing('TIMEOUT')() : next;
+      };
+    }
+    const { code, stderr } = await bzzz('leader transfer');
+    expect([code, transfers, stderr.includes('not confirmed')]).toEqual([
+      0,
+      1,
+      mode === 'disagree',
+    ]);
+  });
+});
+
+describe('an earlier invitation', () => {
+  const TERMINAL = { terminal: true, screen: true };
+
+  it.each([
+    ['invite', { ...TERMINAL, input: '\n' }, true],
+    ['invite', { ...TERMINAL, input: 'n\n' }, false],
+    ['invite', { terminal: true }, false],
+    ['invite --json', TERMINAL, false],
+    ['roster approve ID-B', TERMINAL, false],
+  ])('that is open is reported by `%s` with %j', async (line, options, isRevoked) => {
+    const { c, bzzz } = await setUp();
+    const { code, stderr } = await bzzz(line, options);
+    expect(stderr).toContain('ab of c is still open');
+    expect([
+      code,
+      c.served.includes('/v1/invitations/ab'),
+      stderr.includes('invite revoke ab'),
+    ]).toEqual([0, isRevoked, !isRevoked]);
+  });
+
+  it('that was used names its host until it expires, without a prompt', async () => {
+    const { b, c, hosts, bzzz } = await setUp();
+    const used = { id: 'ab', role: 'persistent', noVoter: false, state: 'used' };
+    const list = [b, c].map(({ address }, i) => ({
+      ...used,
+      usedBy: address.peerId,
+      expiresAt: new Date(Date.now() + (i ? -60_000 : 60_000)).toISOString(),
+    }));
+    for (const host of hosts) {
+      const { serve } = host;
+      host.serve = (request, response) =>
+        request.path === '/v1/invitations' && request.body.length === 0
+          ? list
+          : serve(request, response);
+    }
+    const { stderr } = await bzzz('invite', TERMINAL);
+    expect(stderr.match(/\w+ has already joined|Revoke/g)).toEqual(['b has already joined']);
+  });
+
+  it('is ignored in an ordinary cluster', async () => {
+    const { hosts, roster, override, bzzz } = await setUp(false);
+    for (const host of hosts) override(host, { '/v1/roster': { ...roster, hardened: false } });
+    expect(await bzzz('invite')).toMatchObject({ code: 0, stderr: '' });
+  });
+});
+
+it('warns before the confirmation of a recovery with one voter', async () => {
+  const { bzzz } = await setUp();
+  const shown = async (rest: string) =>
+    (await bzzz(`roster recover --voters ${rest}`, { terminal: true })).stderr;
+  expect(await shown('a')).toMatch(/a will be the sole endorser.*Type the name/s);
+  expect(await shown('a --yes other')).toContain('sole endorser');
+  expect(await shown('a,b')).not.toContain('sole endorser');
+});
+
+it('keeps the credentials out of the piped output of `user ls`', async () => {
+  const { bzzz } = await setUp();
+  const { stdout, stderr } = await bzzz('user ls --full');
+  expect(stdout).toMatch(/PERMISSIONS\n/);
+  expect(stderr).toMatch(/credentials of ada +SHA256:/);
+  expect((await bzzz('user ls', { screen: true })).stdout).toMatch(/CREDENTIALS\n.*SHA256:/);
 });

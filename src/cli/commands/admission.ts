@@ -46,7 +46,7 @@ export async function waitForAdmission(
         'NOT_A_MEMBER',
         roster.reason ?? 'this host was not admitted to the cluster',
         {
-          hint: 'run `bzzz invite` on a voter to create a new invitation',
+          hint: 'run `bzzz invite` on the same inviting host to create a new invitation',
         },
       );
     }

@@ -214,6 +214,12 @@ async function approve(
   if (!isSilent) {
     const files = await lostFilesText(client, oldHostsOf(plan));
     context.io.err.write(reviewText(plan, known, nameOf) + files);
+    const waiting = plan.additions?.filter(({ admit }) => admit).length ?? 0;
+    await (await import('./earlier-invitations.ts')).warnOfSpareInvitations(
+      context,
+      client,
+      waiting,
+    );
   }
   if (yes === undefined && !context.interactive) {
     throw new BzzzError('BAD_USAGE', 'the replacement was not confirmed', {

@@ -48,6 +48,8 @@ export async function approve(context: Context, peer: string): Promise<void> {
       ...(epoch === undefined ? [] : [['admitted at epoch', epoch] as const]),
     ]),
   );
+  const { warnOfSpareInvitations } = await import('./earlier-invitations.ts');
+  await warnOfSpareInvitations(context, client, epoch === undefined ? 1 : 0);
   if (epoch !== undefined) {
     context.inform(
       'next: if the recovery list lacks this host, copy your own list with its line to every host, and run `sudo bzzz recovery add hosts.txt` there',

@@ -148,7 +148,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
   );
   if (!isMember && Date.parse(joined.expiresAt) < Date.now()) {
     context.inform(
-      "warning: the invitation has expired according to this host's clock; request a new invitation",
+      "warning: the invitation has expired according to this host's clock; request a new invitation from the same inviter",
     );
   }
   const { parseInvitation } = await import('../../roster/invitation.ts');
@@ -326,6 +326,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   };
   if (out !== undefined) await confirmOverwrite(context, out, isInvitation);
   const client = await context.client({ waitForStart: true });
+  await (await import('./earlier-invitations.ts')).reviewInvitations(context, client);
   const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { json });
   const invited = (await distrustsHosts(client))
     ? await (await import('./host-requests.ts')).inviteOnAny(context, issue)

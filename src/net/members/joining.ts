@@ -242,7 +242,7 @@ export class Joining {
     const now = new Date(this.#deps.clock.wallMs()).toISOString();
     return new BzzzError(error.code, error.message, {
       why: `${error.why} (the time on this host is ${now})`,
-      hint: 'correct the clock if it is wrong, or run `bzzz invite` on a voter to create a new invitation',
+      hint: 'correct the clock if it is wrong, or run `bzzz invite` on the same inviting host to create a new invitation',
     });
   }
 
