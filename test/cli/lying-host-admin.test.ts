@@ -270,11 +270,3 @@ it('warns before the confirmation of a recovery with one voter', async () => {
   expect(await shown('a --yes other')).toContain('sole endorser');
   expect(await shown('a,b')).not.toContain('sole endorser');
 });
-
-it('keeps the credentials out of the piped output of `user ls`', async () => {
-  const { bzzz } = await setUp();
-  const { stdout, stderr } = await bzzz('user ls --full');
-  expect(stdout).toMatch(/PERMISSIONS\n/);
-  expect(stderr).toMatch(/credentials of ada +SHA256:/);
-  expect((await bzzz('user ls', { screen: true })).stdout).toMatch(/CREDENTIALS\n.*SHA256:/);
-});

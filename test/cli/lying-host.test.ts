@@ -307,6 +307,16 @@ describe('hosts that a voter has admitted', () => {
     expect(stderr).toContain('added d, added e');
   });
 
+  it('do not hide the credentials of `user ls`, which stay out of piped output', async () => {
+    const { bzzz, home, link } = await outnumbered();
+    const { stdout, stderr } = await bzzz('user ls --full');
+    expect(stdout).toMatch(/PERMISSIONS\n/);
+    expect(stderr).toMatch(/credentials of ada +SHA256:/);
+    const env = { BZZZ_TOKEN: loginText(link) };
+    const shown = await inProcess(['user', 'ls'], { home, env, screen: true });
+    expect(shown.stdout).toMatch(/CREDENTIALS\n.*SHA256:/);
+  });
+
   it('cannot take the place of the hosts in the link', async () => {
     const { a, planted, bzzz } = await outnumbered();
     mesh(a, ...planted);
