@@ -201,13 +201,20 @@ function resumeSteps(facts: StepFacts): readonly Step[] {
   ];
 }
 
-function votingSteps({ self, abstention, nameOf }: StepFacts): readonly Step[] {
+function votingSteps({ self, abstention, nameOf, isHardened }: StepFacts): readonly Step[] {
   const name = nameOf(self);
   const why = `${name} was restored from a backup and does not vote in elections`;
   const restart = step([name], `restart the daemon, because ${why}`);
   if (abstention === 'demoted') return [restart];
   const demote = `demote ${name}, which has forgotten its votes`;
-  return [step(['another voter'], demote, `sudo bzzz roster demote ${name}`), restart];
+  return [
+    step(
+      [isHardened ? 'two other hosts' : 'another voter'],
+      demote,
+      `sudo bzzz roster demote ${name}`,
+    ),
+    restart,
+  ];
 }
 
 /** The hosts whose owners approve the replacement of `old`. A hardened cluster needs two. */
@@ -230,7 +237,7 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
   const hasAdmins = facts.isHardened && facts.hasUsers;
   const keygen = step(
     TRUSTED,
-    `create a recovery key for ${newHost}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment`,
+    `create a recovery key for ${newHost}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment${hasAdmins ? ". To reuse a lost host's name, remove that host first" : ''}`,
     'bzzz recovery keygen NAME --out KEY >> hosts.txt',
   );
   const files = [
