@@ -187,6 +187,7 @@ export class InitialSetup {
       roster.view,
       roster.self,
       attended,
+      this.#node.network.names.list(),
     );
     await this.#extend(added);
     this.#warnings = unbound.map(({ warning }) => warning);

@@ -4,7 +4,8 @@
  * A recovery key that is already listed stays with its host. For a new key, the name in the roster
  * counts, because a host can announce any other. Owners append to their file, so lines that share a
  * name belong to the hosts of that name in the order of their admission. If the numbers differ,
- * nothing is bound, so that a host does not inherit the line of a namesake.
+ * nothing is bound, so that a host does not inherit the line of a namesake. The exception is a name's
+ * only line in a file that the owner is giving right now, which belongs to the current member.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -56,6 +57,24 @@ const entryOf = (peerId: string, { recipient, passKey }: RecoveryLine): Recovery
   passKey,
 });
 
+const linesNamed = (name: string, lines: readonly RecoveryLine[]): readonly RecoveryLine[] =>
+  lines.filter(({ host }) => host === name);
+
+/**
+ * Pairs the lines of one name with the hosts of that name, or returns no pair if the numbers differ.
+ * @param isOnlyLine whether the owner's file has the name once. Former members do not count then.
+ */
+function pairLines(
+  lines: readonly RecoveryLine[],
+  hosts: readonly Member[],
+  { members }: View,
+  isOnlyLine: boolean,
+): ReadonlyMap<RecoveryLine, Member> {
+  const found = isOnlyLine ? hosts.filter(({ peerId }) => members.has(peerId)) : hosts;
+  if (found.length !== lines.length) return new Map();
+  return new Map(lines.map((line, i) => [line, found[i] as Member]));
+}
+
 const ADD = 'run `bzzz recovery add hosts.txt` on this host';
 const HAS_KEY = 'that host has another recovery key; replace it with `bzzz recovery set hosts.txt`';
 
@@ -63,6 +82,7 @@ const HAS_KEY = 'that host has another recovery key; replace it with `bzzz recov
  * @param list the current list, whose entries never change.
  * @param attended the lines that the owner is giving right now. For any other, a host that joined after
  * this one must have been admitted by a hardened cluster, since one voter could otherwise choose it.
+ * @param announced the members with the names that they announce. They affect only the warnings.
  */
 export function bindNames(
   lines: readonly RecoveryLine[],
@@ -70,11 +90,22 @@ export function bindNames(
   view: View,
   self: PeerId,
   attended: readonly RecoveryLine[] = [],
+  announced: readonly Named[] = [],
 ): Binding {
   const { members, hardenedAt } = view;
   const fresh = lines.filter((line) => !list.some((one) => sharesKey(one, line)));
   const listed = new Set<string>(list.map(({ peerId }) => peerId));
   const taken = new Set([...listed, ...fresh.map(({ host }) => host)]);
+
+  const own = members.get(self);
+
+  /** Whether this host is new, and a line was appended before its own. */
+  const predatesSelf = (line: RecoveryLine): boolean =>
+    list.every(({ peerId }) => peerId === self) &&
+    [attended, lines].some((file) => {
+      const at = file.findIndex((one) => isSameKey(one, line));
+      return at >= 0 && at < file.findLastIndex(({ host }) => host === self || host === own?.name);
+    });
 
   /** Returns the line's peer ID, or why it has none. */
   const resolve = (line: RecoveryLine): { peerId: string } | string => {
@@ -82,21 +113,30 @@ export function bindNames(
     if (isPeerId(host)) return listed.has(host) ? HAS_KEY : { peerId: host };
     const named = admittedAs(host, view);
     const free = named.filter(({ peerId }) => !taken.has(peerId));
+    const hasMember = named.some(({ peerId }) => members.has(peerId));
     if (free.length === 0) {
-      if (named.some(({ peerId }) => members.has(peerId))) return HAS_KEY;
+      if (hasMember) return HAS_KEY;
+      const renamed = announced.find(({ name, peerId }) => name === host && !taken.has(peerId));
+      if (renamed?.formerName !== undefined)
+        return `no member joined with that name; if you renamed ${renamed.formerName}, write that name in its place, and ${ADD}`;
       return `it has not joined yet${hardenedAt === undefined ? `; ${ADD} once it has` : ''}`;
     }
-    const rivals = fresh.filter((other) => other.host === host);
+    const rivals = linesNamed(host, fresh);
+    const isLast = line === rivals.at(-1);
+    const isAttended = attended.some((one) => isSameKey(one, line));
+    const isOnlyLine = hasMember && isAttended && linesNamed(host, attended).length === 1;
     const found =
-      rivals.length === free.length
-        ? free[rivals.indexOf(line)]
-        : free.find(({ peerId }) => peerId === self && line === rivals.at(-1));
+      pairLines(rivals, free, view, isOnlyLine).get(line) ??
+      free.find(({ peerId }) => peerId === self && isLast);
     if (found === undefined) {
       const several = free.length > rivals.length ? 'hosts have had' : 'lines have';
       return `several ${several} that name; write the peer ID in its place, and ${ADD}`;
     }
-    const isEarlier = found.since <= (members.get(self)?.since ?? -1);
-    const isAttended = attended.some((one) => isSameKey(one, line));
+    const isEarlier = found.since <= (own?.since ?? -1);
+    // The owners may have deleted the removed host's line and appended one for its successor. A key
+    // never moves to another host, so binding that line now would keep it from the successor.
+    if (!hasMember && isLast && !(isEarlier && predatesSelf(line)))
+      return `that host was removed; ${ADD} once its successor has joined, or after writing ${found.peerId} in place of the name if the line is the removed host's`;
     if (isAttended || isEarlier || found.since > (hardenedAt ?? Infinity)) return found;
     return `it joined while the cluster was not hardened; check \`bzzz roster\`, and ${ADD}`;
   };
@@ -132,7 +172,10 @@ export function mergeLines(
     // A renamed host may appear under a name that no member was admitted with.
     const isOwn = owner && (peers.includes(owner.host) || present.length === 0);
     if (isOwn && isSameKey(owner, line)) continue;
-    const theirs = present.map((peer) => current.find((one) => one.host === peer));
+    const rivals = linesNamed(host, lines);
+    const paired = pairLines(rivals, admittedAs(host, view), view, rivals.length === 1).get(line);
+    const candidates = paired && present.length > 0 ? [paired.peerId, ...present] : present;
+    const theirs = candidates.map((peer) => current.find((one) => one.host === peer));
     const other =
       owner ??
       kept.find((one) => one.host === host) ??
@@ -160,7 +203,6 @@ export function resolveLines(
 ): readonly RecoveryEntry[] {
   const bound = new Map<RecoveryLine, string>();
   const isFree = ({ peerId }: Named): boolean => ![...bound.values()].includes(peerId);
-  const isMember = ({ peerId }: Member): boolean => view.members.has(peerId);
   for (const line of lines) {
     const owner = list.find((one) => sharesKey(one, line))?.peerId;
     if (isPeerId(line.host)) bound.set(line, line.host);
@@ -170,11 +212,10 @@ export function resolveLines(
   const open = lines.filter((line) => !bound.has(line));
   for (const [host, rivals] of Map.groupBy(open, (line) => line.host)) {
     const free = admittedAs(host, view).filter(isFree);
-    const isRepeated = lines.filter((line) => line.host === host).length > 1;
-    const found = isRepeated ? free : free.filter(isMember);
-    if (found.length === rivals.length)
-      for (const [i, line] of rivals.entries()) bound.set(line, (found[i] as Member).peerId);
-    else if (isRepeated) {
+    const isOnlyLine = linesNamed(host, lines).length === 1;
+    const pairs = pairLines(rivals, free, view, isOnlyLine);
+    for (const [line, { peerId }] of pairs) bound.set(line, peerId);
+    if (pairs.size === 0 && !isOnlyLine) {
       throw new BzzzError('BAD_REQUEST', `recovery list: ${host} is listed twice`, {
         why: 'a name needs exactly one line for each host that joined with it',
         hint: 'delete the line of a replaced recovery key, or write peer IDs in place of the name',

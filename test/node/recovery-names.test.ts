@@ -146,6 +146,50 @@ describe('recovery add', () => {
   });
 });
 
+describe('the name of a host that was removed or renamed', () => {
+  /** Returns the keys that the third host adds, by peer ID. */
+  function add(file: string, hosts: string, listed: Record<number, string>, waiting = '') {
+    const list = Object.entries(listed).map(([i, key]) => ({ peerId: id(+i), ...keyOf(key) }));
+    const view = viewOf({ hosts, hardenedAt: 0 });
+    const merged = mergeLines(linesOf(file), linesOf(waiting), list, view);
+    const { added } = bindNames(merged, list, view, id(2), linesOf(file));
+    return Object.fromEntries(added.map(({ peerId, recipient }) => [peerId, recipient]));
+  }
+  const hosts = 'attic -office shed';
+
+  it.each(['office:new', 'attic shed office:new', 'attic office:new shed'])(
+    'waits for the successor in "%s"',
+    (file) => {
+      const listed = { 0: 'attic', 2: 'shed' };
+      expect(add(file, hosts, listed)).toEqual({});
+      expect(add(file, `${hosts} office`, listed, 'office:new')).toEqual({ [id(3)]: 'age-new' });
+    },
+  );
+
+  it("binds on a new host, unless the line is newer than that host's", () => {
+    expect(bind(['office', 'shed'], { hosts: '-office shed' }).added).toEqual(
+      listOf('office shed'),
+    );
+    expect(bind(['shed', 'office'], { hosts: '-office shed' }).warnings).toContain('was removed');
+    expect(add('office shed', hosts, { 2: 'shed' })).toEqual({ [id(1)]: 'age-office' });
+  });
+
+  it('binds on a successor that had only its own line', () => {
+    expect(add('office:old office:new', 'attic -office office', { 2: 'new' })).toEqual({
+      [id(1)]: 'age-old',
+    });
+  });
+
+  it('does not bind an announced name, but explains it', () => {
+    const announced = [{ peerId: id(0), name: 'loft', formerName: 'attic' }];
+    const lines = linesOf('loft');
+    expect(bindNames(lines, [], viewOf({ hosts }), id(2), lines, announced)).toMatchObject({
+      added: [],
+      unbound: [{ warning: expect.stringContaining('if you renamed attic') }],
+    });
+  });
+});
+
 describe('recovery set', () => {
   /** @param name the name that attic announces. */
   function set(file: string, hosts: string, name = 'attic', list = listOf('attic')) {
