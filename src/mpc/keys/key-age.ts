@@ -14,6 +14,7 @@ import type { ShareStatus } from './share-store.ts';
 /** The facts about a key that determine whether it needs maintenance. */
 export interface KeyAge {
   readonly keyId: string;
+  /** The key's ID if commands would not find the key by name. */
   readonly name: string;
   readonly epoch: number;
   /** The session that dealt the current shares. */
@@ -38,8 +39,8 @@ export interface KeyAge {
  * @param isMember whether a peer is currently a member of the cluster.
  */
 export const keyAge = (
-  { key: { keyId, name, sid, epoch, parties }, configHash, sinceMs }: KeyEntry,
-  { self, status }: { readonly self: PeerId; readonly status: ShareStatus },
+  { key: { keyId, sid, epoch, parties }, configHash, sinceMs }: KeyEntry,
+  { self, status, name }: { readonly self: PeerId } & Pick<KeyAge, 'status' | 'name'>,
   wallMs: () => number,
   isMember: (peer: PeerId) => boolean,
   isInSnapshot = false,

@@ -8,6 +8,7 @@
  * | `o/<id>/<sid>` | a former state, which describes a retained share                      |
  * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
+ * | `g/<key id>`   | a listed key that most other hosts did not supply (listed-names.ts)   |
  * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
  * | `q/<key id>`   | the state proofs of a protected key (key-table.ts)                    |
  * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |

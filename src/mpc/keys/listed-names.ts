@@ -5,6 +5,7 @@
  * The list also names keys that were retired and forgotten, until their permissions are removed.
  * Such a name is free again. A host that never had the key cannot tell this from a key that is being
  * withheld from it, so it reserves the name until most other hosts have failed to supply the key.
+ * That result is stored, because those hosts may be offline after a restart.
  * @module
  */
 import { keyIdIn } from '../../access/permissions.ts';
@@ -12,12 +13,15 @@ import type { AccessList } from '../../access/types.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Membership } from './key-admission.ts';
 import type { KeyEntry } from './key-entry.ts';
+import type { KeyTable } from './key-table.ts';
 
 interface Deps {
   readonly self: PeerId;
   readonly roster: () => Membership;
   readonly entries: ReadonlyMap<KeyId, KeyEntry>;
   readonly forgotten: ReadonlySet<string>;
+  /** The listed keys that most other hosts did not supply. A row is ignored once its key arrives. */
+  readonly unavailable: KeyTable<true>;
 }
 
 export class ListedNames {
@@ -60,11 +64,17 @@ export class ListedNames {
   /**
    * Records that a peer has sent all its keys.
    * @param deferred the keys that this host has rejected, but may accept later.
+   * @throws DISK_FAILED.
    */
-  recordPull(peer: PeerId, deferred: ReadonlySet<unknown>): void {
+  async recordPull(peer: PeerId, deferred: ReadonlySet<unknown>): Promise<void> {
+    const { entries, unavailable } = this.#deps;
     for (const keyId of this.missing()) {
       if (deferred.has(keyId)) continue;
       this.#lacking.set(keyId, (this.#lacking.get(keyId) ?? new Set<PeerId>()).add(peer));
+    }
+    for (const keyId of this.#lacking.keys()) {
+      if (!entries.has(keyId) && !unavailable.get(keyId) && this.#isUnknownToMost(keyId))
+        await unavailable.put(keyId, true);
     }
   }
 
@@ -75,13 +85,21 @@ export class ListedNames {
   }
 
   #isGone(keyId: KeyId): boolean {
-    const { self, roster, entries, forgotten } = this.#deps;
+    const { entries, forgotten, unavailable } = this.#deps;
     if (entries.has(keyId)) return false;
-    if (forgotten.has(keyId)) return true;
-    const others = [...roster().members.values()].filter(
-      ({ peerId, role }) => peerId !== self && role === 'persistent',
-    );
-    const lacking = others.filter(({ peerId }) => this.#lacking.get(keyId)?.has(peerId));
-    return others.length === 0 || 2 * lacking.length > others.length;
+    if (forgotten.has(keyId) || unavailable.get(keyId)) return true;
+    return this.#otherHosts().length === 0 || this.#isUnknownToMost(keyId);
+  }
+
+  #isUnknownToMost(keyId: KeyId): boolean {
+    const others = this.#otherHosts();
+    return 2 * others.filter((peer) => this.#lacking.get(keyId)?.has(peer)).length > others.length;
+  }
+
+  #otherHosts(): readonly PeerId[] {
+    const { self, roster } = this.#deps;
+    return [...roster().members.values()]
+      .filter(({ peerId, role }) => peerId !== self && role === 'persistent')
+      .map(({ peerId }) => peerId);
   }
 }

@@ -11,7 +11,7 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
 import { type KeyAge, oldestAgeMs, reshareCommand, validityOf } from '../keys/key-age.ts';
-import type { KeyEntry } from '../keys/key-entry.ts';
+import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { refusalHint } from '../request-errors.ts';
 
 /** This many keys get their own warning. The rest are summarized by a count. */
@@ -26,12 +26,15 @@ const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
  * by more than the limit.
  */
 export function checkAge(
-  { key: { name }, sinceMs }: KeyEntry,
+  entry: KeyEntry,
+  keyring: Keyring,
   maxAgeMs: number | undefined,
   wallMs: number,
 ): void {
-  const ageMs = wallMs - sinceMs;
-  if (isOverdue(-ageMs, maxAgeMs)) {
+  const ageMs = wallMs - entry.sinceMs;
+  if (!isOverdue(Math.abs(ageMs), maxAgeMs)) return;
+  const name = keyring.referenceOf(entry);
+  if (ageMs < 0) {
     throw new BzzzError(
       'REFUSED_BY_POLICY',
       `sessions.key_max_age cannot be checked for key ${name}: its shares are dated ${durationText(-ageMs)} in the future`,
@@ -41,7 +44,6 @@ export function checkAge(
       },
     );
   }
-  if (!isOverdue(ageMs, maxAgeMs)) return;
   // Other hosts receive the message without the hint, so the message itself names the setting.
   throw new BzzzError(
     'REFUSED_BY_POLICY',

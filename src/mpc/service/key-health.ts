@@ -10,7 +10,7 @@ import type { RedundancyView } from '../api/responses.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
-import type { KeyEntry, Keyring } from '../keys/keyring.ts';
+import type { KeyEntry } from '../keys/keyring.ts';
 import { earlierLinks } from '../keys/links.ts';
 import {
   type Assessment,
@@ -24,12 +24,6 @@ import { remedyText } from '../redundancy/remedy-text.ts';
 import type { HolderReport } from '../redundancy/types.ts';
 import { shareHint } from '../request-errors.ts';
 import { connectedPeers } from '../runtime/presence.ts';
-
-/** The key's name, or its id if commands would not find the key by name. */
-export const referenceOf = (entry: KeyEntry, keyring: Keyring): string =>
-  keyring.isShadowed(entry) || keyring.byName(entry.key.name).length > 1
-    ? entry.key.keyId
-    : entry.key.name;
 
 export function assess(entry: KeyEntry, services: KeyServices): Assessment {
   const { deps, self, shares, states, redundancy } = services;
@@ -89,7 +83,7 @@ export function redundancyView(entry: KeyEntry, services: KeyServices): Redundan
   const stepView = (step: Remedy): NonNullable<RedundancyView['fallback']> => {
     const { otherwise: _otherwise, ...fields } = step;
     const naming = { self: services.self, nameOf };
-    return { ...fields, ...remedyText(step, referenceOf(entry, keyring), naming) };
+    return { ...fields, ...remedyText(step, keyring.referenceOf(entry), naming) };
   };
   return {
     ...counts,

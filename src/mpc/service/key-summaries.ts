@@ -13,7 +13,7 @@ import type { ShareStatus } from '../keys/share-store.ts';
 import { type Usability, usabilityOf } from '../keys/usability.ts';
 import type { Assessment } from '../redundancy/assessment.ts';
 import type { FormatRule, Guard, PolicyMode } from '../types.ts';
-import { assess, referenceOf } from './key-health.ts';
+import { assess } from './key-health.ts';
 
 /** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
@@ -47,6 +47,12 @@ export class KeySummaries {
     this.#services = services;
   }
 
+  /** Changes when the access list may give a name to another key. */
+  #namesVersion(): string {
+    const { access, keyring } = this.#services.deps;
+    return `${access?.lists.current?.hash} ${keyring.listedNames.missing()}`;
+  }
+
   /** The keys that are not retired. Returns the same array until something changes. */
   list(): readonly KeySummary[] {
     const { deps, shares, redundancy, states } = this.#services;
@@ -55,8 +61,7 @@ export class KeySummaries {
     const counters = [shares, stops, redundancy, states.conflicts].map(({ changes }) => changes);
     const { epoch, members } = roster();
     const hosts = `${epoch} ${[...members.keys()]} ${direct.connected()}`;
-    const names = `${deps.access?.lists.current?.hash} ${keyring.listedNames.missing()}`;
-    return this.#list([all, ...counters, hosts, names], () =>
+    return this.#list([all, ...counters, hosts, this.#namesVersion()], () =>
       all.flatMap((entry) => {
         const { key, sinceMs } = entry;
         const usability = usabilityOf(entry, deps);
@@ -66,7 +71,7 @@ export class KeySummaries {
           status: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
           health: {
             ...assess(entry, this.#services),
-            reference: referenceOf(entry, keyring),
+            reference: keyring.referenceOf(entry),
             usability,
             sinceMs,
           },
@@ -84,14 +89,15 @@ export class KeySummaries {
     const { keyring, stops, clock, roster } = deps;
     const all = keyring.list();
     const { members } = roster();
-    return this.#ages([all, shares.changes, stops.changes, members, sealSets.snapshotChanges], () =>
+    const counters = [shares.changes, stops.changes, sealSets.snapshotChanges];
+    return this.#ages([all, ...counters, members, this.#namesVersion()], () =>
       all
         .filter(({ key, retirement }) => retirement === undefined && !stops.isStopped(key.keyId))
         .map((entry) => {
           const shareStatus = shares.status(entry.key.keyId);
           return keyAge(
             entry,
-            { self, status: shareStatus },
+            { self, status: shareStatus, name: keyring.referenceOf(entry) },
             () => clock.wallMs(),
             (peer) => members.has(peer),
             sealSets.snapshotOf(entry)?.isCurrent,

@@ -1,6 +1,8 @@
 /** A name refers to the key that the access list gives it, whichever key a host received first. */
 import { expect, it, onTestFinished } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
+import { refreshReminders } from '../../../src/mpc/keys/key-age.ts';
+import { maxAgeWarnings } from '../../../src/mpc/policy/max-age.ts';
 import { admin, firstList, user } from '../../access/support.ts';
 import { forever, restoreDisk, TestCluster, type TestNode, until } from './cluster.ts';
 import { idsOf } from './key-fixture.ts';
@@ -49,9 +51,15 @@ it('takes the name from a key that an isolated host knew first', async () => {
   // A host's own key keeps its name without the wait of ten minutes.
   const twin = await create('files', shed, attic);
   expect(shed.party.key('files').keyId).toBe(twin);
+  const advice = () =>
+    [...maxAgeWarnings(shed.party.keyAges(), 0), ...refreshReminders(shed.party.keyAges(), 0)].map(
+      ({ command }) => command,
+    );
+  expect(advice()).toEqual(Array(2).fill('bzzz key refresh files'));
 
   await giveName(real, shed);
   expect(() => shed.party.key('files')).toThrow('key "files" not found');
+  expect(advice()).toEqual(Array(2).fill(`bzzz key refresh ${twin}`));
 
   await cluster.boot(cellar);
   shed.party.peerConnected(cellar.peerId);
@@ -91,6 +99,11 @@ it('frees the name of a forgotten key that is still listed, also on a host that 
   await received(next, shed);
   await giveName(real, shed);
   await until('the name is free', () => shed.deps.keyring.byName('files').length > 0, 20_000);
+  expect(shed.party.key('files').keyId).toBe(next);
+
+  for (const node of cluster.nodes) await cluster.kill(node);
+  await cluster.boot(shed);
+  if (listsOf(shed).current === undefined) await giveName(real, shed);
   expect(shed.party.key('files').keyId).toBe(next);
 });
 

@@ -101,7 +101,7 @@ export function checkMayDecrypt(
   checkRequester(entry.key, requester, 'decrypt with');
   checkCaller(entry.key, requestedBy);
   checkInUse(entry, deps);
-  checkAge(entry, options.settings.current.keyMaxAge, deps.clock.wallMs());
+  checkAge(entry, deps.keyring, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;
 }
 
