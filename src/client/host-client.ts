@@ -10,6 +10,8 @@ import type { RouteInput, Routes } from './types.ts';
 export interface LoginState extends LoginHosts {
   /** Returns a fact that two hosts have confirmed earlier. */
   recall(subject: string): unknown;
+  /** Lists the stored facts once, so that recalling an unknown subject needs no file access. */
+  indexFacts(): Pick<LoginState, 'recall'>;
   remember(subject: string, fact: string): Promise<void>;
 }
 

@@ -7,7 +7,10 @@
 import { escapeText } from '../base/escape.ts';
 import type { HostClient, LoginState } from './host-client.ts';
 
-export function knownKeyId(login: LoginState | undefined, name: string): string | undefined {
+export function knownKeyId(
+  login: Pick<LoginState, 'recall'> | undefined,
+  name: string,
+): string | undefined {
   const keyId = login?.recall(`name ${name}`);
   if (typeof keyId === 'string') return keyId;
   // Release 0.5 stored only the key's state (confirmed-key.ts), which starts with its name and ID.
@@ -33,4 +36,34 @@ export async function checkName(
   const before = knownKeyId(client.login, name) ?? keyId;
   if (before !== keyId) client.warn(changedNameText(name, before, keyId));
   if (isConfirmed) await client.login?.remember(`name ${name}`, keyId);
+}
+
+/** For each login, the key ID that each name had when this process last listed it. */
+const listedBy = new WeakMap<LoginState, Map<string, string>>();
+
+/**
+ * Like {@link checkName}, for a list whose names two hosts have confirmed. It warns once per process,
+ * and never replaces a remembered key: the warning of a background program may go unread, so the next
+ * command that uses the name must warn too.
+ * @param maxRemembered how many of the first keys to remember if their names are new.
+ */
+export async function checkListedNames(
+  client: Pick<HostClient, 'login' | 'warn'>,
+  keys: readonly { readonly name: string; readonly keyId: string }[],
+  maxRemembered = 0,
+): Promise<void> {
+  const { login } = client;
+  if (login === undefined) return;
+  const listed = listedBy.get(login) ?? new Map<string, string>();
+  listedBy.set(login, listed);
+  let facts: Pick<LoginState, 'recall'> | undefined;
+  for (const [i, { name, keyId }] of keys.entries()) {
+    if (name === keyId || listed.get(name) === keyId) continue;
+    facts ??= login.indexFacts();
+    const before = knownKeyId(facts, name) ?? listed.get(name);
+    listed.set(name, keyId);
+    if (before === undefined) {
+      if (i < maxRemembered) await login.remember(`name ${name}`, keyId);
+    } else if (before !== keyId) client.warn(changedNameText(name, before, keyId));
+  }
 }

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { ROUTES } from '../../src/api/routes.ts';
 import { toBase64 } from '../../src/base/base64.ts';
@@ -18,8 +18,10 @@ import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
 import { pemChain } from '../../src/ca/x509/pem.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import type { CheckedRoute } from '../../src/client/declarations.ts';
+import { checkName } from '../../src/client/known-names.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
 import { connectCluster } from '../../src/client/node/connect-cluster.ts';
+import { Login } from '../../src/client/node/login.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
@@ -487,7 +489,28 @@ describe('a name that gets another key', () => {
     expect(ran).toMatchObject({ code: 0, stderr: CHANGED });
   });
 
-  it('causes a warning in the ssh-agent', async () => {
+  it('costs a list no read for an unknown name, and still warns the next command', async () => {
+    const { hosts, key, library } = await setUp();
+    const warnings: string[] = [];
+    const client = library({ onWarning: (text) => warnings.push(text) });
+    const show = () => client.call('GET /v1/keys/{name}', { path: { name: 'k' } });
+    for (const host of hosts) host.serve = () => key;
+    await show();
+    const keys = [
+      { ...key, keyId: OTHER },
+      { ...key, name: 'unknown' },
+    ];
+    for (const host of hosts) host.serve = ({ path }) => (path === '/v1/keys' ? keys : keys[0]);
+    const recall = vi.spyOn(Login.prototype, 'recall');
+    onTestFinished(() => recall.mockRestore());
+    await client.call('GET /v1/keys');
+    await client.call('GET /v1/keys');
+    expect(recall.mock.calls).toEqual([['name k']]);
+    await show();
+    expect(warnings).toEqual([CHANGED, CHANGED]);
+  });
+
+  it('causes a warning in the ssh-agent, and in the next command', async () => {
     const { hosts, key, options } = await setUp();
     const cluster = connectCluster(options);
     onTestFinished(() => cluster.close());
@@ -500,6 +523,8 @@ describe('a name that gets another key', () => {
       }).start();
     }
     expect(reports).toEqual([CHANGED]);
+    await checkName({ login: cluster.login, warn: (text) => reports.push(text) }, 'k', OTHER);
+    expect(reports).toEqual([CHANGED, CHANGED]);
   });
 
   it('keeps its key in lists if only the serving host says otherwise', async () => {

@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { identityOf, type Key, namedKeys } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
-import { checkName, knownKeyId } from '../known-names.ts';
+import { checkListedNames } from '../known-names.ts';
 import { mayTrustOne, tooFewWitnesses } from '../quorum-read.ts';
 import { interrupted } from '../signals.ts';
 import type { RouteInput } from '../types.ts';
@@ -30,8 +30,7 @@ export async function listKeys(
   const hasName = ({ keyId }: Key): boolean => named.filter((ids) => ids.has(keyId)).length >= 2;
   const withNames = async (keys: readonly Key[]): Promise<Key[]> => {
     // A cluster can have thousands of keys, so a list adds none to the names that are remembered.
-    for (const { name, keyId } of keys.filter(hasName))
-      if (knownKeyId(client.login, name) !== undefined) await checkName(client, name, keyId);
+    await checkListedNames(client, keys.filter(hasName));
     return keys.map(({ shadowed: _, ...key }) => (hasName(key) ? key : { ...key, shadowed: true }));
   };
   // Further witnesses are awaited only while the first ones disagree about a name.

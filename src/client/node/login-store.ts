@@ -6,7 +6,7 @@
  * @module
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode } from '../../base/errors.ts';
@@ -74,6 +74,16 @@ export class LoginStore {
       return parseJson(this.#decrypt(name, readFileSync(join(this.#dir, name))).toString());
     } catch {
       return undefined; // A missing or damaged entry is obtained again.
+    }
+  }
+
+  /** The names of all entries. */
+  names(): ReadonlySet<string> {
+    const unsaved = [...this.#unsaved.keys()];
+    try {
+      return new Set(this.#dir === undefined ? unsaved : [...unsaved, ...readdirSync(this.#dir)]);
+    } catch {
+      return new Set(unsaved); // As in `get`, an unreadable entry counts as missing.
     }
   }
 

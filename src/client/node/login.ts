@@ -227,13 +227,21 @@ export class Login implements Authenticator {
     return this.#store.get(this.#factEntry(subject));
   }
 
+  indexFacts(): Pick<Login, 'recall'> {
+    const [names, digest] = [this.#store.names(), hostsDigest(this.#supplied)];
+    return {
+      recall: (subject) =>
+        names.has(this.#factEntry(subject, digest)) ? this.recall(subject) : undefined,
+    };
+  }
+
   async remember(subject: string, fact: string): Promise<void> {
     if (this.recall(subject) !== fact) await this.#store.set(this.#factEntry(subject), fact);
   }
 
   /** A new link starts afresh, because its user may no longer trust the earlier witnesses. */
-  #factEntry(subject: string): string {
-    return `confirmed-${idOf(`${hostsDigest(this.#supplied)} ${subject}`)}`;
+  #factEntry(subject: string, digest = hostsDigest(this.#supplied)): string {
+    return `confirmed-${idOf(`${digest} ${subject}`)}`;
   }
 
   /** Makes later commands start with this host, which saves them the wait for one that is down. */

@@ -15,7 +15,7 @@ import { identityOf, namedKeys } from '../../client/confirmed-key.ts';
 import { toHex } from '../../client/hex.ts';
 import type { Host } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
-import { checkName } from '../../client/known-names.ts';
+import { checkListedNames } from '../../client/known-names.ts';
 import type { ClusterClient } from '../../client/node/cluster-client.ts';
 import { mayTrustOne } from '../../client/quorum-read.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -30,6 +30,8 @@ import { type Backend, respond, type SignDecision } from './respond.ts';
  * lists are used, so that a host that is switched off does not delay every login.
  */
 const STRAGGLER_MS = 250;
+/** Each remembered name is a file that `bzzz key ls` reads. By default, sshd accepts six attempts. */
+const REMEMBERED_NAMES = 64;
 
 export interface RemoteDeps {
   readonly clock: Clock;
@@ -143,8 +145,8 @@ export class RemoteAgent {
     const keys = this.#hosts.flatMap((host) => this.#keysOf(host));
     const offered = orderKeys([...new Map(keys.map((key) => [key.keyId, key])).values()], server);
     const warn = (text: string): void => this.#deps.report(`warning: ${text}`);
-    for (const key of offered.filter((one) => this.#namings(one) >= 2))
-      await checkName({ login: this.#cluster.login, warn }, key.name, key.keyId);
+    const named = offered.filter((one) => this.#namings(one) >= 2);
+    await checkListedNames({ login: this.#cluster.login, warn }, named, REMEMBERED_NAMES);
     return offered;
   }
 
