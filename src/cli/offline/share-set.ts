@@ -171,7 +171,8 @@ const newestFirst = (a: KeyEntry, b: KeyEntry): number =>
   b.key.epoch - a.key.epoch || b.changeCount - a.changeCount || compareText(b.key.sid, a.key.sid);
 
 /**
- * Finds a key by name or id. As in the daemon, a name belongs to the key that had it first.
+ * Finds a key by name or id. A name selects the key that the hosts received first. The daemon follows
+ * the access list instead, so the caller must show {@link namesakeWarnings}.
  * @throws NOT_FOUND; CONFLICT if the name is ambiguous.
  */
 export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: string): KeyShares {
@@ -194,4 +195,18 @@ export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: str
     hint: 'specify the key ID instead of the name',
     details: { keyIds },
   });
+}
+
+/** Warns if {@link findKey} had to choose between several keys of one name. */
+export function namesakeWarnings(
+  keys: readonly KeyShares[],
+  nameOrId: string,
+  found: KeyShares,
+): readonly string[] {
+  const others = keys.filter((one) => one !== found && one.newest.key.name === nameOrId);
+  if (others.length === 0) return [];
+  const keyIds = others.map(({ newest }) => newest.key.keyId).join(', ');
+  return [
+    `using key ${found.newest.key.keyId}, but the access list may give the name ${nameOrId} to another key (${keyIds}); specify the key ID instead of the name`,
+  ];
 }

@@ -221,6 +221,25 @@ describe('backup verify', () => {
       certificate: encodeParts({ ...entry.state, ...parts }),
     }).flatMap((op) => (op.type === 'put' ? [{ table: 'keys', row: [op.key, op.value] }] : []));
 
+  it('warns if the order of arrival has chosen between two keys of one name', async () => {
+    const other = await TestCluster.start(2);
+    onTestFinished(() => other.stop());
+    const { party, deps } = other.node(1);
+    const participants = other.nodes.map(({ peerId }) => peerId);
+    await party.createKey(
+      { name: 'p256', suite: 'ed25519', threshold: 2, participants },
+      forever(),
+    );
+    const twin = { ...deps.keyring.get('p256'), isShadowed: true };
+    await save('twin', 0, crafted(twin, {}));
+    const sources = from('a0', 'b0', 'twin');
+    expect((await expectSigns('p256', sources)).stderr).toContain(twin.key.keyId);
+    const verify = (key: string) =>
+      run(`backup verify @a0 @b0 @twin --passphrase-file @pass --key ${key}`);
+    expect((await verify('p256')).stderr).toContain('may give the name');
+    expect((await verify(keyOf('p256').keyId)).stderr).not.toContain('may give the name');
+  });
+
   it('does not count the shares of another key under a crafted certificate', async () => {
     const [real, other] = [entryOf('x25519'), entryOf('ed25519')];
     const shares = [...sharesIn('a2'), ...sharesIn('b2')]
