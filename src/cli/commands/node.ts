@@ -10,6 +10,7 @@ import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
 import { type Step, stepText } from '../../base/step-text.ts';
 import { sentenceOf } from '../../base/warning.ts';
+import type { WarningId } from '../../base/warning-ids.ts';
 import type { Named } from '../../roster/reference.ts';
 import type { PendingCounts, SetupStatusResponse, StatusResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
@@ -138,15 +139,22 @@ function warningSentences({ warnings, warningDetails }: StatusResponse): readonl
   );
 }
 
-/** A component's reason can quote a warning, whose remedy is already shown above the table. */
-const withoutRemedies = ({ components, warningDetails = [] }: StatusResponse): readonly Health[] =>
-  components.map((health) => ({
-    ...health,
-    reason: warningDetails.reduce(
-      (reason, one) => reason.replace(sentenceOf(one), () => one.text),
-      health.reason ?? '',
-    ),
-  }));
+/** The warnings that explain why this host is not a member. */
+const NOT_A_MEMBER: ReadonlySet<string> = new Set<WarningId>([
+  'invitation',
+  'cluster-mismatch',
+  'awaiting-approval',
+  'removed',
+]);
+
+/** The roster's reason includes the remedy of such a warning, which is already above the table. */
+function withoutRemedies({ components, warningDetails }: StatusResponse): readonly Health[] {
+  const cause = warningDetails?.find(({ id }) => NOT_A_MEMBER.has(id));
+  if (cause === undefined) return components;
+  return components.map((one) =>
+    one.component === 'roster' && one.status !== 'healthy' ? { ...one, reason: cause.text } : one,
+  );
+}
 
 /** Shown only if hosts run different versions, as during a rolling upgrade. */
 function versionsRow(versions: StatusResponse['versions']): readonly (readonly [string, string])[] {
