@@ -152,7 +152,9 @@ it('suggests how to raise the score', async () => {
   const finding = { what: 'keyFile', points: 10, text: 'no passphrase', remedy: 'set one' };
   h.node.set('audit', { ...audit, score: async () => ({ score: 90, findings: [finding] }) });
   const { stdout } = await bzzz('audit', 'score');
-  expect(stdout).toBe('score  90 of 100\n-10    no passphrase: set one\n');
+  expect(stdout).toBe('score  90 of 100\n+10    no passphrase: set one\n');
+  const shown = await inProcess(['--socket', h.path, 'audit', 'score'], { home, screen: true });
+  expect(shown.stdout).toContain('\n-10 ');
 });
 
 it('reports omitted events, and filters that match nothing', async () => {

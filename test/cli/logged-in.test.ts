@@ -17,7 +17,10 @@ async function setUp(responses: Readonly<Record<string, unknown>>) {
     };
   }
   const env = { BZZZ_TOKEN: loginText(link), BZZZ_GROUP_SOCKET: 'off' };
-  return { ...cluster, bzzz: (line: string) => inProcess(line.split(' '), { home, env }) };
+  return {
+    ...cluster,
+    bzzz: (line: string, screen = false) => inProcess(line.split(' '), { home, env, screen }),
+  };
 }
 
 it.each(['audit', 'audit --cluster'])('%s reports a user without entries', async (command) => {
@@ -66,10 +69,11 @@ describe('doctor', () => {
   const report = (...notes: object[]) => ({ findings: [], notes, ways: [], later: true });
   const UNGUARDED = note('keys a, b');
 
-  it('prints a serious note as a warning, and still exits with 0', async () => {
+  it('prints a serious note as a warning only on a terminal, and still exits with 0', async () => {
     const { bzzz } = await setUp({ '/v1/doctor': report({ ...UNGUARDED, level: 'warning' }) });
     const stdout = expect.stringMatching(/^warning +keys a, b \[key-unguarded\]/);
-    expect(await bzzz('doctor')).toMatchObject({ code: 0, stdout });
+    expect(await bzzz('doctor', true)).toMatchObject({ code: 0, stdout });
+    expect((await bzzz('doctor')).stdout).toMatch(/^no problems found, but 1 note applies\nnote /);
   });
 
   it('prints a note of all hosts once, and exits with 0', async () => {

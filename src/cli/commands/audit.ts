@@ -265,11 +265,14 @@ async function* rowsOf(
 
 async function score(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
+  // Scripts expect the points that a fix would add.
+  const sign = context.io.out.isTTY === true ? '-' : '+';
   context.result(await client.invoke('GET /v1/audit/score'), (s) =>
     fields([
       ['score', `${s.score} of 100`],
       ...s.findings.map(
-        ({ points, text, remedy }) => [`-${points}`, `${text}: ${context.advice(remedy)}`] as const,
+        ({ points, text, remedy }) =>
+          [`${sign}${points}`, `${text}: ${context.advice(remedy)}`] as const,
       ),
     ]),
   );

@@ -36,8 +36,12 @@ const withId = <T extends { readonly id: string; readonly text: string }>(entry:
   text: `${entry.text} [${entry.id}]`,
 });
 
-function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: number): string {
-  const warnings = notes.filter(({ level }) => level === 'warning');
+function diagnosisText(
+  { findings, notes = [], ways, hosts }: Diagnosis,
+  { io, tableWidth }: Context,
+): string {
+  // Scripts expect "no problems found" and no warning whenever the exit code is 0.
+  const warnings = io.out.isTTY === true ? notes.filter(({ level }) => level === 'warning') : [];
   const entries = [
     ...findings.map((one) => (traitsOf(one.id)?.ignorable ? withId(one) : one)),
     ...warnings.map((note) => ({ ...withId(note), level: 'warning' })),
@@ -66,7 +70,7 @@ function diagnosisText({ findings, notes = [], ways, hosts }: Diagnosis, width: 
     resultText(back),
     rttMs === null ? '' : `${rttMs.toFixed(1)}ms`,
   ]);
-  return `${found}\n${title}${table(['HOST', 'OUTBOUND', 'INBOUND', 'RTT'], all, width)}`;
+  return `${found}\n${title}${table(['HOST', 'OUTBOUND', 'INBOUND', 'RTT'], all, tableWidth)}`;
 }
 
 /** The local findings of a machine that is no host, or on which this user is no operator. */
@@ -101,7 +105,7 @@ export function addDoctor(program: Command, act: Act): void {
     .action(
       act(async (context) => {
         const diagnosis = await diagnose(context);
-        context.result(diagnosis, (d) => context.advice(diagnosisText(d, context.tableWidth)));
+        context.result(diagnosis, (d) => context.advice(diagnosisText(d, context)));
         if (diagnosis.findings.some(({ id }) => WITHOUT_DAEMON.includes(id)))
           await (await import('../terminal/caller-hints.ts')).mentionUnusedLogin(context);
         return diagnosis.findings.length === 0 ? 0 : 1;
