@@ -114,6 +114,7 @@ it('gives attic nothing when it invites shed to a cluster of its own', async () 
     /not a member.*its inviter/,
   );
   await machines.follow(guide('hosts:approve') + guide('hosts:list'));
+  await expectStopped(machines, guide('hosts:login'), 'shed$ bzzz access link', /not a member/);
   expect(await liar.gains()).toEqual([]);
 });
 

@@ -18,7 +18,11 @@ export const setupGuide = (): string =>
 
 /** Adds `shed` to a production cluster. */
 export const addingGuide = (): string =>
-  guide('hosts:keygen') + guide('hosts:join') + guide('hosts:approve') + guide('hosts:list');
+  guide('hosts:keygen') +
+  guide('hosts:join') +
+  guide('hosts:approve') +
+  guide('hosts:list') +
+  guide('hosts:login');
 
 /** Replaces `office` by `shed` in a production cluster. */
 export const replacementGuide = (): string =>
