@@ -16,19 +16,16 @@ import {
   isCheckpointReached,
 } from '../roster/chain.ts';
 import { nextExclusion } from '../roster/exclusions.ts';
+import { lastHandover } from '../roster/handovers.ts';
 
 /**
- * Returns the latest of a host's admission, the hardening and the last recovery. Unlike the head, it
+ * Returns the later of a host's admission and the last handover (handovers.ts). Unlike the head, it
  * rarely changes, and survives most rollbacks. An ordinary cluster has none: it trusts each voter.
  */
 export function anchorOf(chain: Chain, self: PeerId): Checkpoint | undefined {
-  const { hardenedAt, members, recoveries } = chain.view;
+  const { hardenedAt, members } = chain.view;
   if (hardenedAt === undefined) return undefined;
-  const epoch = Math.max(
-    hardenedAt,
-    members.get(self)?.since ?? 0,
-    recoveries.at(-1) ?? 0,
-  ) as Epoch;
+  const epoch = Math.max(members.get(self)?.since ?? 0, lastHandover(chain)) as Epoch;
   const head = hashAt(chain, epoch);
   return head && { epoch, head };
 }

@@ -19,8 +19,9 @@ import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { type Chain, hasEntry } from './chain.ts';
 import type { Proposal } from './endorsement.ts';
-import { type Change, ENDORSEMENTS_NEEDED } from './entry.ts';
+import type { Change } from './entry.ts';
 import { blockedMembers } from './exclusions.ts';
+import { handoversOf, lastHandover } from './handovers.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import { decideJoin } from './join-rules.ts';
 import type { JoinRequest } from './join-wire.ts';
@@ -122,8 +123,7 @@ export function isRequested(
  * Whether the new host will have this host's roster and users. A compromised inviter could otherwise
  * make itself an administrator there, or give it a forged roster, and so control a second host.
  *
- * A former sole endorser can fork the roster after a checkpoint from that time. Such a checkpoint is
- * accepted only for a day, so that the founder can still invite several hosts at once.
+ * The new host must be pinned to the last handover (handovers.ts) or a later entry.
  */
 export function hasGenuineAnchors({
   join,
@@ -133,17 +133,30 @@ export function hasGenuineAnchors({
 }: Pick<EndorserFacts, 'join' | 'chain' | 'nowMs' | 'hasAccessList'>): boolean {
   // Only a modified host omits them, and it needs no deceiving.
   if (join?.anchors === undefined) return true;
-  const { checkpoint, accessList } = join.anchors;
+  const { checkpoint, latest, accessList } = join.anchors;
   if (!hasEntry(chain, checkpoint.epoch, checkpoint.head)) return false;
   // A host is a member at a checkpoint before its removal, and would unpin its anchors there.
   const removedAt = chain.membership.removed.get(join.peer) ?? 0;
   if (checkpoint.epoch < Math.max(chain.view.hardenedAt ?? 0, removedAt)) return false;
-  const isForkable = chain.links.slice(checkpoint.epoch).some(({ entry: { body } }) => {
-    const { change, endorsements = [], time } = body;
-    const isLeaving = change.kind === 'remove' && change.reason === 'left';
-    return !isLeaving && endorsements.length < ENDORSEMENTS_NEEDED && nowMs - time > APPROVAL_MS;
-  });
-  return !isForkable && (accessList === undefined || hasAccessList(accessList));
+  if (accessList !== undefined && !hasAccessList(accessList)) return false;
+  if (latest === undefined) return isWithinGracePeriod(chain, checkpoint.epoch, nowMs);
+  return hasEntry(chain, latest.epoch, latest.head) && latest.epoch >= lastHandover(chain);
+}
+
+/**
+ * The weaker rule for a host on release 0.5, which names only its invitation's checkpoint. That may
+ * precede a handover by a day, so that a founder can invite several hosts at once. Departures do not
+ * count, because each honest one would void the open invitations.
+ */
+function isWithinGracePeriod(chain: Chain, checkpoint: Epoch, nowMs: number): boolean {
+  const missed = handoversOf(chain).find(
+    ({ epoch, kind }) => epoch > checkpoint && kind !== 'departure',
+  );
+  if (missed === undefined) return true;
+  // The handover may be post-dated. Any later entry with an honest time still ends the period.
+  return chain.links
+    .slice(missed.epoch - 1)
+    .every(({ entry }) => Math.abs(nowMs - entry.body.time) <= APPROVAL_MS);
 }
 
 /** Whether the new host's anchors are this host's own, but a recovery has followed them. */

@@ -51,6 +51,11 @@ export type RecoveryKeyText = z.infer<typeof recoveryKeyText>;
 /** Trust anchors: what a new host takes from its inviter, and cannot verify itself. */
 export interface Anchors {
   readonly checkpoint: Checkpoint;
+  /**
+   * The newest entry that the host can no longer abandon: the checkpoint until its roster has reached
+   * that, and then the roster's head. Release 0.5 omits and ignores it.
+   */
+  readonly latest?: Checkpoint;
   /** The hash of its first access list. */
   readonly accessList?: string;
 }
@@ -116,6 +121,8 @@ const outerSchema = wireObject({
   sealed: field.bytesUpTo(SIGNED_BYTES),
 });
 
+const checkpointSchema = wireObject({ epoch: field.epoch, head: rosterField.hash });
+
 const requestSchema = z.discriminatedUnion('kind', [
   wireObject({
     kind: z.literal('join'),
@@ -125,7 +132,8 @@ const requestSchema = z.discriminatedUnion('kind', [
     hardened: z.boolean().exactOptional(),
     recovery: recoveryKeyText.exactOptional(),
     anchors: wireObject({
-      checkpoint: wireObject({ epoch: field.epoch, head: rosterField.hash }),
+      checkpoint: checkpointSchema,
+      latest: checkpointSchema.exactOptional(),
       accessList: field.hash().exactOptional(),
     }).exactOptional(),
   }),

@@ -51,6 +51,13 @@ describe("the snapshot's roster", () => {
     expect(doubt(alone, alone)).toBeUndefined();
   });
 
+  it('must not branch off while the founder had a second machine', () => {
+    const joined = endorsed(founded, admit(dov), cellar);
+    const seen = endorsed(joined, remove(dov));
+    expect(doubt(endorsed(joined, office), seen)).toContain('lacks roster entry 4');
+    expect(doubt(endorsed(seen, office), seen)).toBeUndefined();
+  });
+
   it('is not checked in an ordinary cluster', () => {
     const ordinary = chainWith([cellar]);
     expect(doubt(recovered(ordinary, ada), ordinary)).toBeUndefined();

@@ -3,11 +3,13 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
+import { joinPort } from '../../src/net/members/ports.ts';
 import { type Chain, extendChain, withRollback } from '../../src/roster/chain.ts';
 import { admittedNames, endorsersOf, signEndorsement } from '../../src/roster/endorsement.ts';
 import { APPROVAL_MS, mayEndorse } from '../../src/roster/endorsement-rules.ts';
 import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
+import type { Invitation } from '../../src/roster/invitation.ts';
 import { type Anchors, encodeJoin } from '../../src/roster/join-wire.ts';
 import { placeholderId } from '../../src/roster/membership.ts';
 import { pendingText } from '../../src/roster/pending-change.ts';
@@ -27,6 +29,7 @@ import {
   entryAfter,
   eve,
   fay,
+  openNode,
   promote,
   recoveryAfter,
   refusalOf,
@@ -158,10 +161,8 @@ async function setUp(chain = HARDENED) {
     return { roster, endorsements, store };
   }
   const [a, b, c] = [await open(ada), await open(ben), await open(cyd)];
-  /** Returns the arguments with which a leader proposes the admission of `who`. */
-  function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
-    const { clusterId, epoch, head } = chain.view;
-    const anchors = { checkpoint: { epoch, head }, accessList: LIST, ...given };
+  function ticketOf(issuer: Signer) {
+    const { clusterId } = chain.view;
     const common = {
       clusterId,
       role: 'persistent',
@@ -173,10 +174,17 @@ async function setUp(chain = HARDENED) {
       secret: new Uint8Array(32),
       hosts: 1,
     });
+    return ticket;
+  }
+  /** Returns the arguments with which a leader proposes the admission of `who`, on release 0.5. */
+  function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
+    const { epoch, head } = chain.view;
+    const anchors = { checkpoint: { epoch, head }, accessList: LIST, ...given };
+    const ticket = ticketOf(issuer);
     const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
     return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
   }
-  return { a, b, c, clock, facts, open, joinOf, directOf };
+  return { a, b, c, clock, facts, open, ticketOf, joinOf, directOf };
 }
 
 const removal = { kind: 'remove', peer: cyd.peerId } as const;
@@ -279,14 +287,87 @@ describe('a host', () => {
     expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
   });
 
-  it('accepts a checkpoint from the time of a sole endorser only for a day', async () => {
-    const alone = append(chainWith([]), HARDEN, [ada]);
-    const chain = append(alone, admit(ben), [ada]);
+  const alone = append(chainWith([]), HARDEN, [ada]);
+  const withMole = append(alone, admit(fay), [ada]);
+  const besideMole = append(withMole, admit(ben), [ada, fay]);
+  const moleLeft = append(besideMole, left(fay), [fay]);
+
+  describe.each<[string, Chain, Chain, Signer[]]>([
+    ['was alone', alone, append(alone, admit(ben), [ada]), [ada]],
+    ['repeated its endorsement', alone, append(alone, admit(ben), [ada, ada]), [ada]],
+    ['had a second machine', withMole, moleLeft, [ada, fay]],
+    ['had one beside this host', besideMole, moleLeft, [ada, fay]],
+    [
+      'had one that it removed',
+      besideMole,
+      append(besideMole, remove(fay), [ada, fay]),
+      [ada, fay],
+    ],
+  ])('with an invitation from when the founder %s', (_, old, genuine, forgers) => {
+    async function invited() {
+      const { a, b, clock, ticketOf } = await setUp(genuine);
+      // The founder chooses the entries' times.
+      clock.skew(genuine.links.at(-1)!.entry.body.time - clock.wallMs());
+      await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+      const { roster } = await openNode(eve, checkpointOf(old));
+      const invitation: Invitation = {
+        ...ticketOf(ada),
+        ...checkpointOf(old),
+        issuer: ada.peerId,
+        genesis: old.genesis,
+        addresses: [],
+        further: [],
+        hardened: true,
+      };
+      const port = joinPort(roster, invitation, eve, 'shed');
+      const relay = () =>
+        a.roster.propose(admit(eve, { name: 'shed' }), invitation.token.id, {
+          request: port.request(),
+        });
+      return { b, roster, relay };
+    }
+    const forged = append(append(old, admit(dov), forgers), admit(cyd), [ada, dov]);
+
+    it('does not admit a host that is on a forged branch', async () => {
+      const { b, roster, relay } = await invited();
+      await roster.extend(bytesOf(forged));
+      await waits(relay());
+      expect(b.endorsements.pending()).toMatchObject([{ isMisled: true }]);
+    });
+
+    it('admits a host only once it can no longer accept that branch', async () => {
+      const { b, roster, relay } = await invited();
+      await waits(relay());
+      await roster.extend(bytesOf(old));
+      await waits(relay());
+      await roster.extend(bytesOf(genuine));
+      await relay();
+      expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
+      expect((await refusalOf(roster.extend(bytesOf(forged)))).code).toBe('ROSTER_FORK');
+    });
+  });
+
+  it('admits a host on release 0.5 long after the departure of an endorser', async () => {
+    const chain = append(HARDENED, left(cyd), [cyd]);
+    const { a, b, clock, joinOf } = await setUp(chain);
+    clock.skew(chain.links.at(-1)!.entry.body.time + 2 * APPROVAL_MS - clock.wallMs());
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await a.roster.propose(...joinOf(ada, eve, checkpointOf(HARDENED)));
+    expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
+  });
+
+  it.each([1, 2])('gives release 0.5 a day after a sole endorser signed %i times', async (n) => {
+    const { clusterId, head: prev } = alone.view;
+    const endorsement = signEndorsement(clusterId, ada, { prev, change: admit(ben) });
+    const body = { time: 9 * APPROVAL_MS, endorsements: Array(n).fill(endorsement) };
+    const { chain } = extendChain(alone, [entryAfter(alone, admit(ben), { body })]);
     const { a, b, clock, joinOf } = await setUp(chain);
     const skewTo = (ageMs: number) =>
       clock.skew(chain.links.at(-1)!.entry.body.time + ageMs - clock.wallMs());
     skewTo(APPROVAL_MS + 1);
     await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(a.roster.propose(...joinOf(ada, eve, checkpointOf(alone))));
+    skewTo(-APPROVAL_MS - 1);
     await waits(a.roster.propose(...joinOf(ada, eve, checkpointOf(alone))));
     skewTo(APPROVAL_MS);
     await a.roster.propose(...joinOf(ada, eve, checkpointOf(alone)));

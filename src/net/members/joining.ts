@@ -189,6 +189,7 @@ export class Joining {
     const { ticket } = own;
     try {
       if ((await this.#deps.versions.check(connection)) !== 'accepted') return;
+      if (own.needsSync()) await this.#deps.syncRoster(peer);
       const verdict = await own.vetting?.vet({
         peerId: peer,
         syncRoster: () => this.#deps.syncRoster(peer),

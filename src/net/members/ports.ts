@@ -48,6 +48,8 @@ export interface RosterPort {
  */
 export interface JoinPort {
   readonly vetting: JoinVetting | undefined;
+  /** Whether to sync the roster before the next request, because endorsers refuse an outdated one. */
+  needsSync(): boolean;
   /**
    * Fetches an access list with the ticket in use.
    * @throws the member's refusal; NOT_FOUND if it lacks the list.
@@ -139,6 +141,11 @@ export function joinPort(
   const current = (): Ticket => tickets[(first + ticket) % tickets.length] ?? invitation;
   return {
     vetting,
+    // A removed host syncs whenever it reconnects. A refused recovery would close the connection.
+    needsSync: () =>
+      invitation.hardened === true &&
+      roster.status === 'stranger' &&
+      roster.refusedRecovery === undefined,
     async fetchList(hash, call) {
       const response = decodeMembershipResponse(
         await call(encodeListRequest(current(), signer, hash)),
@@ -157,13 +164,17 @@ export function joinPort(
     },
     request() {
       const list = accessList?.();
+      const { epoch, head } = roster.view;
+      // An earlier invitation's checkpoint can still be in effect.
+      const checkpoint = roster.chain.checkpoint ?? invitation.checkpoint;
       return encodeJoin(current(), signer, {
-        have: roster.view.epoch,
+        have: epoch,
         hardened: invitation.hardened,
         recovery,
         anchors: {
-          // An earlier invitation's checkpoint can still be in effect.
-          checkpoint: roster.chain.checkpoint ?? invitation.checkpoint,
+          checkpoint,
+          // The checkpoint is pinned (pinned-anchors.ts), and past it the roster is append-only.
+          latest: roster.checkpointReached ? { epoch, head } : checkpoint,
           ...(list && { accessList: list }),
         },
         ...(name === undefined ? {} : { name }),
