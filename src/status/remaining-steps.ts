@@ -237,7 +237,7 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
   const hasAdmins = facts.isHardened && facts.hasUsers;
   const keygen = step(
     TRUSTED,
-    `create a recovery key for ${newHost}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment${hasAdmins ? ". To reuse a lost host's name, remove that host first" : ''}`,
+    `create a recovery key for ${newHost}${hasAdmins ? " (which can take a lost host's name only after that host's removal)" : ''}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment`,
     'bzzz recovery keygen NAME --out KEY >> hosts.txt',
   );
   const files = [

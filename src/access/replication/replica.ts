@@ -325,7 +325,7 @@ export function notServing(state: Replica): BzzzError {
   if (state.suspension?.cause === 'restore') {
     return refusal(
       'this host was restored, and its access list may be outdated',
-      'start the other hosts, or run `bzzz resume` on this host',
+      'start the other hosts, or run `bzzz resume` on each restored host',
     );
   }
   if (mode === 'forked') {

@@ -293,9 +293,9 @@ function givenLink(
     });
   }
   const link = first === undefined ? undefined : readLink(first);
-  if (link?.hardened && link.hosts.length > 1) {
-    context.inform(
-      "note: if a host printed this link, confirm it with another host's: `bzzz login LINK LINK`; a link from an administrator's own machine is enough",
+  if (link?.hardened && link.hosts.length > 1 && !context.json && !context.quiet) {
+    context.io.err.write(
+      "note: if a host printed this link, confirm it with another host's: `bzzz login LINK LINK`; a link from an administrator's own machine is enough\n",
     );
   }
   return link;

@@ -59,7 +59,7 @@ export function bindOwnList(
       later.length > 0 &&
         `the snapshot has no host for the lines of ${joinNames(later)}; if they joined later, run \`${ADD_LINES_COMMAND}\` once the daemon has started`,
       unlisted.length > 0 &&
-        `the snapshot has members that your list omits: ${joinNames(unlisted)}; if you do not know them, the snapshot is forged, and you must not start the daemon`,
+        `the snapshot has members that your list omits: ${joinNames(unlisted)}; if you do not know them, the snapshot is forged, and you must not start the daemon; otherwise repeat the restore with your current list`,
     ].filter((text) => text !== false),
     conflict:
       moved &&

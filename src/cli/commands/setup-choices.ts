@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
+import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
 import type { InitRequest, JoinResponse } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
@@ -66,6 +67,20 @@ export async function joinThrough(
       hint: 'upgrade and restart the daemon, then repeat the command',
     });
   }
+}
+
+/** Warns if this host has joined ahead of its turn. The skipped host would refuse the cluster. */
+export function orderWarnings(
+  lines: NonNullable<InitRequest['recovery']>,
+  { hosts, waiting = [] }: Pick<RecoveryListView, 'hosts' | 'waiting'>,
+): readonly string[] {
+  const skipped = lines
+    .slice(0, 2)
+    .find((line) => waiting.some(({ recipient }) => recipient === line.recipient));
+  if (skipped === undefined || hosts.length !== 2) return [];
+  return [
+    `your recovery list expects ${skipped.host} among the first two hosts, but it has not joined; move its line to the end before it joins`,
+  ];
 }
 
 const TIMEOUT_MS = 30_000;

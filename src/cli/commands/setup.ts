@@ -77,6 +77,9 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
     (m) => [m.peerId],
   );
   if (!made.created) context.inform('this host is already initialized; nothing was changed');
+  else
+    for (const { name, sshKeys } of choices.admins ?? [])
+      context.inform(`SSH key of ${name}: ${sshKeys.join(', ')}`);
   await printNextStep(context, made.dataDir, async ({ bzzz, start }) => {
     const isRunning =
       daemon !== undefined ||
@@ -183,8 +186,11 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
   } else if (running === 'guest') {
     context.inform('the daemon is requesting admission with the new invitation');
   }
-  if (daemon !== undefined && recovery !== undefined)
-    context.warn((await daemon.invoke('GET /v1/recovery')).warnings);
+  if (daemon !== undefined && recovery !== undefined) {
+    const list = await daemon.invoke('GET /v1/recovery');
+    const { orderWarnings } = await setupChoices();
+    context.warn([...list.warnings, ...(options.admin ? orderWarnings(recovery, list) : [])]);
+  }
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
     if (isAdmitted && hasUsers && hardened)
       return `join any other hosts, then run ${bzzz('access link')} on two hosts that joined, and log in with both links`;

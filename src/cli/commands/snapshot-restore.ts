@@ -128,7 +128,8 @@ async function prepare(
   const { recoveryList } = flags;
   const lines = recoveryList ? await readRecoveryListFile(recoveryList, context) : undefined;
   const bound = listFor(snapshot, state, lines);
-  if (!context.json) context.io.err.write(listText(snapshot, self, bound.list));
+  if (!context.json)
+    context.io.err.write(listText(snapshot, self, bound.list, lines !== undefined));
   return checkRestore({ snapshot, state, hosts }, bound, keys, flags);
 }
 

@@ -269,7 +269,8 @@ export async function verifySnapshot(
       },
     );
   }
-  if (link !== undefined) context.inform('the cluster and its hosts match your login');
+  if (link !== undefined && !context.json && !context.quiet)
+    context.io.err.write('the cluster and its hosts match your login\n');
   if (valid) return;
   throw new BzzzError('INSUFFICIENT_PARTIES', `snapshot ${file} is intact but incomplete`, {
     why: manifest.problems.join('; '),

@@ -24,7 +24,7 @@ export interface Difference {
 
 const JOIN_AGAIN = 'then join with a new invitation from the same inviter';
 const CORRECT_ADMINS =
-  'if --admin was wrong or incomplete, repeat `bzzz join` with public keys from the administrators themselves, never from a host';
+  'if --admin was wrong or incomplete, repeat `bzzz join` with public keys from the administrators themselves, never from a host; if you gave `bzzz init` the wrong key, reset the inviting host';
 
 export const NOT_HARDENED: Difference = {
   text: 'it is not hardened',
@@ -169,7 +169,7 @@ function lineDifference({ view }: Chain, self: Applicant): Difference | undefine
     return {
       text: `its member ${hostText(unlisted)} has no line in the recovery list`,
       ifMistaken:
-        "if you set up that host yourself, repeat `bzzz join` with the owners' complete list, never one from a host; if you have renamed it, first replace the name in its line with the peer ID from `bzzz status` on that host",
+        'if you set up that host yourself, repeat `bzzz join` with your complete list, never one from a host; if you have renamed it, first replace the name in its line with the peer ID from `bzzz status` on that host',
     };
   }
   if (!isSecond || checked.length < 2) return undefined;
@@ -179,7 +179,7 @@ function lineDifference({ view }: Chain, self: Applicant): Difference | undefine
     early && {
       text: `it already has a member ${hostText(early)}, although the recovery list puts that host after this one`,
       ifMistaken:
-        "if you have already run `bzzz init` or `bzzz join` on that host yourself, put the owners' list in the order of joining, and repeat `bzzz join`",
+        "if you set up that member yourself, move its line above this host's in your recovery list, copy the list here, and repeat `bzzz join`",
     }
   );
 }

@@ -115,7 +115,7 @@ function additionText({ peerId, name, admit, recoveryKey }: Addition, nameOf: Na
   const admission = `${host} will be admitted. Check that \`bzzz join\` printed its peer ID on the new host.\n`;
   const line =
     recoveryKey &&
-    "This line will be added to this host's recovery list. Check that `bzzz recovery keygen` printed it:\n" +
+    "This line will be added to this host's recovery list. It must be in your own list, which --recovery checks:\n" +
       `  ${host} ${visible(recoveryKey.recipient)} ${visible(recoveryKey.passKey)}\n`;
   return (admit ? admission : '') + (line ?? '');
 }

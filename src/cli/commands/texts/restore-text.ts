@@ -21,7 +21,13 @@ const namesIn = ({ chain: { view } }: Snapshot): NameLookup =>
     ...[...view.formerMembers.values()].map((host) => ({ ...host, isRemoved: true })),
   ]);
 
-export function listText(snapshot: Snapshot, self: PeerId, list: readonly RecoveryEntry[]): string {
+/** @param isOwn whether the list is the owner's file, and not the one in the snapshot. */
+export function listText(
+  snapshot: Snapshot,
+  self: PeerId,
+  list: readonly RecoveryEntry[],
+  isOwn: boolean,
+): string {
   const { clusterName, clusterId, createdAtMs, digest, savedBy } = snapshot.manifest;
   const nameOf = namesIn(snapshot);
   const head = fields([
@@ -39,7 +45,8 @@ export function listText(snapshot: Snapshot, self: PeerId, list: readonly Recove
     ({ peerId, recipient, passKey }) =>
       `  ${nameOf(peerId)} ${visible(`${recipient} ${passKey}`)}\n`,
   );
-  return `${head}Recovery list (compare it with your own copy):\n${lines.join('')}`;
+  const source = isOwn ? 'from --recovery-list' : 'compare it with your own copy';
+  return `${head}Recovery list (${source}):\n${lines.join('')}`;
 }
 
 const SKIPPED = {
