@@ -108,7 +108,7 @@ describe('a restore', () => {
   it('of one host asks for its recovery key and its demotion, and for no backup', () => {
     expect(commandsOf(REJOINING)).toEqual([
       unlock(attic),
-      'another voter$ sudo bzzz roster demote attic',
+      'two other hosts$ sudo bzzz roster demote attic',
       'attic$ null',
     ]);
     expect(remainingSteps(REJOINING).risks).toEqual(['restored']);
