@@ -11,6 +11,7 @@
  * | a placeholder   | its own rollback has dropped that peer (exclusions.ts)                      |
  *
  * An admission also needs genuine trust anchors: see {@link hasGenuineAnchors}.
+ * An admission restricts the approvals of other new hosts: see {@link approvalOfJoin}.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -75,6 +76,26 @@ export function isInForce(chain: Chain, approval: Approval, nowMs: number): bool
   );
 }
 
+/**
+ * Whether the operator's approval covers a join request. A host that was admitted after the approval
+ * may be the same machine under a second peer ID, and would be the other endorser. So that host
+ * cannot be the inviter, and as the leader it cannot be trusted to check for a revocation.
+ * @returns `if-open` if the inviter must confirm to this host that the invitation is still open.
+ */
+export function approvalOfJoin(
+  { peer, issuer }: JoinRequest,
+  { chain, approvals, nowMs }: Pick<EndorserFacts, 'chain' | 'approvals' | 'nowMs'>,
+): 'given' | 'if-open' | 'none' {
+  const approval = approvals.find(
+    (one) => isSameSubject(one.subject, { kind: 'admit', peer }) && isInForce(chain, one, nowMs),
+  );
+  const inviter = chain.membership.members.get(issuer);
+  if (approval === undefined || inviter === undefined || inviter.since > approval.epoch)
+    return 'none';
+  const later = chain.links.slice(approval.epoch);
+  return later.some(({ entry }) => entry.body.change.kind === 'admit') ? 'if-open' : 'given';
+}
+
 export interface EndorserFacts {
   readonly self: PeerId;
   readonly chain: Chain;
@@ -83,7 +104,7 @@ export interface EndorserFacts {
   readonly approvals: readonly Approval[];
   /** The request of the peer to admit, whose signatures have been verified. */
   readonly join?: JoinRequest | undefined;
-  /** The status of that request's invitation in this host's own records. */
+  /** The status of that request's invitation, if this host issued it or has asked its issuer. */
   readonly tokenStatus?: TokenStatus | undefined;
   /** Whether this host would promote or demote that peer if it were the leader. */
   readonly wouldPlan: (change: Change) => boolean;
@@ -192,8 +213,11 @@ export function mayEndorse(proposal: Proposal, facts: EndorserFacts): boolean {
       // Unlimited placeholders would let a leader void all other endorsements by changing the head.
       if (isPlaceholder(proposal))
         return chain.rollback?.dropped.some(({ peerId }) => peerId === change.peer) ?? false;
-      const isInviter = join?.issuer === self && facts.tokenStatus !== undefined;
-      return (isInviter || isApproved) && isRequested(proposal, facts) && hasGenuineAnchors(facts);
+      if (join === undefined) return false;
+      const consent = join.issuer === self ? 'if-open' : approvalOfJoin(join, facts);
+      const agrees =
+        consent === 'given' || (consent === 'if-open' && facts.tokenStatus === 'issued');
+      return agrees && isRequested(proposal, facts) && hasGenuineAnchors(facts);
     }
     case 'remove':
       // A host that leaves sends its endorsement with its request.

@@ -29,6 +29,7 @@ import {
 import {
   APPROVAL_MS,
   type Approval,
+  approvalOfJoin,
   hasGenuineAnchors,
   isInForce,
   isRequested,
@@ -48,6 +49,8 @@ import {
 import { blockedMembers } from './exclusions.ts';
 import { rosterField } from './fields.ts';
 import type { InvitationStore } from './invitation-store.ts';
+import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
+import { INVITATION_TOPIC } from './join.ts';
 import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from './join-wire.ts';
 import { checkChange } from './membership.ts';
 import { approvalRequired, type ChangeOrigin, type PendingChange } from './pending-change.ts';
@@ -113,6 +116,8 @@ const approvalsCodec = messageCodec<readonly Approval[]>(
 
 /** A joining host waits for 8 s in all, and the request may have been forwarded. */
 const ASK_MS = 3_000;
+/** An endorser asks the inviter while the proposer waits for `ASK_MS`. */
+const ASK_INVITER_MS = 2_000;
 /** How often an approved change is proposed. */
 const PROPOSE_MS = 10_000;
 /** The errors of a change that only waits for another host, or for a leader. */
@@ -264,6 +269,11 @@ export class Endorsements {
     }
   }
 
+  /** The peers whose admission the operator has approved, and that have not joined. */
+  approvedPeers(): readonly PeerId[] {
+    return this.#inForce().flatMap(({ subject }) => (subject.kind === 'admit' ? subject.peer : []));
+  }
+
   isApproved(subject: Subject): boolean {
     return this.#inForce().some((one) => isSameSubject(one.subject, subject));
   }
@@ -387,10 +397,9 @@ export class Endorsements {
    * @throws BAD_MESSAGE; the errors of an invalid join request.
    */
   async #serve(from: PeerId, request: Request): Promise<Uint8Array | undefined> {
-    const { roster, invitations, signer, clock, wouldPlan, hasAccessList } = this.#deps;
+    const { roster, signer, clock, wouldPlan, hasAccessList } = this.#deps;
     const join = this.#joinOf(request);
-    const tokenStatus =
-      join?.issuer === roster.self ? await invitations.statusOf(join.token.id) : undefined;
+    const tokenStatus = join && (await this.#tokenStatusOf(join));
     const { chain, self } = roster;
     const { view, membership } = chain;
     if (!needsEndorsements(view, request.change) || !equalBytes(request.prev, view.head))
@@ -414,6 +423,25 @@ export class Endorsements {
     return isEndorser && mayEndorse(request, facts)
       ? signEndorsement(view.clusterId, signer, request)
       : undefined;
+  }
+
+  /** Returns undefined if this host's endorsement does not depend on it, or if the inviter is silent. */
+  async #tokenStatusOf(join: JoinRequest): Promise<TokenStatus | undefined> {
+    const { roster, invitations, direct, clock, log } = this.#deps;
+    const { issuer, token } = join;
+    if (issuer === roster.self) return invitations.statusOf(token.id);
+    const facts = { chain: roster.chain, approvals: this.#approvals, nowMs: clock.wallMs() };
+    if (approvalOfJoin(join, facts) !== 'if-open') return undefined;
+    try {
+      const query = encodeQuery(token.id);
+      return decodeReply(await direct.request(issuer, INVITATION_TOPIC, query, ASK_INVITER_MS));
+    } catch (thrown) {
+      log.debug(
+        { issuer, error: errorText(thrown) },
+        'failed to check an invitation with its issuer',
+      );
+      return undefined;
+    }
   }
 
   #joinOf({ join }: Request): JoinRequest | undefined {

@@ -2,7 +2,8 @@
  * The RPC with which the leader checks, before it admits a new host, whether that host's invitation
  * has been revoked. The leader asks the member that issued the invitation, because only the issuer
  * knows. Putting revocations into the membership log would make all members keep them forever. The
- * response field `standing` is the wire name for the invitation's status.
+ * response field `standing` is the wire name for the invitation's status. Endorsers use the RPC too
+ * (endorsements.ts).
  * @module
  */
 import { z } from 'zod';

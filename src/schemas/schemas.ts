@@ -340,6 +340,9 @@ export const roster = z.strictObject({
   hardened: hardened,
   /** The changes that wait for a second host's approval. Release 0.4 omits this. */
   pending: z.array(pendingChange).optional(),
+  approvedPeers: z.array(peerId).optional().meta({
+    description: 'New hosts that this host has approved and that have not joined, if any',
+  }),
   /** Hosts that were removed or have left. Older releases omit this. */
   removed: z.array(namedHost).optional(),
 });

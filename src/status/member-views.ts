@@ -137,6 +137,7 @@ export function rosterOf(node: Node): RosterResponse {
     roster: { view },
     network,
   } = node;
+  const approvedPeers = node.endorsements.approvedPeers();
   return {
     cluster: view.clusterName,
     clusterId: view.clusterId,
@@ -151,6 +152,7 @@ export function rosterOf(node: Node): RosterResponse {
     })),
     hardened: view.hardenedAt !== undefined,
     pending: pendingChangesOf(node),
+    ...(approvedPeers.length > 0 && { approvedPeers }),
     removed: network.names.removed(),
   };
 }

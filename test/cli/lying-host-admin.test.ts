@@ -216,6 +216,22 @@ describe('`leader transfer`', () => {
   });
 });
 
+describe('an unused approval', () => {
+  it('is reported if any host has one for another valid peer ID', async () => {
+    const { a, b, c, roster, override, bzzz } = await setUp();
+    const approvedPeers = [a.address.peerId, b.address.peerId, '$(id)'];
+    override(c, { '/v1/roster': { ...roster, approvedPeers } });
+    const { code, stderr } = await bzzz('roster approve ID-B');
+    expect([code, stderr.match(/(?<=roster deny )[^`]+/g)]).toEqual([0, [a.address.peerId]]);
+  });
+
+  it('is mentioned after a revocation', async () => {
+    const { bzzz } = await setUp();
+    const { stderr } = await bzzz('invite revoke ab', { terminal: true, screen: true });
+    expect(stderr).toContain('bzzz roster deny PEER-ID');
+  });
+});
+
 describe('an earlier invitation', () => {
   const TERMINAL = { terminal: true, screen: true };
 

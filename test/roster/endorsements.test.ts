@@ -10,6 +10,8 @@ import { APPROVAL_MS, mayEndorse } from '../../src/roster/endorsement-rules.ts';
 import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Invitation } from '../../src/roster/invitation.ts';
+import { encodeReply } from '../../src/roster/invitation-wire.ts';
+import { INVITATION_TOPIC } from '../../src/roster/join.ts';
 import { type Anchors, encodeJoin } from '../../src/roster/join-wire.ts';
 import { placeholderId } from '../../src/roster/membership.ts';
 import { pendingText } from '../../src/roster/pending-change.ts';
@@ -117,7 +119,12 @@ async function setUp(chain = HARDENED) {
       [...chain.view.members.keys()].filter(
         (peer) => peer !== self && !facts.offline.includes(peer),
       ),
-    async request(to: PeerId, _: string, body: Uint8Array) {
+    async request(to: PeerId, topic: string, body: Uint8Array) {
+      if (topic === INVITATION_TOPIC) {
+        if (facts.offline.includes(to)) throw new BzzzError('PEER_UNREACHABLE', 'offline');
+        // Only ada revokes invitations. Any other host would confirm them.
+        return encodeReply(facts.revoked && to === ada.peerId ? 'revoked' : 'issued');
+      }
       const response = await handlers.get(to)?.(self, body);
       if (response === undefined) throw new BzzzError('PEER_UNREACHABLE', 'offline');
       return response;
@@ -161,7 +168,7 @@ async function setUp(chain = HARDENED) {
     return { roster, endorsements, store };
   }
   const [a, b, c] = [await open(ada), await open(ben), await open(cyd)];
-  function ticketOf(issuer: Signer) {
+  function ticketOf(issuer: Signer, who = eve) {
     const { clusterId } = chain.view;
     const common = {
       clusterId,
@@ -170,7 +177,7 @@ async function setUp(chain = HARDENED) {
       expiresAt: clock.wallMs() + 60_000,
     } as const;
     const [ticket] = issueTickets(issuer, common, {
-      id: new Uint8Array(16),
+      id: new Uint8Array(16).fill(who === eve ? 0 : 1),
       secret: new Uint8Array(32),
       hosts: 1,
     });
@@ -180,7 +187,7 @@ async function setUp(chain = HARDENED) {
   function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
     const { epoch, head } = chain.view;
     const anchors = { checkpoint: { epoch, head }, accessList: LIST, ...given };
-    const ticket = ticketOf(issuer);
+    const ticket = ticketOf(issuer, who);
     const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
     return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
   }
@@ -383,6 +390,56 @@ describe('a host', () => {
     await waits(c.roster.propose(...joinOf(cyd, eve, checkpointOf(HARDENED))));
     const { text } = pendingText(b.endorsements.pending()[0]!, ben.peerId);
     expect(text).toMatch(/because that host was first invited before a roster recovery$/);
+  });
+
+  describe('with an approval that another admission has followed', () => {
+    const first = { kind: 'admit', peer: eve.peerId } as const;
+
+    /** Ben approves eve and fay. Fay joins, becomes a voter, and endorses eve. */
+    async function afterSecondJoined() {
+      const world = await setUp();
+      const { a, b, facts, open, joinOf } = world;
+      const f = await open(fay);
+      await b.endorsements.approve(first);
+      await b.endorsements.approve({ kind: 'admit', peer: fay.peerId });
+      await a.roster.propose(...joinOf(ada, fay));
+      facts.plans = true;
+      await a.roster.propose(promote(fay));
+      await f.endorsements.approve(first);
+      return { ...world, f };
+    }
+
+    it("refuses the new member's invitation until the operator approves again", async () => {
+      const { b, f, joinOf } = await afterSecondJoined();
+      await waits(f.roster.propose(...joinOf(fay, eve)));
+      expect(b.endorsements.approvedPeers()).toEqual([eve.peerId]);
+      await b.endorsements.approve(first);
+      await f.roster.propose(...joinOf(fay, eve));
+      expect(b.endorsements.approvedPeers()).toEqual([]);
+    });
+
+    it.each([
+      ['has revoked', { revoked: true }],
+      ['cannot confirm', { offline: [ada.peerId] }],
+    ])(
+      'refuses an invitation that its inviter %s, even if the inviter approved',
+      async (_, state) => {
+        const { a, f, facts, joinOf } = await afterSecondJoined();
+        await a.endorsements.approve(first);
+        Object.assign(facts, state);
+        await waits(f.roster.propose(...joinOf(ada, eve)));
+      },
+    );
+
+    it.each([
+      ['the same', ada],
+      ['another', cyd],
+    ])('accepts an open invitation from %s earlier member', async (_, inviter) => {
+      const { a, f, joinOf } = await afterSecondJoined();
+      await f.endorsements.withdraw(eve.peerId);
+      await a.roster.propose(...joinOf(inviter, eve));
+      expect(a.roster.view.statusOf(eve.peerId)).toBe('member');
+    });
   });
 
   it('endorses the use of its own invitation, unless it is revoked', async () => {

@@ -59,8 +59,8 @@ const HARDENED_MUTANTS: readonly Mutant[] = [
   }),
   hardened('an inviter endorses a host that did not present its invitation', 'M1', 40, {
     file: ENDORSEMENT_RULES,
-    snippet: '(isInviter || isApproved) && isRequested(proposal, facts)',
-    replacement: 'isInviter || isApproved',
+    snippet: 'agrees && isRequested(proposal, facts)',
+    replacement: 'agrees',
   }),
   hardened('an approval outlasts its change', 'M1', 27, {
     file: ENDORSEMENT_RULES,

@@ -96,6 +96,7 @@ export async function reviewInvitations(context: Context, client: ControlClient)
     io.err.write(`Revoke ${open.length === 1 ? 'it' : 'them'} first? [Y/n] `);
     if (!/^no?$/i.test(await readLine(io.stdin))) {
       await Promise.all(open.map((one) => revoke(context, one)));
+      await (await import('./unused-approvals.ts')).remindOfApprovals(context, client);
       return;
     }
   }

@@ -220,6 +220,12 @@ async function approve(
       client,
       waiting,
     );
+    const { warnOfUnusedApprovals } = await import('./unused-approvals.ts');
+    await warnOfUnusedApprovals(
+      context,
+      client,
+      plan.hosts.map((pair) => pair.new),
+    );
   }
   if (yes === undefined && !context.interactive) {
     throw new BzzzError('BAD_USAGE', 'the replacement was not confirmed', {

@@ -49,7 +49,11 @@ export async function approve(context: Context, peer: string): Promise<void> {
     ]),
   );
   const { warnOfSpareInvitations } = await import('./earlier-invitations.ts');
-  await warnOfSpareInvitations(context, client, epoch === undefined ? 1 : 0);
+  const { warnOfUnusedApprovals } = await import('./unused-approvals.ts');
+  await Promise.all([
+    warnOfSpareInvitations(context, client, epoch === undefined ? 1 : 0),
+    warnOfUnusedApprovals(context, client, [peer]),
+  ]);
   if (epoch !== undefined) {
     context.inform(
       'next: if the recovery list lacks this host, copy your own list with its line to every host, and run `sudo bzzz recovery add hosts.txt` there',
@@ -58,7 +62,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
       context.inform('      for a first login, run `bzzz access link` here and on the new host');
   } else if (pending)
     context.warn([
-      'the host has not been admitted yet; the inviting host cannot be the second to approve it, so check `bzzz roster` on another host',
+      `the host has not been admitted yet; the inviting host cannot be the second to approve it, so check \`bzzz roster\` on another host; if the join has failed, run \`bzzz roster deny ${visible(peer)}\` before you invite it again`,
     ]);
   else
     context.warn([

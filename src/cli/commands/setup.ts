@@ -482,6 +482,7 @@ export function addSetup(program: Command, act: Act): void {
           ? await (await import('./host-requests.ts')).revokeOnAll(context, id)
           : await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
         context.result(done, (d) => fields([['revoked', d.revoked]]));
+        await (await import('./unused-approvals.ts')).remindOfApprovals(context, client);
         if (done.usedBy === undefined || context.json) return;
         const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');
         context.warn([`revoking does not remove the hosts that already joined with it: ${hosts}`]);

@@ -85,6 +85,7 @@ export interface ClusterRoutes {
         remedy: string;
         command?: string;
       }[];
+      approvedPeers?: string[];
       removed?: { peerId: string; name?: string; formerName?: string }[];
     };
   };

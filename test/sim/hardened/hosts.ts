@@ -9,6 +9,7 @@ import { wouldPlan } from '../../../src/node/leader-tasks/voters.ts';
 import { type Proposal, quorumFor } from '../../../src/roster/endorsement.ts';
 import {
   type Approval,
+  approvalOfJoin,
   isInForce,
   isRequested,
   isSameSubject,
@@ -168,16 +169,16 @@ export class Hosts {
     const { change, join } = request;
     if (this.#couldNeed(host, change))
       this.#judge.record({ host: host.id, change, at: host.head, kind: 'need' });
+    const approvals = this.#approvals.get(host) ?? [];
     const isWilling =
       quorumFor(membership, change).endorsers.includes(host.id) &&
       mayEndorse(request, {
         self: host.id,
         chain,
         nowMs: 0,
-        approvals: this.#approvals.get(host) ?? [],
+        approvals,
         join,
-        tokenStatus:
-          join?.issuer !== host.id ? undefined : this.joins.includes(join) ? 'issued' : 'revoked',
+        tokenStatus: join && this.#tokenStatus(host, join, approvals),
         wouldPlan: (one) => this.#wouldPlan(host, one),
         canHarden: () => true,
         hasAccessList: () => true,
@@ -186,6 +187,21 @@ export class Hosts {
     const endorsement = endorsementBy(host.id, request);
     this.faulty?.sees(request, endorsement);
     return endorsement;
+  }
+
+  /** A faulty inviter confirms every invitation. */
+  #tokenStatus(
+    host: SimNode,
+    join: JoinRequest,
+    approvals: readonly Approval[],
+  ): 'issued' | 'revoked' | undefined {
+    const status = this.joins.includes(join) ? 'issued' : 'revoked';
+    if (join.issuer === host.id) return status;
+    const issuer = this.#world.list.find(({ id }) => id === join.issuer);
+    const asks =
+      approvalOfJoin(join, { chain: host.head.chain, approvals, nowMs: 0 }) === 'if-open';
+    if (!asks || issuer === undefined || !this.reaches(host, issuer)) return undefined;
+    return this.honest.includes(issuer) ? status : 'issued';
   }
 
   /** Whether `host` ignores the election messages of `voter`. */
