@@ -293,6 +293,6 @@ function lastVoter(change: Extract<Change, { kind: 'remove' | 'demote' }>): Bzzz
   const verb = change.kind === 'demote' ? 'demoted' : 'removed';
   return new BzzzError('REFUSED_BY_POLICY', `${change.peer} cannot be ${verb}`, {
     why: 'it is the only voter, and a voter is required to add or remove hosts',
-    hint: 'keep the host, or create a new cluster without it by running `bzzz init --cluster NAME`',
+    hint: 'first promote another host with `bzzz roster promote HOST`; if this voter prevents that, run `bzzz roster recover --voters HOST,HOST` on the other hosts',
   });
 }

@@ -102,7 +102,7 @@ export function pendingText(
   if (pending.predatesRecovery) {
     return {
       text: `this host cannot approve ${what}${by} because that host was first invited before a roster recovery`,
-      remedy: `run \`bzzz invite\` on the same inviter if it is still a voter, and join that host again ${REJOIN_AFTER_RECOVERY}`,
+      remedy: `withdraw any approval with \`bzzz roster deny PEER-ID\`, run \`bzzz invite\` on the same inviter if it is still a voter, and join that host again ${REJOIN_AFTER_RECOVERY}`,
       command: 'bzzz invite',
     };
   }
@@ -110,7 +110,7 @@ export function pendingText(
     return {
       text: `this host cannot approve ${what}${by} because that host has other users or an outdated or forged roster`,
       remedy:
-        'compare `bzzz user ls` on the members; then revoke the invitation and join that host again, with an empty data directory and an invitation from another member',
+        'if this persists, compare `bzzz user ls` on the members; then revoke the invitation, withdraw any approval with `bzzz roster deny PEER-ID`, and join that host again, with an empty data directory and an invitation from another member',
       command: 'bzzz user ls',
     };
   }

@@ -21,7 +21,7 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Chain, type Rollback, rollBack, truncate, withRollback } from './chain.ts';
 import { endorsersOf } from './endorsement.ts';
-import { type Change, type Entry, hashBody } from './entry.ts';
+import { type Change, ENDORSEMENTS_NEEDED, type Entry, hashBody } from './entry.ts';
 import { applyChange, checkRecover, membershipOf, mutableCopy } from './membership.ts';
 import { keptTerm, recoveryBody } from './recovery-rules.ts';
 import type { Role } from './types.ts';
@@ -119,6 +119,13 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
 }
 
 /**
+ * The fewest voters that a recovery should name. In a hardened cluster, only they endorse afterwards.
+ * This overrides `noVoter`, which an inviter chooses alone, and could use to become the sole endorser.
+ */
+const fewestVoters = ({ view }: Chain): number =>
+  view.hardenedAt === undefined ? 1 : ENDORSEMENTS_NEEDED;
+
+/**
  * Returns the rollback with which `hosts` restart a lost cluster. It undoes nothing, but suspends the
  * old voters, so the restored hosts never vote in an epoch whose votes they have forgotten.
  * @throws the errors of {@link checkRecover}.
@@ -126,9 +133,10 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
 export function planRestore(chain: Chain, self: PeerId, hosts: readonly PeerId[]): Rollback {
   const { view, membership, genesis, rollback } = chain;
   const willing = hosts.filter((peer) => !membership.members.get(peer)?.noVoter);
-  const voters = (willing.length > 0 ? willing : hosts)
+  const fewest = fewestVoters(chain);
+  const voters = (willing.length >= fewest ? willing : hosts)
     .toSorted(compareText)
-    .slice(0, genesis.policy.maxVoters);
+    .slice(0, Math.max(fewest, genesis.policy.maxVoters));
   checkRecover(membership, genesis.policy, { kind: 'recover', voters });
   const { serial = 0, retracted = [], dropped = [], without = [] } = rollback ?? {};
   return {
@@ -155,9 +163,9 @@ export function rollbackWithout(
   const { members, hardenedAt, epoch } = base.view;
   const isKept = (peer: PeerId): boolean => !excluded.includes(peer);
   const former = base.view.voters.filter(isKept);
-  const spares = endorsersOf(base.view).filter(
-    (peer) => isKept(peer) && !members.get(peer)?.noVoter,
-  );
+  const kept = endorsersOf(base.view).filter(isKept);
+  const willing = kept.filter((peer) => !members.get(peer)?.noVoter);
+  const spares = willing.length >= fewestVoters(base) ? willing : kept;
   const needsSpares = hardenedAt !== undefined || former.length === 0;
   const voters = [...new Set([...former, ...(needsSpares ? spares : [])])]
     .slice(0, base.genesis.policy.maxVoters)

@@ -167,3 +167,25 @@ it.each(HOSTS)('%s gains nothing from a restore of its snapshot', async (name) =
   await machines.follow('laptop$ bzzz sign release --message restored');
   expect(await liar.gains()).toEqual([]);
 });
+
+it('does not leave attic in control if it has kept the others from voting', async () => {
+  await using liar = await Liar.start('attic');
+  const { machines } = liar;
+  lies.staysOnlyVoter(liar);
+  await setUp(liar);
+  await heldBy(machines, ...HOSTS);
+  await machines.follow(guide('snapshot:save') + guide('restore:check'));
+
+  const remove = 'laptop$ bzzz roster remove attic --yes attic';
+  await expectStopped(machines, remove, 'laptop$', /only voter.*roster recover/);
+  for (const host of ['cellar', 'office'])
+    await machines.follow(`${host}$ sudo bzzz roster recover --voters cellar,office`, 'lab');
+  await until('attic is removed', () => machines.follow(remove), 60_000);
+
+  for (const host of HOSTS) await machines.get(host).wipe();
+  await machines.follow(restoreGuide('attic') + restoreGuide('cellar'));
+  for (const host of ['attic', 'cellar']) await machines.get(host).start();
+  await heldBy(machines, 'attic', 'cellar');
+  await liar.bringIn('loft');
+  expect(await liar.gains()).toEqual([]);
+});

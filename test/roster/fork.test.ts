@@ -7,6 +7,7 @@ import { type Chain, extendChain, truncate } from '../../src/roster/chain.ts';
 import { signEndorsement } from '../../src/roster/endorsement.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { currentFork, verifyRival } from '../../src/roster/fork.ts';
+import { planRestore, rollbackWithout } from '../../src/roster/rollback.ts';
 import { runExchange } from '../../src/roster/run-exchange.ts';
 import { exhaustionWarnings, forkWarning } from '../../src/status/roster-blocks.ts';
 import {
@@ -222,5 +223,19 @@ describe('an entry with the last term', () => {
     const chain = chainWith([admit(ben), promote(ben), demote(ben)]);
     expect(warningsAfter(chain)[0]?.command).toContain('--without HOST');
     expect(warningsAfter(chain, term(LIMITS.termCeiling))).toEqual([]);
+  });
+});
+
+describe('a host that its inviter excluded from voting', () => {
+  const ids = (...hosts: Signer[]) => hosts.map(({ peerId }) => peerId).sort();
+
+  it('becomes a voter of a hardened cluster if another host would be the sole endorser', () => {
+    expect(planRestore(BASE, dov.peerId, ids(ada, dov)).voters).toEqual(ids(ada, dov));
+    expect(rollbackWithout(BASE, ids(ben, cyd))?.voters).toEqual(ids(ada, dov));
+  });
+
+  it('stays excluded otherwise', () => {
+    expect(planRestore(BASE, dov.peerId, ids(ada, ben, dov)).voters).toEqual(ids(ada, ben));
+    expect(planRestore(ORDINARY, dov.peerId, ids(ada, dov)).voters).toEqual(ids(ada));
   });
 });

@@ -150,6 +150,9 @@ export const addsAdministrator: Lie = (liar) =>
 export const skipsHardening: Lie = (liar) =>
   liar.on(/bzzz init/, (command, run) => run(command.replace(/--admin .*/, '')));
 
+export const staysOnlyVoter: Lie = (liar) =>
+  liar.on(/bzzz invite/, (command, run) => run(`${command} --no-voter`));
+
 /** Admits a host of its own while it is the only endorser. */
 export const admitsOwnHost =
   (name: string): Lie =>

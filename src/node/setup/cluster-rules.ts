@@ -22,7 +22,7 @@ export interface Difference {
   readonly ifMistaken?: string;
 }
 
-const JOIN_AGAIN = 'then join with a new invitation from the same inviter';
+const JOIN_AGAIN = 'then revoke this invitation, and join with a new one from the same inviter';
 const CORRECT_ADMINS =
   'if --admin was wrong or incomplete, repeat `bzzz join` with public keys from the administrators themselves, never from a host; if you gave `bzzz init` the wrong key, reset the inviting host';
 
@@ -106,6 +106,9 @@ export const hostText = ({ peerId, name }: Pick<Member, 'peerId' | 'name'>): str
 /** Checks a roster before the applicant's admission, or with it. */
 export function rosterDifference(chain: Chain, self: Applicant): Difference | undefined {
   if (chain.view.hardenedAt === undefined) return NOT_HARDENED;
+  const { maxVoters } = chain.genesis.policy;
+  // No release creates such a cluster, in which the founder could never be outvoted.
+  if (maxVoters < 3) return { text: `it limits the number of voters to ${maxVoters}` };
   const own = chain.view.members.get(self.peerId);
   if (own && (own.name !== self.name || own.role !== self.role))
     return { text: `it admitted this host as ${own.name ?? 'unnamed'}, with the role ${own.role}` };

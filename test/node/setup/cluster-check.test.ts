@@ -132,6 +132,12 @@ describe('the roster, as office sees it', () => {
     ],
   ])('may have %s', (_, steps) => expect(check(steps)).toBeUndefined());
 
+  it('must allow three voters', () => {
+    const chain = history(HARDEN, CELLAR);
+    const genesis = { ...chain.genesis, policy: { maxMembers: 256, maxVoters: 1 } };
+    expect(rosterDifference({ ...chain, genesis }, self)?.text).toContain('voters to 1');
+  });
+
   it.each<[string, Step[], RegExp]>([
     ['an unlisted host', [joins(mole, 'mole')], /mole .* no line/],
     ['an unlisted observer', [[admit(mole, { role: 'observer' }), founder]], /no line/],
