@@ -51,7 +51,7 @@ const genesisSchema = z.strictObject({
 });
 
 const TAG_BYTES = 15;
-const DEFAULT_POLICY: Policy = { maxMembers: LIMITS.rosterMembers, maxVoters: 5 };
+export const DEFAULT_POLICY: Policy = { maxMembers: LIMITS.rosterMembers, maxVoters: 5 };
 
 export interface GenesisOptions {
   readonly name: string;

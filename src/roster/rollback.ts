@@ -119,11 +119,17 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
 }
 
 /**
- * The fewest voters that a recovery should name. In a hardened cluster, only they endorse afterwards.
- * This overrides `noVoter`, which an inviter chooses alone, and could use to become the sole endorser.
+ * Selects the hosts that a recovery may name as voters, in order of preference. In a hardened cluster,
+ * only they endorse afterwards. There, `noVoter` only puts a host last, because an inviter sets it
+ * alone, and could use it to become the sole endorser.
  */
-const fewestVoters = ({ view }: Chain): number =>
-  view.hardenedAt === undefined ? 1 : ENDORSEMENTS_NEEDED;
+function candidateVoters({ view, membership }: Chain, hosts: readonly PeerId[]): readonly PeerId[] {
+  const sorted = hosts.toSorted(compareText);
+  const willing = sorted.filter((peer) => !membership.members.get(peer)?.noVoter);
+  return view.hardenedAt === undefined && willing.length > 0
+    ? willing
+    : [...new Set([...willing, ...sorted])];
+}
 
 /**
  * Returns the rollback with which `hosts` restart a lost cluster. It undoes nothing, but suspends the
@@ -132,11 +138,11 @@ const fewestVoters = ({ view }: Chain): number =>
  */
 export function planRestore(chain: Chain, self: PeerId, hosts: readonly PeerId[]): Rollback {
   const { view, membership, genesis, rollback } = chain;
-  const willing = hosts.filter((peer) => !membership.members.get(peer)?.noVoter);
-  const fewest = fewestVoters(chain);
-  const voters = (willing.length >= fewest ? willing : hosts)
-    .toSorted(compareText)
-    .slice(0, Math.max(fewest, genesis.policy.maxVoters));
+  // A limit of one voter fails below, rather than leave a sole endorser.
+  const fewest = view.hardenedAt === undefined ? 1 : ENDORSEMENTS_NEEDED;
+  const voters = candidateVoters(chain, hosts)
+    .slice(0, Math.max(fewest, genesis.policy.maxVoters))
+    .sort(compareText);
   checkRecover(membership, genesis.policy, { kind: 'recover', voters });
   const { serial = 0, retracted = [], dropped = [], without = [] } = rollback ?? {};
   return {
@@ -160,12 +166,10 @@ export function rollbackWithout(
   base: Chain,
   excluded: readonly PeerId[],
 ): RollbackRequest | undefined {
-  const { members, hardenedAt, epoch } = base.view;
+  const { hardenedAt, epoch } = base.view;
   const isKept = (peer: PeerId): boolean => !excluded.includes(peer);
   const former = base.view.voters.filter(isKept);
-  const kept = endorsersOf(base.view).filter(isKept);
-  const willing = kept.filter((peer) => !members.get(peer)?.noVoter);
-  const spares = willing.length >= fewestVoters(base) ? willing : kept;
+  const spares = candidateVoters(base, endorsersOf(base.view).filter(isKept));
   const needsSpares = hardenedAt !== undefined || former.length === 0;
   const voters = [...new Set([...former, ...(needsSpares ? spares : [])])]
     .slice(0, base.genesis.policy.maxVoters)

@@ -182,9 +182,9 @@ function restoredHosts({ hosts }: RiskFacts): readonly Warning[] {
     const restart = `restart the daemon on ${host}`;
     if (restored === 'demoted' || !isVoter) return [warning('restored', text, restart)];
     // A restored host abstains unless it is the only voter.
-    const able = voting.filter(({ isDown }) => !isDown);
+    const able = hosts.filter((one) => !one.isDown && one.restored === undefined);
     const recover = quoting(
-      `because too few voters remain to demote the host, choose ${able.length > 1 ? 'at least two voters that were not restored' : 'one voter'} and run`,
+      `because too few voters remain to demote the host, choose ${able.length > 1 ? 'at least two persistent hosts that were not restored' : 'one voter'} and run`,
       able.length > 1
         ? 'bzzz roster recover --voters HOST,HOST'
         : 'bzzz roster recover --voters HOST',

@@ -57,7 +57,7 @@ const leaving = (by: Signer[], ballot = 1): Chain => append(BASE, LEAVE, [ada], 
 const INVENTED = append(truncate(BASE, 2), remove(cyd), [], [ada]);
 const WITHOUT_ADA = {
   fromEpoch: 6,
-  voters: [ben.peerId, cyd.peerId].sort(),
+  voters: [ben.peerId, cyd.peerId, dov.peerId].sort(),
   without: [ada.peerId],
   readmit: [],
 };
@@ -86,7 +86,7 @@ describe('two honest hosts on different branches', () => {
     expect(await meet(restarted, c)).toMatchObject([fork, fork]);
     for (const { roster } of [restarted, c]) {
       await roster.rollBack(roster.fork!.rollback!, async () => {});
-      await roster.extend([recoveryAfter(BASE, [ben, cyd]).bytes]);
+      await roster.extend([recoveryAfter(BASE, [ben, cyd, dov]).bytes]);
       expect(roster.fork).toBeUndefined();
     }
     const [late] = await meet(c, await host(dov, leaving([ada, ben])));
@@ -105,7 +105,13 @@ describe('two honest hosts on different branches', () => {
       [ada, ben],
       [ada, ben],
     );
-    const fork = { rollback: { ...WITHOUT_ADA, without: [ada.peerId, dov.peerId].sort() } };
+    const fork = {
+      rollback: {
+        ...WITHOUT_ADA,
+        voters: [ben.peerId, cyd.peerId].sort(),
+        without: [ada.peerId, dov.peerId].sort(),
+      },
+    };
     expect(await forksOf(longer, leaving([ada, cyd]))).toMatchObject([fork, fork]);
   });
 
@@ -229,13 +235,12 @@ describe('an entry with the last term', () => {
 describe('a host that its inviter excluded from voting', () => {
   const ids = (...hosts: Signer[]) => hosts.map(({ peerId }) => peerId).sort();
 
-  it('becomes a voter of a hardened cluster if another host would be the sole endorser', () => {
+  it('becomes a voter of a hardened cluster, and so stays an endorser', () => {
     expect(planRestore(BASE, dov.peerId, ids(ada, dov)).voters).toEqual(ids(ada, dov));
     expect(rollbackWithout(BASE, ids(ben, cyd))?.voters).toEqual(ids(ada, dov));
   });
 
-  it('stays excluded otherwise', () => {
-    expect(planRestore(BASE, dov.peerId, ids(ada, ben, dov)).voters).toEqual(ids(ada, ben));
+  it('stays excluded in an ordinary cluster', () => {
     expect(planRestore(ORDINARY, dov.peerId, ids(ada, dov)).voters).toEqual(ids(ada));
   });
 });

@@ -75,7 +75,9 @@ function recoveryPrompt(roster: RosterResponse, voters: readonly string[]): Prom
     `New voters: ${list(voters)}\n` +
     'Continue only if a majority of the voters is permanently lost. If those voters are still\n' +
     'running, the cluster will split, and the new voters will reject hosts that follow the old ones.\n' +
-    (roster.hardened ? 'Afterward, only the new voters approve changes of the members.\n' : '');
+    (roster.hardened
+      ? 'Afterward, only the new voters approve changes of the members. To evict a voter that blocks its\nremoval, run this on every other host; that voter need not be stopped.\n'
+      : '');
   return { text, subject: 'cluster', names: [roster.cluster] };
 }
 

@@ -155,7 +155,12 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     );
   }
   const { parseInvitation } = await import('../../roster/invitation.ts');
-  const { accessList, hardened } = parseInvitation(text);
+  const { accessList, hardened, token } = parseInvitation(text);
+  if (!isMember && admins && token.noVoter) {
+    context.warn([
+      'the invitation prevents this host from becoming a voter; unless you asked for that with --no-voter, treat the inviting host as compromised',
+    ]);
+  }
   const hasUsers = accessList !== undefined;
   if (!isMember && hasUsers && !admins) {
     context.io.err.write(

@@ -13,6 +13,7 @@ import type { AccessList, User } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { Chain } from '../../roster/chain.ts';
 import { endorsersOf } from '../../roster/endorsement.ts';
+import { DEFAULT_POLICY } from '../../roster/genesis.ts';
 import { isPeerId } from '../../roster/reference.ts';
 import type { Member, Role } from '../../roster/types.ts';
 
@@ -106,9 +107,10 @@ export const hostText = ({ peerId, name }: Pick<Member, 'peerId' | 'name'>): str
 /** Checks a roster before the applicant's admission, or with it. */
 export function rosterDifference(chain: Chain, self: Applicant): Difference | undefined {
   if (chain.view.hardenedAt === undefined) return NOT_HARDENED;
-  const { maxVoters } = chain.genesis.policy;
-  // No release creates such a cluster, in which the founder could never be outvoted.
-  if (maxVoters < 3) return { text: `it limits the number of voters to ${maxVoters}` };
+  const { maxVoters, maxMembers } = chain.genesis.policy;
+  // No release creates such a cluster, in which the founder could not be outvoted or replaced.
+  if (maxVoters < DEFAULT_POLICY.maxVoters || maxMembers < DEFAULT_POLICY.maxMembers)
+    return { text: `it limits the voters to ${maxVoters} and the members to ${maxMembers}` };
   const own = chain.view.members.get(self.peerId);
   if (own && (own.name !== self.name || own.role !== self.role))
     return { text: `it admitted this host as ${own.name ?? 'unnamed'}, with the role ${own.role}` };

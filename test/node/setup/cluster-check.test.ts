@@ -132,7 +132,7 @@ describe('the roster, as office sees it', () => {
     ],
   ])('may have %s', (_, steps) => expect(check(steps)).toBeUndefined());
 
-  it('must allow three voters', () => {
+  it('must have the usual limits', () => {
     const chain = history(HARDEN, CELLAR);
     const genesis = { ...chain.genesis, policy: { maxMembers: 256, maxVoters: 1 } };
     expect(rosterDifference({ ...chain, genesis }, self)?.text).toContain('voters to 1');
