@@ -26,6 +26,7 @@ import { putConsent, putRestore, RESTORATION_TABLE } from '../../mpc/restoration
 import { SUITE_TABLE, suiteOf } from '../../threshold/suites/index.ts';
 import type { FillDeps } from '../restore.ts';
 import type { SnapshotKey } from './contents.ts';
+import { chooseState, isProven } from './key-trust.ts';
 
 export interface KeysToRestore {
   readonly clusterId: ClusterId;
@@ -44,10 +45,6 @@ export interface KeyDeps extends FillDeps {
   readonly log: Logger;
   readonly sealer?: Sealer;
 }
-
-/** Whether share proofs vouch for a set's rules. Identity keys can forge the rest of a snapshot. */
-const isProven = ({ entry, confirmedBy }: VerifiedSet): boolean =>
-  confirmedBy.length >= entry.key.threshold;
 
 /** Whether a set belongs to a protected key, even if the recovery list has lost a holder since. */
 const wasProtected = ({ missing, seals }: VerifiedSet): boolean =>
@@ -90,14 +87,16 @@ export function planKeyRecovery(
   return configHash(plan.newest) === entry.configHash ? plan : 'unconfirmed';
 }
 
-/** A host that rejoins starts from a proven state, and learns the rest from the other holders. */
+/** Returns the entry that the restored host stores as its own. */
 export function initialEntry(
-  { entry, sets }: SnapshotKey,
+  saved: SnapshotKey,
   self: PeerId,
   isRejoining: boolean,
+  deps: HistoryDeps,
 ): KeyEntry {
-  const proven = isRejoining && !entry.retirement ? sets.find(isProven)?.entry : undefined;
-  const { key, state, isPortable, retirement } = proven ?? entry;
+  const { entry, sets } = saved;
+  const { entry: chosen, needsReview } = chooseState(saved, self, isRejoining, deps);
+  const { key, state, isPortable, retirement } = chosen;
   if (!retirement && !sameHolders(state.config, key)) {
     throw new BzzzError('BAD_MESSAGE', `the holders of key ${key.name} do not match its shares`, {
       why: 'the snapshot was modified',
@@ -106,8 +105,9 @@ export function initialEntry(
   }
   // Startup marks only the keys that this host holds, and a forged state can deny that it does.
   const isRestored =
-    !retirement && sets.some(({ seals }) => seals.some(({ holder }) => holder === self));
-  return createEntry(state, { ...entry, isPortable, reshareEpoch: null, isRestored });
+    needsReview ||
+    (!retirement && sets.some(({ seals }) => seals.some(({ holder }) => holder === self)));
+  return createEntry(state, { ...entry, isPortable, reshareEpoch: null, isRestored, needsReview });
 }
 
 /**
@@ -157,7 +157,7 @@ export async function restoreKeys(
     keys.map(({ entry }) => entry.key),
   );
   for (const saved of keys) {
-    const entry = initialEntry(saved, self, hosts === undefined);
+    const entry = initialEntry(saved, self, hosts === undefined, deps);
     await table.batch(putEntry(entry));
     await restoreSealSets(root.sub(SEALS_TABLE), saved.sets);
     // This host may have wiped its share of a retired key. `bzzz offline` can still open the seals.

@@ -36,7 +36,7 @@ export interface SnapshotRestore {
   readonly state: HostState;
   /** Whether `state` may be forged. */
   readonly isInDoubt: boolean;
-  /** The doubts about the roster and the recovery list that did not stop the restore. */
+  /** The doubts about the roster, the keys and the recovery list that did not stop the restore. */
   readonly warnings: readonly string[];
   /** Replaces the access list in `state`. */
   readonly access: AccessRestore;
@@ -86,7 +86,7 @@ export async function restoreSnapshot(
     const files = blockFiles(staged.db, root);
     const target = { ...options, view: snapshot.chain.view, self, files };
     const keys = [...snapshot.keys.values()];
-    const entries = keys.map((key) => initialEntry(key, self, hosts === undefined));
+    const entries = keys.map((key) => initialEntry(key, self, hosts === undefined, { clusterId }));
     const managed = entries.flatMap((entry) => managedKeyOf(entry) ?? []);
     const importer = new CaImporter(managed, { ...options, kv: root.sub(CA_TABLE), formatOf });
     await importFiles(

@@ -143,7 +143,7 @@ function checkReviewed(
   if (!isPrompted && review.changesRules) {
     throw refusal(
       `the recovery would change the rules of key ${name} on this host`,
-      'another participant reports newer rules, which this host has not accepted',
+      'another participant or a snapshot supplied rules that this host has not accepted',
     );
   }
   if (!isPrompted && hasUncheckedHolder(review, options)) {

@@ -14,6 +14,8 @@ import {
 } from '../../backup/host-state.ts';
 import { SILENT } from '../../backup/read-keys.ts';
 import { rosterDoubt } from '../../backup/roster-anchor.ts';
+import { someOf } from '../../backup/snapshot/contents.ts';
+import { chooseState, hasSignedRules } from '../../backup/snapshot/key-trust.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
 import {
   checkTarget,
@@ -154,8 +156,42 @@ function checkRoster(
 }
 
 /**
+ * Returns warnings about keys whose rules may be forged. Rules that are only older than this host's
+ * receipt are never refused, because the saving host may have missed a change.
+ * @throws CONFLICT with `--strict`, if the holders never signed a key's rules.
+ */
+export function checkKeyRules(
+  { snapshot, hosts }: Pick<SnapshotRestore, 'snapshot' | 'hosts'>,
+  self: PeerId,
+  isStrict: boolean,
+): readonly string[] {
+  const deps = { clusterId: snapshot.manifest.clusterId };
+  const unsigned: string[] = [];
+  const outdated: string[] = [];
+  for (const saved of snapshot.keys.values()) {
+    const { key, retirement } = saved.entry;
+    if (retirement !== undefined) continue;
+    if (!hasSignedRules(saved, deps)) unsigned.push(key.name);
+    else if (chooseState(saved, self, hosts === undefined, deps).needsReview)
+      outdated.push(key.name);
+  }
+  const why = `the holders did not sign the saved rules of ${someOf(unsigned)}`;
+  const hint = distrustSource(snapshot);
+  if (isStrict && unsigned.length > 0)
+    throw new BzzzError('CONFLICT', `cannot trust the key rules in ${snapshot.file}`, {
+      why,
+      hint,
+    });
+  return [
+    unsigned.length > 0 && `${why}; ${hint}`,
+    outdated.length > 0 &&
+      `this host's receipts do not confirm the saved rules of ${someOf(outdated)}; unless a change was in progress or the host was offline, ${hint}`,
+  ].filter((text) => text !== false);
+}
+
+/**
  * Decides how much of a host's seal to trust.
- * @throws CONFLICT if the list or the roster may be forged.
+ * @throws CONFLICT if the list, the roster or a key's rules may be forged.
  */
 export function checkRestore(
   { snapshot, state, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'hosts'>,
@@ -164,7 +200,11 @@ export function checkRestore(
   { recoveryList: listFile, strict = false }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
   const self = state.peerId;
-  const warnings = [...checkRoster(snapshot, state, conflict, strict), ...listWarnings];
+  const warnings = [
+    ...checkRoster(snapshot, state, conflict, strict),
+    ...checkKeyRules({ snapshot, hosts }, self, strict),
+    ...listWarnings,
+  ];
   const own = listedKey(list, self, keys);
   const doubt = doubtAbout(snapshot, state);
   const isInDoubt = doubt !== undefined;

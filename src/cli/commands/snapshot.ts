@@ -64,7 +64,7 @@ export function addSnapshot(program: Command, act: Act): void {
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--strict', 'Refuse a roster that one host could have forged')
+    .option('--strict', 'Refuse a roster or key rules that one host could have forged')
     .addHelpText('after', OFF_CLUSTER_HELP)
     .action(
       act<RehearseFlags>(async (context, flags, [file = '']) =>
@@ -93,7 +93,7 @@ export function addSnapshot(program: Command, act: Act): void {
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--strict', 'Refuse a roster that one host could have forged')
+    .option('--strict', 'Refuse a roster or key rules that one host could have forged')
     .option('--force', "Move this host's existing data aside")
     .option(...YES)
     .addHelpText('after', PIPING_HELP);

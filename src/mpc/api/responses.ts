@@ -311,7 +311,7 @@ export const recoveryReview = z.strictObject({
   /** The configuration after the recovery. */
   config: keyConfig,
   localConfig: keyConfig,
-  /** Whether the rules come from another participant and differ from those on this host. */
+  /** Whether the rules differ from those on this host, or come from a snapshot without proof. */
   changesRules: z.boolean(),
   /** The name with which each participant first joined, by peer ID. No voter can change it. */
   firstNames: z.record(z.string(), z.string()).optional(),

@@ -39,7 +39,7 @@ export interface RecoveryPlan {
 }
 
 /** Returns the state before the first change and after each change, all with the same links. */
-function lineage(state: KeyHistory): readonly KeyHistory[] {
+export function lineage(state: KeyHistory): readonly KeyHistory[] {
   const at = (count: number, config: KeyConfig): KeyHistory => ({
     links: state.links,
     changes: state.changes.slice(0, count),

@@ -41,6 +41,11 @@ export interface KeyMetadata {
    */
   readonly isRestored: boolean;
   /**
+   * True if only the host that saved a snapshot vouches for the restored rules. It applies while
+   * `isRestored` is set, also to later states, because forged holders can sign further changes.
+   */
+  readonly needsReview?: boolean;
+  /**
    * The epoch that an unfinished reshare would create, if this host has signed that reshare's
    * result. Only the first such reshare is recorded. Reset to null when the key's holders (the
    * hosts with a share) change.
@@ -105,6 +110,10 @@ export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry 
     isVersion3: needsVersion3(state),
   };
 }
+
+/** Whether the entry's rules count as this host's own, so that a recovery can be compared to them. */
+export const hasAcceptedRules = ({ isRestored, needsReview }: KeyMetadata): boolean =>
+  !(isRestored && needsReview);
 
 export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId }) => peerId === peer);

@@ -11,6 +11,7 @@
  * | `g/<key id>`   | a listed key that most other hosts did not supply (listed-names.ts)   |
  * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
  * | `q/<key id>`   | the state proofs of a protected key (key-table.ts)                    |
+ * | `r/<key id>`   | set while the rules from a snapshot need a review                     |
  * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |
  * | `x/<key id>`   | the changes that `key trust` or `key recover` removed (key-table.ts)  |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
@@ -56,6 +57,7 @@ const FORMER = 'o/';
  */
 const CERTIFICATE = { first: 'c/', version3: 'd/' } as const;
 const FORGOTTEN = 'f/';
+const NEEDS_REVIEW = 'r/';
 const RESTORED = 'restored';
 const VERIFIED = 'keys-verified';
 const ROW_BYTES = 2 * LIMITS.recordBytes;
@@ -127,6 +129,13 @@ export const putFormer = (entry: KeyEntry): Writes => [
 
 export const deleteFormer = (entry: KeyEntry): Writes => [{ type: 'del', key: formerRow(entry) }];
 
+/** The mark has its own row, because earlier releases reject unknown fields in a state. */
+function reviewWrites({ key: { keyId }, needsReview, isRestored }: KeyEntry): Writes {
+  if (!needsReview) return [];
+  const key = NEEDS_REVIEW + keyId;
+  return [isRestored ? { type: 'put', key, value: new Uint8Array(1) } : { type: 'del', key }];
+}
+
 /**
  * Returns the writes that store an entry. Omits the certificate row if older releases would misread
  * the certificate, or do not know its suite.
@@ -140,6 +149,7 @@ export function putEntry(entry: KeyEntry): Writes {
   if (!isPortable || !isFrostSuite(key.suite)) {
     return [
       put,
+      ...reviewWrites(entry),
       { type: 'del', key: first + key.keyId },
       { type: 'del', key: version3 + key.keyId },
     ];
@@ -147,13 +157,17 @@ export function putEntry(entry: KeyEntry): Writes {
   const [row, other] = entry.isVersion3 ? [version3, first] : [first, version3];
   return [
     put,
+    ...reviewWrites(entry),
     { type: 'put', key: row + key.keyId, value: encode(certificateFields(entry)) },
     { type: 'del', key: other + key.keyId },
   ];
 }
 
 export const deleteEntry = (keyId: KeyId): Writes =>
-  [STATE, ...Object.values(CERTIFICATE)].map((prefix) => ({ type: 'del', key: prefix + keyId }));
+  [STATE, NEEDS_REVIEW, ...Object.values(CERTIFICATE)].map((prefix) => ({
+    type: 'del',
+    key: prefix + keyId,
+  }));
 
 /** Returns the write that blocks or unblocks a key id or a creator. */
 export const setForgotten = (id: string, isForgotten: boolean): Writes => [
@@ -184,6 +198,10 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
     const entry = skipIfCorrupt(row, log, () => readState(bytes, stateDeps));
     if (entry === undefined) damaged.add(row.slice(STATE.length));
     else stored.set(entry.key.keyId, entry);
+  }
+  for await (const [row] of kv.entries(NEEDS_REVIEW)) {
+    const entry = stored.get(row.slice(NEEDS_REVIEW.length));
+    if (entry !== undefined) stored.set(entry.key.keyId, { ...entry, needsReview: true });
   }
   const entries = new Map(stored);
   // Read `d/` before `c/`. If both rows exist, the `c/` row is newer, because only a downgraded

@@ -1,13 +1,19 @@
 /** Tests what party services do by themselves after a restore from a snapshot. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { SnapshotKey } from '../../../src/backup/snapshot/contents.ts';
+import type { Snapshot } from '../../../src/backup/snapshot/read.ts';
 import { planKeyRecovery, restoreKeys } from '../../../src/backup/snapshot/restore-keys.ts';
-import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
+import { checkKeyRules } from '../../../src/cli/commands/snapshot-restore.ts';
+import { configRows } from '../../../src/cli/commands/texts/key-recovery.ts';
+import type { KeyHistory } from '../../../src/mpc/certificate/history.ts';
+import { createEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { createSet, verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import { planKey } from '../../../src/mpc/replacement/plan.ts';
+import { row } from '../../../src/mpc/review/detail.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
-import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
+import { consented, converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
 import { consent, lie, review, savedShare, start } from './recovery-fixture.ts';
 
@@ -112,6 +118,103 @@ it('does not accept rules that its owner has not seen', async () => {
   for (const node of [a, b]) await says(node, /other rules or shares than you reviewed/);
   expect(await consent(b, [a, b])).toMatchObject({ state: 'waiting' });
   expect(await consent(a, [a, b])).toMatchObject({ state: 'done', key: { policy: 'approve' } });
+});
+
+describe('a snapshot from a compromised survivor', () => {
+  /** The key gets a limit after its creation. Then `b` saves the snapshot, and `a` is restored. */
+  async function limited() {
+    const world = await setUp();
+    const { a, b, c, cluster } = world;
+    const weak = entryAt(b).state;
+    await a.party.changeRules({ key, limits: { perMinute: 5 } }, forever());
+    await converged([a, b, c]);
+    const genuine = (await save(b))[0]!;
+    await cluster.kill(c);
+    await unlock(b, world.recoveryKeys);
+    /** Puts a state into the key's entry and its sets, and keeps the genuine receipts. */
+    const forge = (edits: Partial<KeyHistory>): SnapshotKey => {
+      const entry = createEntry({ ...genuine.entry.state, ...edits }, genuine.entry);
+      const sets = genuine.sets.map(({ seals }) =>
+        verifySealSet(createSet(entry, seals), { clusterId }),
+      );
+      return { entry, sets };
+    };
+    const check = (saved: SnapshotKey, isStrict = true) => {
+      const manifest = { clusterId, savedBy: b.peerId };
+      const snapshot = {
+        manifest,
+        keys: new Map([[key, saved]]),
+        nameOf: String,
+      } as unknown as Snapshot;
+      return checkKeyRules({ snapshot, hosts: idsOf([a, b]) }, a.peerId, isStrict);
+    };
+    return { ...world, weak, genuine, forge, check };
+  }
+
+  it('restores the proven state in place of any unsigned one', async () => {
+    const { a, b, genuine, forge, check, restore } = await limited();
+    const { key: info, state } = genuine.entry;
+    const edits = [{ limits: {} }, { guard: { approvals: 0 } }, { requesters: [b.peerId] }];
+    for (const edit of edits) {
+      const config = { ...state.config, ...edit };
+      for (const added of [[], [consented(info, 1, config, [b])]]) {
+        const { entry } = forge({ config, changes: [...state.changes, ...added] });
+        await restore(a, [{ ...genuine, entry }]);
+        expect(entryAt(a).configHash).toBe(genuine.entry.configHash);
+        expect(() => check({ ...genuine, entry })).toThrow(
+          expect.objectContaining({ code: 'CONFLICT', hint: expect.stringContaining(b.peerId) }),
+        );
+      }
+    }
+  });
+
+  it.each(['unsigned', 'truncated'])('does not accept %s rules without a review', async (kind) => {
+    const { a, b, fixture, weak, forge, check, restore } = await limited();
+    const forged = forge(kind === 'unsigned' ? { config: weak.config } : weak);
+    await b.deps.keyring.trust(forged.entry.state);
+    await restore(a, [forged]);
+    await fixture.restart(a);
+    const { changesRules, config } = await review(a, [a, b]);
+    expect(changesRules).toBe(true);
+    expect(configRows(config, 'ed25519', String)).toContainEqual(row('guard', 'none'));
+    expect(check(forged, kind === 'truncated')).toEqual([expect.stringContaining(b.peerId)]);
+    if (kind === 'unsigned')
+      return expect(() => check(forged)).toThrow('cannot trust the key rules');
+    for (const node of [b, a]) await consent(node, [a, b]);
+    expect(await review(a, [a, b])).toMatchObject({ changesRules: false });
+    await fixture.restart(a);
+    expect(entryAt(a).needsReview).toBeUndefined();
+  });
+
+  it("does not accept earlier rules if the host's receipt is withheld", async () => {
+    const { a, weak, forge, restore } = await limited();
+    await restore(a, [{ ...forge(weak), sets: [] }]);
+    expect(entryAt(a)).toMatchObject({ isRestored: true, needsReview: true });
+  });
+
+  it('keeps the reviewed rules if the survivor reports weaker ones', async () => {
+    const { a, b, weak, genuine, restore } = await limited();
+    await restore(a, [genuine]);
+    const { state, key: info } = genuine.entry;
+    const changes = [...state.changes, consented(info, 1, weak.config, [b])];
+    await b.deps.keyring.trust({ ...state, config: weak.config, changes });
+    await expect(review(a, [a, b])).rejects.toThrow('cannot verify');
+    await b.deps.keyring.trust(weak);
+    expect(await review(a, [a, b])).toMatchObject({ config: { limits: { perMinute: 5 } } });
+  });
+
+  it('accepts a signed change that no receipt names yet', async () => {
+    const { a, b, weak, genuine, forge, check, restore } = await limited();
+    const { state, key: info } = genuine.entry;
+    const changes = [...state.changes, consented(info, 1, weak.config, [a, b])];
+    const { entry, sets: unproven } = forge({ config: weak.config, changes });
+    for (const sets of [genuine.sets, unproven]) {
+      expect(check({ entry, sets })).toEqual([]);
+      await restore(a, [{ entry, sets }]);
+      expect(entryAt(a).configHash).toBe(entry.configHash);
+      expect(entryAt(a).needsReview).toBeUndefined();
+    }
+  });
 });
 
 it('withdraws the consent when the key is stopped', async () => {

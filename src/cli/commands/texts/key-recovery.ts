@@ -42,6 +42,7 @@ export const configRows = (
   ...limitRows({ limits, suite, ...(guard && { guard }), ...(ca && { ca }) }).map(([label, text]) =>
     row(label, text),
   ),
+  ...(guard ? [] : [row('guard', 'none')]),
   ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
 ];
 
@@ -71,7 +72,7 @@ export function recoveryPlanText(
     dropped.length > 0 &&
       `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; first back up every holder that you trust, including those left out`,
     changesRules &&
-      'this host cannot verify that the new rules ever took effect; they may have been denied or abandoned',
+      'this host cannot verify that the new rules ever took effect; they may have been forged, denied or abandoned',
   ].flatMap((text) => (text ? `warning: ${text}\n` : []));
   return (
     `Key ${visible(name)} will be recovered with these holders and rules:\n${detailsText(plan, context.columns)}` +

@@ -1,0 +1,78 @@
+/**
+ * Decides which state of a key a host gets from a snapshot. The saving host can write any
+ * configuration beside a genuine certificate, so a configuration counts only if signed changes lead
+ * to it from the key generation, which the key ID covers, or from those that receipts name. Pure.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { persistentHolders } from '../../mpc/certificate/consents.ts';
+import {
+  configHash,
+  type HistoryDeps,
+  hasPassed,
+  initialHistory,
+  leadsTo,
+} from '../../mpc/certificate/history.ts';
+import { lineage } from '../../mpc/certificate/recovery.ts';
+import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
+import type { VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
+import type { SnapshotKey } from './contents.ts';
+
+/** Whether share proofs vouch for a set's rules. Identity keys can forge the rest of a snapshot. */
+export const isProven = ({ entry, confirmedBy }: VerifiedSet): boolean =>
+  confirmedBy.length >= entry.key.threshold;
+
+/** A malformed history proves nothing, and must not block the other keys. */
+function verifies(check: () => boolean): boolean {
+  try {
+    return check();
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) return false;
+    throw thrown;
+  }
+}
+
+/** Whether a threshold of holders agreed to the saved configuration at some time. */
+export function hasSignedRules({ entry, sets }: SnapshotKey, deps: HistoryDeps): boolean {
+  if (sets.some((set) => isProven(set) && set.entry.configHash === entry.configHash)) return true;
+  const { state } = entry;
+  return verifies(() => {
+    if (leadsTo(initialHistory(state), state, deps)) return true;
+    // The first release reshared without a signed change, so only receipts can anchor such a key.
+    // During a change, they name different configurations.
+    const past = lineage(state);
+    const isAnchor = (hash: string): boolean =>
+      past.some((earlier) => configHash(earlier) === hash && leadsTo(earlier, state, deps));
+    return sets.some(
+      (set) => set.seals.filter(({ config }) => isAnchor(config)).length >= set.entry.key.threshold,
+    );
+  });
+}
+
+/**
+ * Returns the state to restore, and whether its rules still need the owner's review. A host that
+ * rejoins stays at the proven state, and learns the rest from the other holders.
+ */
+export function chooseState(
+  saved: SnapshotKey,
+  self: PeerId,
+  isRejoining: boolean,
+  deps: HistoryDeps,
+): { entry: KeyEntry; needsReview: boolean } {
+  const proven = saved.entry.retirement ? undefined : saved.sets.find(isProven)?.entry;
+  const entry =
+    proven && (isRejoining || !verifies(() => leadsTo(proven.state, saved.entry.state, deps)))
+      ? proven
+      : saved.entry;
+  // A history without its last changes is validly signed too, but this host's receipt then names a
+  // later configuration. A forger can withhold that receipt until `recovery unlock` asks for it.
+  const own = saved.sets.flatMap(({ seals }) => seals.filter(({ holder }) => holder === self));
+  const isWithheld =
+    own.length === 0 && !entry.retirement && persistentHolders(entry.key).includes(self);
+  const isCurrent = verifies(() =>
+    own.every(({ config }) => config === entry.configHash || hasPassed(entry.state, config)),
+  );
+  const isVouched = proven !== undefined || (!isWithheld && hasSignedRules(saved, deps));
+  return { entry, needsReview: !isVouched || !isCurrent };
+}
