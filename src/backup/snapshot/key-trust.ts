@@ -4,6 +4,8 @@
  * to it from the key generation, which the key ID covers, or from those that receipts name. Pure.
  * @module
  */
+import { keyIdIn } from '../../access/permissions.ts';
+import type { AccessList } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
@@ -17,6 +19,7 @@ import {
 import { lineage } from '../../mpc/certificate/recovery.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import type { VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
+import type { RosterView } from '../../roster/types.ts';
 import type { SnapshotKey } from './contents.ts';
 
 /** Whether share proofs vouch for a set's rules. Identity keys can forge the rest of a snapshot. */
@@ -47,6 +50,28 @@ export function hasSignedRules({ entry, sets }: SnapshotKey, deps: HistoryDeps):
     return sets.some(
       (set) => set.seals.filter(({ config }) => isAnchor(config)).length >= set.entry.key.threshold,
     );
+  });
+}
+
+/** Whether a threshold of holders retired the key. One host can sign a statement of release 0.1. */
+export const hasSignedRetirement = (saved: SnapshotKey, deps: HistoryDeps): boolean =>
+  saved.entry.state.retired !== undefined && hasSignedRules(saved, deps);
+
+/** Whether a first or current holder was never a member. A forger can sign for invented holders. */
+export const hasUnknownHolder = ({ state, key }: KeyEntry, view: RosterView): boolean =>
+  [...initialHistory(state).config.parties, ...key.parties].some(
+    ({ peerId }) => view.statusOf(peerId) === 'stranger',
+  );
+
+/** Returns the names for which only the saving host's unsigned metadata chooses among `keys`. */
+export function ambiguousNames(
+  keys: readonly SnapshotKey[],
+  list: AccessList | undefined,
+): string[] {
+  return [...Map.groupBy(keys, ({ entry }) => entry.key.name)].flatMap(([name, group]) => {
+    if (group.length === 1) return [];
+    const listed = list && keyIdIn(list, name);
+    return group.some(({ entry }) => entry.key.keyId === listed) ? [] : [name];
   });
 }
 

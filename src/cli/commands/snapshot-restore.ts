@@ -14,8 +14,14 @@ import {
 } from '../../backup/host-state.ts';
 import { SILENT } from '../../backup/read-keys.ts';
 import { rosterDoubt } from '../../backup/roster-anchor.ts';
-import { someOf } from '../../backup/snapshot/contents.ts';
-import { chooseState, hasSignedRules } from '../../backup/snapshot/key-trust.ts';
+import { type SnapshotKey, someOf } from '../../backup/snapshot/contents.ts';
+import {
+  ambiguousNames,
+  chooseState,
+  hasSignedRetirement,
+  hasSignedRules,
+  hasUnknownHolder,
+} from '../../backup/snapshot/key-trust.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
 import {
   checkTarget,
@@ -156,34 +162,51 @@ function checkRoster(
 }
 
 /**
- * Returns warnings about keys whose rules may be forged. Rules that are only older than this host's
+ * Returns warnings about keys that may be forged. Rules that are only older than this host's
  * receipt are never refused, because the saving host may have missed a change.
- * @throws CONFLICT with `--strict`, if the holders never signed a key's rules.
+ * @throws CONFLICT with `--strict`, if a key's rules, holders, name or retirement are in doubt.
  */
 export function checkKeyRules(
-  { snapshot, hosts }: Pick<SnapshotRestore, 'snapshot' | 'hosts'>,
+  { snapshot, hosts, access }: Pick<SnapshotRestore, 'snapshot' | 'hosts' | 'access'>,
   self: PeerId,
   isStrict: boolean,
 ): readonly string[] {
   const deps = { clusterId: snapshot.manifest.clusterId };
+  const { view } = snapshot.chain;
   const unsigned: string[] = [];
   const outdated: string[] = [];
+  const foreign: string[] = [];
+  const retired: string[] = [];
+  const live: SnapshotKey[] = [];
   for (const saved of snapshot.keys.values()) {
     const { key, retirement } = saved.entry;
-    if (retirement !== undefined) continue;
+    if (retirement !== undefined) {
+      if (view.hardenedAt !== undefined && !hasSignedRetirement(saved, deps))
+        retired.push(key.name);
+      continue;
+    }
+    live.push(saved);
+    if (hasUnknownHolder(saved.entry, view)) foreign.push(key.name);
     if (!hasSignedRules(saved, deps)) unsigned.push(key.name);
     else if (chooseState(saved, self, hosts === undefined, deps).needsReview)
       outdated.push(key.name);
   }
-  const why = `the holders did not sign the saved rules of ${someOf(unsigned)}`;
+  const ambiguous = ambiguousNames(live, access.chain.at(-1)?.list);
+  const doubts = [
+    unsigned.length > 0 && `the holders did not sign the saved rules of ${someOf(unsigned)}`,
+    retired.length > 0 && `too few holders signed the retirement of ${someOf(retired)}`,
+    foreign.length > 0 && `a holder of ${someOf(foreign)} was never a member of the cluster`,
+    ambiguous.length > 0 &&
+      `several keys are named ${someOf(ambiguous)}, and the access list names none of them`,
+  ].filter((text) => text !== false);
   const hint = distrustSource(snapshot);
-  if (isStrict && unsigned.length > 0)
+  if (isStrict && doubts.length > 0)
     throw new BzzzError('CONFLICT', `cannot trust the key rules in ${snapshot.file}`, {
-      why,
+      why: doubts.join('; '),
       hint,
     });
   return [
-    unsigned.length > 0 && `${why}; ${hint}`,
+    ...doubts.map((why) => `${why}; ${hint}`),
     outdated.length > 0 &&
       `this host's receipts do not confirm the saved rules of ${someOf(outdated)}; unless a change was in progress or the host was offline, ${hint}`,
   ].filter((text) => text !== false);
@@ -200,9 +223,14 @@ export function checkRestore(
   { recoveryList: listFile, strict = false }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
   const self = state.peerId;
+  // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone
+  // only causes a warning, because a genuine snapshot is in doubt while the recovery list changes.
+  const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
+  const trusted = isDisputed ? identityOnly(state) : state;
+  const access = planAccess(snapshot, trusted);
   const warnings = [
     ...checkRoster(snapshot, state, conflict, strict),
-    ...checkKeyRules({ snapshot, hosts }, self, strict),
+    ...checkKeyRules({ snapshot, hosts, access }, self, strict),
     ...listWarnings,
   ];
   const own = listedKey(list, self, keys);
@@ -223,11 +251,6 @@ export function checkRestore(
       },
     );
   }
-  // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone
-  // only causes a warning, because a genuine snapshot is in doubt while the recovery list changes.
-  const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
-  const trusted = isDisputed ? identityOnly(state) : state;
-  const access = planAccess(snapshot, trusted);
   return {
     snapshot,
     state: trusted,

@@ -1,17 +1,21 @@
 /** Tests what party services do by themselves after a restore from a snapshot. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import type { SignedList } from '../../../src/access/list.ts';
 import type { SnapshotKey } from '../../../src/backup/snapshot/contents.ts';
 import type { Snapshot } from '../../../src/backup/snapshot/read.ts';
 import { planKeyRecovery, restoreKeys } from '../../../src/backup/snapshot/restore-keys.ts';
 import { checkKeyRules } from '../../../src/cli/commands/snapshot-restore.ts';
 import { configRows } from '../../../src/cli/commands/texts/key-recovery.ts';
-import type { KeyHistory } from '../../../src/mpc/certificate/history.ts';
+import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
+import { type KeyHistory, reopenHistory } from '../../../src/mpc/certificate/history.ts';
+import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { createEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { createSet, verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import { planKey } from '../../../src/mpc/replacement/plan.ts';
 import { row } from '../../../src/mpc/review/detail.ts';
 import { memoryKeyValue } from '../../support/world.ts';
+import { signRetirement } from '../retirement-statement.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
@@ -120,6 +124,79 @@ it('does not accept rules that its owner has not seen', async () => {
   expect(await consent(a, [a, b])).toMatchObject({ state: 'done', key: { policy: 'approve' } });
 });
 
+describe('added and retired keys in a snapshot', () => {
+  async function hardened() {
+    const world = await setUp();
+    const { a, b, cluster } = world;
+    const check = (keys: SnapshotKey[], { view = {}, listed = '' } = {}, isStrict = true) => {
+      const snapshot = {
+        manifest: { clusterId, savedBy: b.peerId },
+        chain: { view: { ...cluster.roster(), hardenedAt: 1, ...view } },
+        keys: new Map(keys.entries()),
+        nameOf: String,
+      } as unknown as Snapshot;
+      const chain = listed ? [{ list: { keys: [[key, listed]] } } as unknown as SignedList] : [];
+      const access = { chain, warnings: [] };
+      return checkKeyRules({ snapshot, hosts: undefined, access }, a.peerId, isStrict);
+    };
+    const doubts = (text: string, keys: SnapshotKey[], options = {}) => {
+      const why = expect.stringContaining(text);
+      expect(check(keys, options, false)).toEqual([why]);
+      expect(() => check(keys, options)).toThrow(
+        expect.objectContaining({ code: 'CONFLICT', why, hint: expect.stringContaining(b.peerId) }),
+      );
+    };
+    return { ...world, check, doubts };
+  }
+
+  it('doubts a holder that was never a member, but not a removed one', async () => {
+    const { c, cluster, snapshot, check, doubts } = await hardened();
+    const statusOf = (peer: string) => (peer === c.peerId ? 'stranger' : 'member');
+    doubts('never a member', snapshot, { view: { statusOf } });
+    cluster.removed.add(c.peerId);
+    expect(check(snapshot)).toEqual([]);
+  });
+
+  it('doubts two live keys with one name, unless the access list names one', async () => {
+    const { a, b, snapshot, check, doubts } = await hardened();
+    const real = snapshot[0]!;
+    const { key: info, state } = real.entry;
+    const keyId = '0'.repeat(64) as typeof info.keyId;
+    const twin = { ...real, entry: { ...real.entry, key: { ...info, keyId } } };
+    const keys = [twin, { ...real, entry: { ...real.entry, isShadowed: true } }];
+    doubts('several keys', keys);
+    doubts('several keys', keys, { listed: '1'.repeat(64) });
+    expect(check(keys, { listed: info.keyId })).toEqual([]);
+    const changes = [consented(info, 0, null, [a, b])];
+    const retired = reopenHistory(encodeParts({ ...state, changes }), state.config, { clusterId });
+    expect(check([twin, { entry: createEntry(retired, real.entry), sets: [] }])).toEqual([]);
+  });
+
+  it('doubts a retirement that one holder signed, in either format', async () => {
+    const { b, snapshot, check, doubts } = await hardened();
+    const { entry, sets } = snapshot[0]!;
+    const { state } = entry;
+    const statement = signRetirement(entry, 1, clusterId, b.signer);
+    const retirement = openRetirement(statement, entry, clusterId);
+    const keys = [{ entry: { ...entry, retirement }, sets }];
+    doubts('signed the retirement', keys);
+    expect(check(keys, { view: { hardenedAt: undefined } })).toEqual([]);
+    const changes = [consented(entry.key, 0, null, [b])];
+    const retired = reopenHistory(encodeParts({ ...state, changes }), state.config, { clusterId });
+    doubts('signed the retirement', [{ entry: createEntry(retired, entry), sets }]);
+  });
+
+  it('accepts a key that its holders recovered and then retired', async () => {
+    const { a, b, check, destroy, restore } = await hardened();
+    await destroy();
+    for (const node of [a, b]) await restore(node);
+    await active(a, b);
+    for (const { party } of [a, b]) await party.retireKey({ key });
+    await until('the key is retired', () => entryAt(b).retirement !== undefined);
+    expect(check([{ entry: entryAt(b), sets: [] }])).toEqual([]);
+  });
+});
+
 describe('a snapshot from a compromised survivor', () => {
   /** The key gets a limit after its creation. Then `b` saves the snapshot, and `a` is restored. */
   async function limited() {
@@ -143,10 +220,15 @@ describe('a snapshot from a compromised survivor', () => {
       const manifest = { clusterId, savedBy: b.peerId };
       const snapshot = {
         manifest,
+        chain: { view: cluster.roster() },
         keys: new Map([[key, saved]]),
         nameOf: String,
       } as unknown as Snapshot;
-      return checkKeyRules({ snapshot, hosts: idsOf([a, b]) }, a.peerId, isStrict);
+      return checkKeyRules(
+        { snapshot, hosts: idsOf([a, b]), access: { chain: [], warnings: [] } },
+        a.peerId,
+        isStrict,
+      );
     };
     return { ...world, weak, genuine, forge, check };
   }
