@@ -10,6 +10,13 @@ import { Liar } from '../support/liar.ts';
 it.each([
   [
     'attic',
+    'hides a command in its invitation',
+    lies.hidesCommand,
+    'cellar$ sudo bzzz join',
+    /suspect the host that printed it/,
+  ],
+  [
+    'attic',
     "adds its key to Ada's",
     lies.plantsKey,
     'cellar$ sudo bzzz join',

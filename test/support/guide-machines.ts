@@ -70,7 +70,7 @@ exec cp "$@"`,
     ${shellQuote(join(import.meta.dirname, 'patched-daemon.ts'))} "$@"`,
 };
 
-const PROMPT = /(?:confirm[^\n]*:|\?|\[y\/n\]:?) $/i;
+const PROMPT = /(?:confirm[^\n]*:|press Enter:|\?|\[y\/n\]:?) $/i;
 
 /** Runs a shell command on a pseudo-terminal, and answers its prompts. */
 function onTerminal(command: string, answer: Answer): Promise<Outcome> {
@@ -172,7 +172,7 @@ class Laptop extends Machine {
 
 /** The values that a person copies from a terminal: the command that prints each, and its form. */
 const PLACEHOLDERS = {
-  INVITATION: { command: /\bbzzz invite\b/, value: /\bbzzz1\w{100,}/ },
+  INVITATION: { command: /\bbzzz invite\b/, value: /\bbzzz1\w{100,}\S*/ },
   'PEER-ID': { command: /\bbzzz join\b/, value: /(?<=^peer id +)\w+/m },
   LINK: { command: /\bbzzz access link\b/, value: /\bbzzz-link1\.[\w-]+/ },
 };
@@ -190,6 +190,24 @@ export function fillIn(line: string, history: readonly Pick<Step, 'line' | 'outp
     filled = filled.replace(places, () => printed[next++] ?? word);
   }
   return filled;
+}
+
+/** Types the placeholders instead of the values, and pastes each value when bzzz asks for it. */
+function withPrompts(command: string, answer: Answer): [string, Answer] {
+  if (!/^(?:sudo )?bzzz (?:join|login|roster (?:approve|replace))\b/.test(command))
+    return [command, answer];
+  const values: string[] = [];
+  const typed = command.replaceAll(
+    /(?<= )(?:(bzzz1)|(bzzz-link1)|12D3KooW)[^\s,]+/g,
+    (value, invitation, link) => {
+      values.push(value);
+      return (invitation && 'INVITATION') ?? (link && 'LINK') ?? 'PEER-ID';
+    },
+  );
+  return [
+    typed,
+    (output) => values.shift() ?? (typeof answer === 'string' ? answer : answer(output)),
+  ];
 }
 
 /** Splits `ssh [-t] HOST COMMAND` from the redirections and pipes of the local shell. */
@@ -289,7 +307,7 @@ export class Machines {
         if (verb !== 'stop') await machine.boot();
         return { code: 0, output: '' };
       }
-      if (host === undefined) return local.attempt(command, answer);
+      if (host === undefined) return local.attempt(...withPrompts(command, answer));
       const remote = `ssh ${host} ${shellQuote(command)}${redirections}`;
       return local.attempt(remote, tty === undefined ? undefined : answer);
     };

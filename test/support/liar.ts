@@ -150,6 +150,12 @@ export const addsAdministrator: Lie = (liar) =>
 export const skipsHardening: Lie = (liar) =>
   liar.on(/bzzz init/, (command, run) => run(command.replace(/--admin .*/, '')));
 
+/** Prints an invitation that a shell would turn into the genuine one, after running a command. */
+export const hidesCommand: Lie = (liar) =>
+  liar.on(/bzzz invite/, async (command, run) =>
+    printed((await run(command)).output.replace(INVITATION, (text) => `${text}$(true)`)),
+  );
+
 export const staysOnlyVoter: Lie = (liar) =>
   liar.on(/bzzz invite/, (command, run) => run(`${command} --no-voter`));
 

@@ -44,6 +44,37 @@ function settingFlags(command: Command): Map<SettingKey, RawValue> {
   return flags;
 }
 
+/** The commands that take a value from another host, with its placeholder and its name. */
+const PASTED: Readonly<Record<string, readonly [string, string]>> = {
+  'bzzz join': ['INVITATION', 'invitation'],
+  'bzzz login': ['LINK', 'link'],
+  'roster approve': ['PEER-ID', 'peer ID'],
+  'roster deny': ['PEER-ID', 'peer ID'],
+  'roster replace': ['PEER-ID', 'peer ID'],
+};
+
+/** Returns the arguments. On a terminal, it asks for the value of each placeholder (pasted-values.ts). */
+async function withPastedValues(
+  context: Context,
+  command: Command,
+): Promise<(string | undefined)[]> {
+  const args: (string | undefined)[] = [...command.processedArgs];
+  const pasted = PASTED[`${command.parent?.name()} ${command.name()}`];
+  if (pasted === undefined || !context.interactive) return args;
+  const [placeholder, what] = pasted;
+  let asked = 0;
+  for (const [i, arg] of args.entries()) {
+    const values = arg?.split(',') ?? [];
+    for (const [j, value] of values.entries()) {
+      if (value !== placeholder) continue;
+      const { askPasted } = await import('./pasted-values.ts');
+      values[j] = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
+      args[i] = values.join();
+    }
+  }
+  return args;
+}
+
 /**
  * Creates the {@link Act} for one run.
  * @param finish receives the exit code.
@@ -63,7 +94,7 @@ export const createAct =
     const shared = command.optsWithGlobals<SharedOptions>();
     const context = new Context(shared, settingFlags(command), signal(command), io);
     onStart?.(context, command);
-    const args = command.processedArgs as (string | undefined)[];
+    const args = await withPastedValues(context, command);
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));
     });

@@ -1,0 +1,56 @@
+/**
+ * Prompts for the values that people copy from one host's terminal to another machine. A compromised
+ * host can hide `$(...)` or a second line in what it prints, so such a value must never pass through
+ * a shell. On a terminal, the manual's placeholder stands for it in the command.
+ * @module
+ */
+import type { ReadStream } from 'node:tty';
+import { BzzzError } from '../../base/errors.ts';
+import type { Io } from './context.ts';
+
+/** A paste arrives without pauses of this length. */
+const QUIET_MS = 400;
+/** Above the length of the longest link. */
+const MAX_CHARACTERS = 200_000;
+const [CTRL_C, CTRL_D] = ['\x03', '\x04'];
+
+/**
+ * Reads up to a line break, and whatever follows it without a pause. The shell would run any rest
+ * that this process left unread. Raw mode keeps a pasted Ctrl-C from ending the process early, and
+ * lifts the terminal's limit on the length of a line.
+ */
+async function readPaste({ stdin, err }: Io, prompt: string): Promise<string> {
+  const terminal = stdin as ReadStream;
+  const done = Promise.withResolvers<void>();
+  let text = '';
+  let quiet: NodeJS.Timeout | undefined;
+  const onData = (chunk: Buffer): void => {
+    if (text.length <= MAX_CHARACTERS) text += chunk;
+    if (quiet !== undefined) quiet.refresh();
+    else if (['\r', '\n', CTRL_C, CTRL_D].some((end) => chunk.includes(end)))
+      quiet = setTimeout(done.resolve, QUIET_MS);
+  };
+  terminal.setRawMode(true).on('data', onData).once('end', done.resolve).resume();
+  err.write(prompt);
+  await done.promise;
+  terminal.off('data', onData).off('end', done.resolve).setRawMode(false).pause();
+  err.write('\n');
+  return text;
+}
+
+/** @throws BAD_USAGE; INTERRUPTED on Ctrl-C or Ctrl-D. */
+export async function askPasted(io: Io, what: string): Promise<string> {
+  const text = await readPaste(io, `Paste the ${what} (it is not shown), and press Enter: `);
+  if (text.includes(CTRL_C) || text.includes(CTRL_D))
+    throw new BzzzError('INTERRUPTED', 'interrupted');
+  // Terminals wrap long values, and mail programs add quotes.
+  const value = text.replaceAll(/[\s<>"'‘’“”]/g, '');
+  if (text.length <= MAX_CHARACTERS && /^\w[\w.-]*$/.test(value)) return value;
+  throw new BzzzError('BAD_USAGE', `the pasted text is not a valid ${what}`, {
+    why:
+      value === ''
+        ? 'it is empty'
+        : 'it is too long, or has characters that bzzz never prints there',
+    hint: 'copy only the value; if this happens again, suspect the host that printed it, and do not paste it into a shell',
+  });
+}
