@@ -44,16 +44,15 @@ async function expectRefused(command: string, reason: RegExp): Promise<void> {
 async function proposeAlone(change: () => Promise<unknown>): Promise<void> {
   const refusalsOn = (host: Machine) =>
     readFileSync(host.logFile, 'utf8').split('required endorsements').length;
+  const voters = [cellar, office].map((host) => ({ host, before: refusalsOn(host) }));
   await attic.kill('SIGTERM');
   await attic.startPatched('faulty/lone-endorser.ts', { COMPROMISED: attic.dataDir });
-  await until('attic leads', async () => {
+  // On a busy machine, attic can lose the leadership again before it has proposed the change.
+  await until('both voters refuse the entry', async () => {
     await attic.cli(['leader', 'transfer', 'attic']);
-    return (await cellar.get<{ peerId: string }>('/v1/leader')).peerId === attic.peerId;
+    await change();
+    return voters.every(({ host, before }) => refusalsOn(host) > before);
   });
-  const voters = [cellar, office].map((host) => ({ host, before: refusalsOn(host) }));
-  await change();
-  for (const { host, before } of voters)
-    await until(`${host.name} refuses the entry`, () => refusalsOn(host) > before, 60_000);
   await attic.kill('SIGTERM');
   await attic.start();
 }
@@ -61,10 +60,10 @@ async function proposeAlone(change: () => Promise<unknown>): Promise<void> {
 /** Starts a host of the attacker's, which `attic` invites and approves. */
 async function proposeOwnHost(): Promise<Machine> {
   const own = await machines.addHost('eve');
-  await proposeAlone(async () => {
-    await machines.follow('attic$ bzzz invite\neve$ sudo bzzz join INVITATION');
-    await machines.attempt('attic$ sudo bzzz roster approve PEER-ID --timeout 3s');
-  });
+  await machines.follow('attic$ bzzz invite\neve$ sudo bzzz join INVITATION');
+  await proposeAlone(() =>
+    machines.attempt('attic$ sudo bzzz roster approve PEER-ID --timeout 3s'),
+  );
   return own;
 }
 

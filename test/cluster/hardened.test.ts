@@ -159,7 +159,14 @@ describe('a cluster that is hardened from the start', () => {
       writeFileSync(trigger, '');
       const before = refusals();
       await attack();
-      await until('a voter refuses the entry', () => refusals() > before);
+      await until('a voter refuses the entry', async () => {
+        if (refusals() > before) return true;
+        // On a busy machine, the host can lose the leadership again before it has proposed the change.
+        if ((await a.get<{ peerId: string }>('/v1/leader')).peerId === m.peerId) return false;
+        await b.cli(['leader', 'transfer', m.name]);
+        await attack();
+        return false;
+      });
       expect((await rosterOf(a)).epoch).toBe(epoch);
     }
     for (const [verb, host] of [
@@ -172,7 +179,7 @@ describe('a cluster that is hardened from the start', () => {
     }
     let own: TestNode | undefined;
     await attempt(async () => {
-      own = await knock(cluster, m);
+      own ??= await knock(cluster, m);
     });
     await own?.kill();
     const signed = await m.cli(['sign', 'release', '--message', 'forged']);
