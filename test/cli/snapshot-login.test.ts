@@ -27,14 +27,14 @@ function snapshot(hosts = [attic, cellar, office], view = {}, sealed: string[] =
 
 it.each([
   ['the same hosts', snapshot()],
-  ['fewer hosts', snapshot([attic, cellar])],
-  ['an observer', snapshot([attic, cellar, host('loft', 'X', 'observer')])],
+  ['an observer', snapshot([attic, cellar, office, host('loft', 'X', 'observer')])],
 ])('accepts a snapshot with %s', (_, found) => {
   expect(differenceFromLink(found, link)).toBeUndefined();
 });
 
 it.each([
   ['cluster ID is theirs', snapshot(undefined, { clusterId: 'theirs' })],
+  ['lacks your host office', snapshot([attic, cellar])],
   ['not hardened', snapshot(undefined, { hardenedAt: undefined })],
   ['not know its member cellar (X)', snapshot([attic, host('cellar', 'X')])],
   [
@@ -52,6 +52,6 @@ it('refuses a removed host, although it keeps its place in the link', () => {
 });
 
 it('allows renamed hosts in an ordinary cluster', () => {
-  const found = snapshot([host('loft', 'ATTIC')], { hardenedAt: undefined });
+  const found = snapshot([host('loft', 'ATTIC'), cellar, office], { hardenedAt: undefined });
   expect(differenceFromLink(found, { ...link, hardened: false })).toBeUndefined();
 });

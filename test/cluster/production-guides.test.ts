@@ -37,6 +37,15 @@ it('sets up a cluster and signs', async () => {
   await expectProtected('release');
 });
 
+it('shows each pasted link and peer ID as its source did', () => {
+  const outputOf = (words: string): string =>
+    machines.history.flatMap(({ line, output }) => (line.includes(words) ? output : [])).join('');
+  const digests = (words: string) => outputOf(words).match(/link digest: [\da-f ]{24}/g);
+  expect(digests('bzzz login')).toHaveLength(2);
+  expect(digests('bzzz login')).toEqual(digests('access link'));
+  expect(outputOf('roster approve')).toContain(`${machines.get('office').peerId}\nCompare this`);
+});
+
 it('rebuilds a lost recovery list from the key files', async () => {
   const laptop = machines.get('laptop');
   const list = await laptop.sh('cat hosts.txt; rm hosts.txt');

@@ -206,7 +206,10 @@ function withPrompts(command: string, answer: Answer): [string, Answer] {
   );
   return [
     typed,
-    (output) => values.shift() ?? (typeof answer === 'string' ? answer : answer(output)),
+    (output) =>
+      output.endsWith('or else press Enter: ')
+        ? ''
+        : (values.shift() ?? (typeof answer === 'string' ? answer : answer(output))),
   ];
 }
 

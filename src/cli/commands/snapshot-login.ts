@@ -30,5 +30,7 @@ export function differenceFromLink(
     if (hardened && known.name !== member.name && known.name !== known.peerId)
       return `your login knows its member ${named} as ${known.name}`;
   }
-  return undefined;
+  // The forger could give an omitted host's recovery key to its own identity.
+  const omitted = hosts.find((host) => !isPlaceholder(host) && !view.members.has(host.peerId));
+  return omitted && `it lacks your host ${omitted.name} (${omitted.peerId})`;
 }

@@ -67,8 +67,15 @@ async function withPastedValues(
     const values = arg?.split(',') ?? [];
     for (const [j, value] of values.entries()) {
       if (value !== placeholder) continue;
-      const { askPasted } = await import('./pasted-values.ts');
-      values[j] = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
+      const { askPasted, confirmPasted, linkDigest } = await import('./pasted-values.ts');
+      const text = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
+      // Any inviter can print a false invitation, so `join` does not rely on that one.
+      if (placeholder !== 'INVITATION')
+        await confirmPasted(
+          context.io,
+          placeholder === 'LINK' ? `link digest: ${linkDigest(text)}` : text,
+        );
+      values[j] = text;
       args[i] = values.join();
     }
   }

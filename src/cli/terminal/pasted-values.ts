@@ -5,6 +5,7 @@
  * @module
  */
 import type { ReadStream } from 'node:tty';
+import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Io } from './context.ts';
 
@@ -35,14 +36,14 @@ async function readPaste({ stdin, err }: Io, prompt: string): Promise<string> {
   await done.promise;
   terminal.off('data', onData).off('end', done.resolve).setRawMode(false).pause();
   err.write('\n');
+  if (text.includes(CTRL_C) || text.includes(CTRL_D))
+    throw new BzzzError('INTERRUPTED', 'interrupted');
   return text;
 }
 
 /** @throws BAD_USAGE; INTERRUPTED on Ctrl-C or Ctrl-D. */
 export async function askPasted(io: Io, what: string): Promise<string> {
-  const text = await readPaste(io, `Paste the ${what} (it is not shown), and press Enter: `);
-  if (text.includes(CTRL_C) || text.includes(CTRL_D))
-    throw new BzzzError('INTERRUPTED', 'interrupted');
+  const text = await readPaste(io, `Paste the ${what}, and press Enter: `);
   // Terminals wrap long values, and mail programs add quotes.
   const value = text.replaceAll(/[\s<>"'‘’“”]/g, '');
   if (text.length <= MAX_CHARACTERS && /^\w[\w.-]*$/.test(value)) return value;
@@ -53,4 +54,19 @@ export async function askPasted(io: Io, what: string): Promise<string> {
         : 'it is too long, or has characters that bzzz never prints there',
     hint: 'copy only the value; if this happens again, suspect the host that printed it, and do not paste it into a shell',
   });
+}
+
+/** Stands for a link when a person compares two screens. It has 80 bits. */
+export const linkDigest = (link: string): string =>
+  toHex(sha256(utf8Bytes(link)).subarray(0, 10)).replaceAll(/.{4}\B/g, '$& ');
+
+/**
+ * Lets the user compare a pasted value with its source. Many terminals let any host in another
+ * window replace the clipboard.
+ * @throws INTERRUPTED unless the user agrees.
+ */
+export async function confirmPasted(io: Io, shown: string): Promise<void> {
+  const prompt = `  ${shown}\nCompare this with the screen that you copied from. Press Ctrl-C if it differs, or else press Enter: `;
+  if (!/^\s*(?:y|yes)?[\r\n]+$/i.test(await readPaste(io, prompt)))
+    throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
 }

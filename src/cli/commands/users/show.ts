@@ -18,6 +18,7 @@ import { mainFailure } from '../../../client/admin/hosts.ts';
 import { forkWarnings, listName, type Survey, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
 import type { Context } from '../../terminal/context.ts';
+import { linkDigest } from '../../terminal/pasted-values.ts';
 import { appendColumn, fields, table } from '../../terminal/text.ts';
 import { connectAll, connectOne, listRequest, noList } from './connect.ts';
 import { noSuchUser } from './edits.ts';
@@ -204,6 +205,7 @@ export async function printLink(context: Context): Promise<void> {
   const warnings = [...access.warnings, ...omittedHosts(access)];
   context.warn(warnings);
   print(access.link, warnings);
+  context.inform(`link digest: ${linkDigest(access.link)}`);
   const { hardened, hosts } = parseLink(access.link);
   context.inform(
     hardened && hosts.length > 1
