@@ -35,6 +35,7 @@ it.each([
 it.each([
   ['cluster ID is theirs', snapshot(undefined, { clusterId: 'theirs' })],
   ['lacks your host office', snapshot([attic, cellar])],
+  ['x (CELLAR) as cellar', snapshot([attic, host('x', 'CELLAR', 'temporary'), office])],
   ['not hardened', snapshot(undefined, { hardenedAt: undefined })],
   ['not know its member cellar (X)', snapshot([attic, host('cellar', 'X')])],
   [

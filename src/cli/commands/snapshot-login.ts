@@ -21,10 +21,10 @@ export function differenceFromLink(
     return `its cluster ID is ${view.clusterId}, but yours is ${clusterId}`;
   if (hardened && view.hardenedAt === undefined) return 'its cluster is not hardened';
   for (const member of view.members.values()) {
-    // Other members neither endorse changes nor can be restored.
-    if (member.role !== 'persistent' && !hostSeals.has(member.peerId)) continue;
     const named = `${nameOf(member.peerId)} (${member.peerId})`;
     const known = hosts.find((host) => host.peerId === member.peerId && !isPlaceholder(host));
+    // Such members neither endorse changes nor can be restored.
+    if (!known && member.role !== 'persistent' && !hostSeals.has(member.peerId)) continue;
     if (known === undefined) return `your login does not know its member ${named}`;
     // Only a hardened link has the roster's names. It has the peer ID in place of a duplicate.
     if (hardened && known.name !== member.name && known.name !== known.peerId)

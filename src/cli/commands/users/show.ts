@@ -178,12 +178,14 @@ async function accessWithAllHosts(context: Context): Promise<AccessResponse> {
 
 export async function printLink(context: Context): Promise<void> {
   const login = await context.login();
-  const print = (link: string, warnings: readonly string[]): void =>
+  const print = (link: string, warnings: readonly string[]): void => {
     context.result(
       { link, warnings },
       () => linesText([link]),
       () => [link],
     );
+    context.inform(`link digest: ${linkDigest(link)}`);
+  };
   if (login !== undefined) {
     const { base, warnings } = await read(context);
     return print(formatLink(linkOf(login, base)), warnings);
@@ -205,7 +207,6 @@ export async function printLink(context: Context): Promise<void> {
   const warnings = [...access.warnings, ...omittedHosts(access)];
   context.warn(warnings);
   print(access.link, warnings);
-  context.inform(`link digest: ${linkDigest(access.link)}`);
   const { hardened, hosts } = parseLink(access.link);
   context.inform(
     hardened && hosts.length > 1
