@@ -16,7 +16,7 @@ const TIERS = ['quick', 'ci', 'release', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** The most minutes that the files of a tier may cost in total. See {@link costOf}. */
-export const BUDGETS = { quick: 3, ci: 36, release: 80 } as const;
+export const BUDGETS = { quick: 3, ci: 36, release: 100 } as const;
 
 /** A file that takes longer than either limit, in seconds, is left to the ci tier. */
 const QUICK_FILE = { cpu: 2, wall: 8 };
@@ -65,7 +65,6 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/greedy-writer',
   'cluster/hardened',
   'cluster/join-admin',
-  'cluster/replace-hardened',
   'cluster/health',
   'cluster/host-keys',
   'cluster/key-conflicts',
@@ -94,6 +93,8 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/rehearsal',
   'cluster/release-build',
   'cluster/release-record',
+  'cluster/replace',
+  'cluster/replace-hardened',
   'cluster/rest',
   'cluster/restore-faults',
   'cluster/result-batches',
@@ -130,6 +131,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'daemons/tutorial',
   'daemons/uses',
   'dht/local-kill',
+  'formats/files/differential',
   'lan/acme',
   'lan/containers',
   'lan/dead-connection',
