@@ -25,8 +25,10 @@ export async function warnOfUnusedApprovals(
     return approvedPeers.slice(0, MAX_PER_HOST).filter(isPeerId);
   });
   const unused = [...new Set(responses.flatMap(({ value }) => value))];
+  // A script's token may be allowed to approve, but not to read the roster.
+  const unexpected = failures.filter(({ value }) => client.login || value.code !== 'UNAUTHORISED');
   context.warnAlways([
-    ...failures.map(
+    ...unexpected.map(
       (one) => `cannot check the approvals of ${one.client.name}: ${errorText(one.value)}`,
     ),
     ...unused
