@@ -196,7 +196,7 @@ describe('roster changes', () => {
       const error = await refusalOf(work());
       expect(error.code).toBe('REFUSED_BY_POLICY');
       expect(error.why).toContain('only voter');
-      expect(error.hint).toContain('keep the host');
+      expect(error.hint).toMatch(/roster promote.*roster recover/);
     }
     expect(roster.view.epoch).toBe(1);
   });
