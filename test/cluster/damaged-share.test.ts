@@ -15,7 +15,8 @@ let keyId: string;
 const file = (name: string): string => join(cluster.founder.home, name);
 const backUp = (node: TestNode, name: string) =>
   node.cli(['backup', file(name), '--passphrase-file', file('pass')]);
-const commandIn = (text: string): string[] => /`bzzz (.*?)`/.exec(text)?.[1]?.split(' ') ?? [];
+const commandIn = (text: string): string[] =>
+  /`(?:sudo )?bzzz (.*?)`/.exec(text)?.[1]?.split(' ') ?? [];
 const show = (node: TestNode) => node.get<KeyView>('/v1/keys/main');
 
 async function allVerify(count: number): Promise<void> {
