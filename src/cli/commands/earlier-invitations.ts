@@ -56,7 +56,7 @@ async function unexpired(context: Context, client: ControlClient): Promise<reado
 const isOpen = ({ usedBy }: Issued): boolean => usedBy === undefined;
 
 const riskText = ({ issuer, id }: Issued): string =>
-  `invitation ${id}${issuer.login ? ` of ${issuer.name}` : ''} is still open, and whoever saw it can still admit a host`;
+  `invitation ${id}${issuer.login ? ` of ${issuer.name}` : ''} is still open, and anyone who saw it can still admit a host`;
 
 const openWarning = (one: Issued): string =>
   `${riskText(one)}; unless another new host needs it, run \`bzzz invite revoke ${one.id}\``;

@@ -146,7 +146,7 @@ async function set(context: Context, file: string, yes: string | undefined): Pro
       });
     }
     const text =
-      `${changes}Whoever has a listed key can obtain that host's shares in cluster ${visible(cluster)}.\n` +
+      `${changes}Anyone who has a listed key can obtain that host's shares in cluster ${visible(cluster)}.\n` +
       'Continue only if you made these changes, with lines from your own `bzzz recovery keygen`.\n';
     return { text, subject: 'cluster', names: [cluster] };
   });
