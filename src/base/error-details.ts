@@ -12,6 +12,8 @@ type ClientDetails = {
   readonly sent?: boolean;
   /** True if the client timed out, because no host responded. Some errors list silent peers here. */
   readonly silent?: boolean | readonly string[];
+  /** The number of versions that conflict with a deletion. */
+  readonly conflicts?: number;
   /** The host lacks a version that the client has seen. */
   readonly lagging?: boolean;
   /** An address of the host refused the connection, so the network works. */

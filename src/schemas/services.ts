@@ -31,6 +31,8 @@ import type {
 export interface ReadRequest {
   /** Returns the first valid replica of a mutable record, without a quorum read. @default false */
   readonly fast?: boolean;
+  /** Includes every write that a majority has acknowledged, or fails with NO_QUORUM. */
+  readonly consistent?: boolean;
 }
 
 /** Brings this host into a cluster. */
@@ -69,6 +71,9 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
   readonly type?: string;
   /** The length in bytes. */
   readonly size?: number;
+  readonly stale?: boolean;
+  /** The number of conflicting versions, if there are any. */
+  readonly conflicts?: number | undefined;
 }
 
 export interface PutRequest extends WriteRequest {
@@ -82,7 +87,7 @@ export interface PutRequest extends WriteRequest {
   readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }
 
-interface HistoryPage {
+interface HistoryPage extends Pick<ReadRequest, 'consistent'> {
   readonly limit: number;
   /** Returns only versions with lower numbers. */
   readonly before?: number;
@@ -110,7 +115,7 @@ export interface AddressServices {
    * @throws INVALID_ADDRESS.
    */
   seriesOf(address: string): string;
-  resolve(address: string): Promise<ResolveResponse>;
+  resolve(address: string, options?: ReadRequest): Promise<ResolveResponse>;
   get(
     address: string,
     how?: ReadRequest,
@@ -163,7 +168,7 @@ export interface AddressServices {
    * @param steps the number of versions to advance, or to go back if negative.
    * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE with the range of existing versions.
    */
-  navigate(from: string, steps: number): Promise<NavigateResponse>;
+  navigate(from: string, steps: number, options?: ReadRequest): Promise<NavigateResponse>;
   /** Fetches the content at an address, and advertises this host as a provider. */
   announce(address: string): Promise<AnnounceResponse>;
   /**

@@ -41,6 +41,11 @@ export interface ReadOptions {
    * that. This class then bypasses the cache, except for a signing result that a majority returned.
    */
   readonly strict?: boolean;
+  /**
+   * Set after a quorum read of the address's versions. The read then uses neither the cache nor a
+   * request that began earlier, and `Resolver` reports unreachable content as NO_QUORUM.
+   */
+  readonly consistent?: boolean;
 }
 
 /** `records` lists the valid records found, sorted by CID. It may be empty. */
@@ -125,6 +130,7 @@ export class VerifiedReader {
   /** Reads from the cache or the store, whose errors propagate. */
   async read(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
     if (options.localOnly === true) return this.#fetch(location, { localOnly: true });
+    if (options.consistent === true) return this.#fetch(location, {});
     const cached = options.fresh === true ? undefined : this.#cache.get(locationKey(location));
     if (cached !== undefined && (options.strict !== true || isConfirmedResult(location, cached))) {
       this.#counters.hits++;

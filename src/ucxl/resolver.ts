@@ -52,6 +52,7 @@ import {
 import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
   addressDeleted,
+  contentUnreachable,
   erasedByPurge,
   expired,
   hasPin,
@@ -108,6 +109,8 @@ interface ResolvedMeta {
   readonly stale: boolean;
   /** The members that returned the value when it was read from the store. */
   readonly holders: readonly PeerId[];
+  /** The number of versions that conflict with the latest one. Absent if there are none. */
+  readonly conflicts?: number;
   /** The other versions in a conflict, for an address with `?siblings`. */
   readonly siblings?: readonly VersionMetadata[];
 }
@@ -360,6 +363,7 @@ export class Resolver {
     if (options.strict === true && !hasQuorum) {
       throw new BzzzError('NO_QUORUM', `too few replicas of ${format(target)} are reachable`);
     }
+    if (options.consistent === true && result.certain === false) throw contentUnreachable(target);
     if (result.records.length === 0 && kind === undefined) await this.#requireNotPruned(target);
     if (result.certain === false) throw notFoundUncertain(target);
     if (result.records.length === 0) throw notFound(target, refusalText(result));
@@ -394,13 +398,14 @@ export class Resolver {
     target: ConcreteAddress,
     options: ReadOptions,
   ): Promise<FoundContent> {
-    const { version, siblings, purgedBy } = await versions.find(target);
+    const { version, siblings, conflicts, purgedBy } = await versions.find(target);
     const { pin, seq, type, author, by, timeMs } = version;
-    if (pin === null) throw addressDeleted(target, version, siblings);
+    if (pin === null) throw addressDeleted(target, version, siblings, conflicts);
     if (purgedBy !== undefined) throw erasedByPurge(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
     const found = await this.#find(pinned, options).catch((thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
+      if (code === 'NO_QUORUM' && options.consistent === true) throw contentUnreachable(target);
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
       const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
@@ -414,7 +419,8 @@ export class Resolver {
       version: seq,
       writer: author,
       ...(by && { by }),
-      stale: versions.isStale,
+      stale: options.consistent !== true && versions.isStale,
+      ...(conflicts > 0 && { conflicts }),
       address: format({ ...target, fragment: '' }),
       time: new Date(timeMs).toISOString(),
       ...(target.query.siblings === true ? { siblings } : {}),
@@ -499,7 +505,9 @@ export class Resolver {
       try {
         yield* blocks.read(bytes, signal);
       } catch (thrown) {
-        if (toBzzzError(thrown).details.isGivenUp !== true) throw thrown;
+        const { code, details } = toBzzzError(thrown);
+        if (details.isGivenUp !== true)
+          throw options.consistent && code === 'NOT_FOUND' ? contentUnreachable(target) : thrown;
         const old = version ?? (await versions?.prunedVersion(meta.pin));
         throw old === undefined ? thrown : prunedByRetention(target, old);
       }
@@ -558,13 +566,28 @@ export class Resolver {
     return result.records.length > 0 || result.certain === false ? result : own;
   }
 
+  /** Looks for content in the DHT and in the peers' version stores. */
   async #readElsewhere(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
-    const result = await this.#reader.read(location, options);
-    if (result.records.length > 0 || options.localOnly === true) return result;
+    const inDht = this.#reader.read(location, options);
+    if (options.localOnly === true) return inDht;
+    // A quorum read fetches versions without their content. Ask the peers for it at once, because
+    // a miss in the DHT can wait for an unresponsive host.
+    const early = options.consistent === true ? this.#readFromPeers(location, options) : undefined;
+    const first = await (early === undefined ? inDht : Promise.race([inDht, early]));
+    if (first.records.length > 0) return first;
+    const result = await inDht;
+    if (result.records.length > 0) return result;
+    const fetched = await (early ?? this.#readFromPeers(location, options));
+    return fetched.records.length > 0 || fetched.certain === false ? fetched : result;
+  }
+
+  async #readFromPeers(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
     const found = await this.#versions?.fetchContent(location.suffix);
-    if (found === undefined) return result;
-    const [holder, bytes] = found;
-    return { records: location.open(bytes), source: 'dht', holders: [holder] };
+    if (typeof found === 'object')
+      return { records: location.open(found[1]), source: 'dht', holders: [found[0]] };
+    const isAnyOffline = (this.#versions?.unreachable.length ?? 0) > 0;
+    const isUncertain = found === 'unknown' || (options.consistent === true && isAnyOffline);
+    return { records: [], source: 'local', holders: [], ...(isUncertain && { certain: false }) };
   }
 
   #requireUnclaimed(address: Address): void {

@@ -138,20 +138,35 @@ export function notFoundUncertain(address: ConcreteAddress): BzzzError {
   );
 }
 
+/** NO_QUORUM for a consistent read of content that only unreachable hosts may have. */
+export function contentUnreachable(address: ConcreteAddress): BzzzError {
+  return new BzzzError('NO_QUORUM', `cannot read ${format(address)}: its content is unreachable`, {
+    why: 'the hosts that responded do not have the content',
+    hint: 'check the connections with `bzzz peers`, then try again',
+  });
+}
+
 /**
  * GONE for a deleted address.
  * @param conflicting the versions that conflict with the deletion, for an address with `?siblings`.
+ * @param conflicts their number, for any address.
  */
 export function addressDeleted(
   address: ConcreteAddress,
   { seq, author, by, timeMs, isPurge }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
+  conflicts = 0,
 ): BzzzError {
   const back = series(address);
   const siblings = conflicting.map((one) => {
     return { version: one.seq, pin: one.pin, type: one.type, author: one.author };
   });
-  const details = { version: seq, writer: author, ...(siblings.length === 0 ? {} : { siblings }) };
+  const details = {
+    version: seq,
+    writer: author,
+    ...(siblings.length === 0 ? {} : { siblings }),
+    ...(conflicts > 0 && { conflicts }),
+  };
   if (isPurge === true) {
     return new BzzzError('GONE', `${format(address)} was purged`, {
       why: `${author} erased the content of all versions at ${new Date(timeMs).toISOString()} (version ${seq})`,

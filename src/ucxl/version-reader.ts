@@ -32,17 +32,25 @@ export interface FoundVersion {
   readonly version: VersionMetadata;
   /** The versions that conflict with the latest one, for an address with `?siblings`. */
   readonly siblings: readonly VersionMetadata[];
+  /** The number of versions that conflict with this one. It is 0 unless this is the latest. */
+  readonly conflicts: number;
   /** The marker that purged the version, if any. */
   readonly purgedBy?: VersionMetadata | undefined;
 }
+
+/**
+ * A peer and the bytes that it sent, `absent` if all connected peers responded without the content,
+ * or `unknown` if one did not respond.
+ */
+export type FetchedContent = readonly [PeerId, Uint8Array] | 'absent' | 'unknown';
 
 export interface VersionReader {
   /** @throws NOT_FOUND, TEMPORAL_OUT_OF_RANGE. */
   find(address: ConcreteAddress): Promise<FoundVersion>;
   /** Reads a small content from this host's store. */
   content(pin: string): Promise<Uint8Array | undefined>;
-  /** Fetches a small content from a peer. Returns the peer and the bytes. */
-  fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined>;
+  /** Fetches a small content from a peer. */
+  fetchContent(pin: string): Promise<FetchedContent>;
   /**
    * If the retention policy has deleted this content, returns a version that references the
    * content.

@@ -17,6 +17,7 @@ import { parseConcrete } from '../../ucxl/parse.ts';
 import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_FILE } from '../core/user-access.ts';
+import { consistentParam } from './records.ts';
 
 const MAX_STEPS = 1_000;
 /** The longest chain of links to follow. A query visits at most 100,000 addresses. */
@@ -27,6 +28,7 @@ const navigateQuery = z.strictObject({
   base: z.string().max(80).optional().meta({ description: 'Version number or content hash' }),
   direction: z.enum(['back', 'forward']).optional(),
   steps: countParam(MAX_STEPS).optional(),
+  consistent: consistentParam,
 });
 const linkQuery = z.strictObject({
   address,
@@ -79,7 +81,7 @@ const navigate = operation({
   query: navigateQuery,
   response: o.navigated,
   run: async ({ addresses }, { query }) =>
-    addresses.navigate(startAddress(query), signedSteps(query)),
+    addresses.navigate(startAddress(query), signedSteps(query), query),
 });
 
 const announce = operation({

@@ -27,8 +27,11 @@ import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
 const MAX_VERSION = 999_999_999;
 const HISTORY_PAGE_SIZE = 1_000;
 
-const byAddress = z.strictObject({ address: s.address });
-const getQuery = z.strictObject({ address: s.address, fast: flagParam });
+export const consistentParam = flagParam.meta({
+  description: 'Include every write that a majority has acknowledged, or fail with NO_QUORUM',
+});
+const byAddress = z.strictObject({ address: s.address, consistent: consistentParam });
+const getQuery = byAddress.extend({ fast: flagParam });
 const writeQuery = {
   ack: s.acknowledgement.optional(),
   ifVersion: countParam(MAX_VERSION).optional(),
@@ -53,8 +56,7 @@ const putQuery = z.strictObject({
   ...writeQuery,
 });
 const removeQuery = z.strictObject({ address: s.address, ...writeQuery });
-const historyQuery = z.strictObject({
-  address: s.address,
+const historyQuery = byAddress.extend({
   limit: countParam(HISTORY_PAGE_SIZE).default(HISTORY_PAGE_SIZE),
   before: countParam(MAX_VERSION).optional(),
 });
@@ -201,7 +203,7 @@ const resolveRecord = operation({
   query: byAddress,
   response: s.resolved,
   isExpensive: true,
-  run: ({ addresses }, { query }) => addresses.resolve(query.address),
+  run: ({ addresses }, { query }) => addresses.resolve(query.address, query),
 });
 
 const getRecord = operation({
@@ -216,7 +218,7 @@ const getRecord = operation({
   response: s.record,
   isExpensive: true,
   run: async ({ addresses }, { query }) => {
-    const { meta, bytes } = await addresses.get(query.address, { fast: query.fast });
+    const { meta, bytes } = await addresses.get(query.address, query);
     return { ...meta, bytes: toHex(bytes) };
   },
 });
@@ -265,8 +267,12 @@ const getHistory = operation({
   query: historyQuery,
   response: z.array(s.historyEntry),
   run: async ({ addresses }, { query }) => {
-    const { address, limit, before } = query;
-    return addresses.history(address, { limit, ...(before === undefined ? {} : { before }) });
+    const { address, limit, before, consistent } = query;
+    return addresses.history(address, {
+      limit,
+      consistent,
+      ...(before === undefined ? {} : { before }),
+    });
   },
 });
 
@@ -389,12 +395,16 @@ export const readContent = operation({
   retry: 'always',
   trust: { oneHost: 'files' },
   auditRead: 'record.get',
-  query: z.object({ address: z.string().optional(), fast: z.string().optional() }),
+  query: z.object({
+    address: z.string().optional(),
+    fast: z.string().optional(),
+    consistent: consistentParam,
+  }),
   isExpensive: true,
   run: ({ addresses }, { query, signal }) => {
     if (query.address === undefined) throw new BzzzError('BAD_REQUEST', 'no address specified');
     const fast = validate('query parameter fast', flagParam, query.fast);
-    return addresses.read(query.address, signal, { fast });
+    return addresses.read(query.address, signal, { fast, consistent: query.consistent });
   },
 });
 

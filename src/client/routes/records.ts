@@ -3,7 +3,7 @@ import type { Ack, Flag, Version, WriteBody, WriteQuery, WriteResult } from './s
 
 export interface RecordsRoutes {
   'GET /v1/records/resolve': {
-    query: { address: string };
+    query: { address: string; consistent?: Flag };
     result: {
       address: string;
       version: number | null;
@@ -15,12 +15,13 @@ export interface RecordsRoutes {
       time: string | null;
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
+      conflicts?: number;
       holders: string[];
       siblings?: Version[];
     };
   };
   'GET /v1/records/get': {
-    query: { address: string; fast?: Flag };
+    query: { address: string; consistent?: Flag; fast?: Flag };
     result: {
       address: string;
       version: number | null;
@@ -32,6 +33,7 @@ export interface RecordsRoutes {
       time: string | null;
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
+      conflicts?: number;
       holders: string[];
       siblings?: Version[];
       bytes: string;
@@ -44,7 +46,7 @@ export interface RecordsRoutes {
     result: { key: string };
   };
   'GET /v1/records/history': {
-    query: { address: string; limit?: string; before?: string };
+    query: { address: string; consistent?: Flag; limit?: string; before?: string };
     result: {
       version: number;
       pin: string | null;
@@ -168,7 +170,13 @@ export interface RecordsRoutes {
     };
   };
   'GET /v1/records/navigate': {
-    query: { address: string; base?: string; direction?: 'back' | 'forward'; steps?: string };
+    query: {
+      address: string;
+      base?: string;
+      direction?: 'back' | 'forward';
+      steps?: string;
+      consistent?: Flag;
+    };
     result: {
       address: string;
       version: number;

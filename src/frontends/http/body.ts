@@ -18,6 +18,10 @@ import { limitText } from '../../base/size-text.ts';
 export const TYPE_HEADER = 'bzzz-media-type';
 /** The response header for its size in bytes. */
 export const SIZE_HEADER = 'bzzz-size';
+/** The number of versions that conflict with a download. Absent if there are none. */
+export const CONFLICTS_HEADER = 'bzzz-conflicts';
+/** `true` if a download may be out of date, and otherwise absent. */
+export const STALE_HEADER = 'bzzz-stale';
 
 const beforeReading = new WeakMap<IncomingMessage, () => void>();
 

@@ -12,12 +12,12 @@ import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
 import { followEvents, getReadiness } from '../../api/operations/node.ts';
-import { readContent, watchRecords } from '../../api/operations/records.ts';
+import { consistentParam, readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
 import { flagParam, NO_QUERY } from '../../base/api-input.ts';
 import { failure, readiness } from '../../schemas/schemas.ts';
-import { SIZE_HEADER, TYPE_HEADER } from './body.ts';
+import { CONFLICTS_HEADER, SIZE_HEADER, STALE_HEADER, TYPE_HEADER } from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
@@ -201,6 +201,12 @@ const contentOctets = () => ({
   ...declarationsOf(readContent),
   parameters: [
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
+    {
+      name: 'consistent',
+      in: 'query',
+      required: false,
+      schema: schemaOf(consistentParam, 'input'),
+    },
     { name: 'fast', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
   ],
   responses: {
@@ -208,6 +214,14 @@ const contentOctets = () => ({
       description: 'The content, which is incomplete if the connection closes early',
       headers: {
         [SIZE_HEADER]: { description: 'Size of the content in bytes', schema: { type: 'integer' } },
+        [CONFLICTS_HEADER]: {
+          description: 'Number of conflicting versions, if any',
+          schema: { type: 'integer' },
+        },
+        [STALE_HEADER]: {
+          description: 'Present if the content may be out of date',
+          schema: { type: 'boolean' },
+        },
         [TYPE_HEADER]: { description: 'Media type of the content', schema: { type: 'string' } },
       },
       content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },

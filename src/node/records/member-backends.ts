@@ -114,14 +114,15 @@ export class MemberBackends implements SwitchedComponent {
   /**
    * Runs a request on the backend selected for `key`, and records it in the metrics.
    * @param isLocal tells whether `hybrid` got the result without the network.
+   * @param backend overrides the selection.
    */
   async serve<T>(
     key: string,
     work: (backend: Backend) => Promise<T>,
     isLocal: (result: T) => boolean,
+    backend: Backend = this.choice.backendFor(key),
   ): Promise<T> {
     const { clock } = this.#deps;
-    const backend = this.choice.backendFor(key);
     const started = clock.now();
     const count = (arm: ServingBackend, ok: boolean): void => {
       this.#lastMs = clock.now() - started;

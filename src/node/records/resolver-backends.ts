@@ -9,6 +9,8 @@
  * | real    | a majority of the holders; fails if too few respond     |
  * | hybrid  | this host's disk, and on a miss from the holders        |
  *
+ * A consistent read uses `real`, whichever backend is selected.
+ *
  * `real` and `hybrid` serve a repeated read of a signing result from the cache.
  *
  * Elections and signing read records directly, so switching this backend does not affect them.
@@ -20,6 +22,8 @@ import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened, Resolver } from '../../ucxl/resolver.ts';
+import { notFound } from '../../ucxl/select.ts';
+import { LATEST } from '../../ucxl/temporal.ts';
 import type { CatchUp } from '../../ucxl/versions/catch-up.ts';
 import type { Navigation } from '../../ucxl/versions/navigate.ts';
 import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
@@ -32,7 +36,7 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   readonly resolver: Resolver;
   readonly versions: Pick<Versions, 'history' | 'navigate'>;
   readonly announcements: Announcements;
-  readonly exchange: { readonly catchUp: Pick<CatchUp, 'forRead'> };
+  readonly exchange: { readonly isEnabled: boolean; readonly catchUp: Pick<CatchUp, 'forRead'> };
 }
 
 const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
@@ -58,65 +62,91 @@ export class ResolverBackends {
   }
 
   /**
-   * @throws the errors of `Resolver.open`; NO_QUORUM if the backend `real` gets too few responses.
+   * @throws the errors of `Resolver.open`; NO_QUORUM if a quorum read gets too few responses;
+   * BAD_REQUEST for a consistent read of a built-in record.
    */
   open(address: string, options: ReadOptions = {}): Promise<Opened> {
-    const { resolver, announcements, exchange } = this.#deps;
+    const { resolver, announcements } = this.#deps;
     return this.#read(
       address,
-      async (target, backend) => {
+      options.consistent === true,
+      (target, backend, isCurrent) => {
+        // Content is verified by hash, so one host's copy is enough.
+        if (isCurrent) return resolver.open(target, { consistent: true });
         if (announcements.has(target)) return announcements.open(target, backend);
-        if (backend !== 'real' || !resolver.hasVersions(target)) {
-          return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
-        }
-        await exchange.catchUp.forRead(series(target));
-        // This host now knows the latest version. Its content is verified by hash, so one host's
-        // copy is enough.
-        return resolver.open(target, options);
+        return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
       },
       ({ source }) => source === 'local' || source === 'cache',
     );
   }
 
   /** @throws the errors of `Versions.history` and of `open`. */
-  history(address: string, limit: number, before?: number): Promise<readonly HistoryEntry[]> {
-    return this.#readVersions(address, (target) =>
+  history(
+    address: string,
+    limit: number,
+    before?: number,
+    consistent = false,
+  ): Promise<readonly HistoryEntry[]> {
+    return this.#read(address, consistent, (target) =>
       this.#deps.versions.history(target, limit, before),
     );
   }
 
   /** @throws the errors of `Versions.navigate` and of `open`. */
-  navigate(from: string, steps: number): Promise<Navigation> {
-    return this.#readVersions(from, (target) => this.#deps.versions.navigate(target, steps));
+  navigate(from: string, steps: number, consistent = false): Promise<Navigation> {
+    return this.#read(from, consistent, (target) => this.#deps.versions.navigate(target, steps));
   }
 
-  #readVersions<T>(address: string, work: (target: ConcreteAddress) => Promise<T>): Promise<T> {
-    return this.#read(
-      address,
-      async (target, backend) => {
-        if (backend === 'real') await this.#deps.exchange.catchUp.forRead(series(target));
-        return work(target);
-      },
-      () => true,
-    );
-  }
-
+  /**
+   * @param work is told whether a quorum read has just fetched the versions of the address.
+   * @param isLocal is omitted by reads of the history, which use versions even to find a pin.
+   */
   async #read<T>(
     address: string,
-    work: (target: ConcreteAddress, backend: Backend) => Promise<T>,
-    isLocal: (result: T) => boolean,
+    consistent: boolean,
+    work: (target: ConcreteAddress, backend: Backend, isCurrent: boolean) => Promise<T>,
+    isLocal?: (result: T) => boolean,
   ): Promise<T> {
-    const target = this.#deps.resolver.expand(parseConcrete(address));
+    const { resolver, exchange } = this.#deps;
+    const target = resolver.expand(parseConcrete(address));
+    const at = series(target);
+    if (consistent && !resolver.hasVersions({ ...target, temporal: LATEST })) throw builtIn(at);
+    const usesVersions = (): boolean => consistent || !isLocal || resolver.hasVersions(target);
     const read = async (backend: Backend): Promise<T> => {
+      let isCurrent = false;
       try {
-        return await work(target, backend);
+        if (backend === 'real' && usesVersions()) {
+          await exchange.catchUp.forRead(at);
+          isCurrent = true;
+        }
+        return await work(target, backend, isCurrent);
       } catch (thrown) {
+        const { code } = toBzzzError(thrown);
+        // The majority has confirmed the absence, even if this host is behind on other addresses.
+        if (isCurrent) throw code === 'NOT_FOUND' ? notFound(target) : thrown;
+        if (consistent && code === 'NO_QUORUM') throw this.#noQuorum(target);
         throw withBackendHint(thrown, target, backend);
       }
     };
-    return this.backends.serve(series(target), read, isLocal);
+    return this.backends.serve(at, read, isLocal ?? (() => true), consistent ? 'real' : undefined);
+  }
+
+  #noQuorum(target: ConcreteAddress): BzzzError {
+    const state = this.#deps.exchange.isEnabled
+      ? `this host is ${this.backends.connectivity}`
+      : 'the sync backend of this host is local (BZZZ_SYNC_BACKEND)';
+    return new BzzzError('NO_QUORUM', `cannot read ${format(target)}: too few hosts responded`, {
+      why: `a consistent read requires a majority of the hosts, and ${state}`,
+      hint: 'try again or use another host; an ordinary read returns the local copy, which may be out of date',
+    });
   }
 }
+
+const builtIn = (at: string): BzzzError =>
+  new BzzzError('BAD_REQUEST', `cannot read the built-in record ${at} consistently`, {
+    why: 'only files have versions that a majority of the hosts acknowledges',
+    hint: 'use an ordinary read',
+  });
 
 /** If another backend could have succeeded, replaces the error with one that names the setting. */
 function withBackendHint(thrown: unknown, target: ConcreteAddress, backend: Backend): unknown {

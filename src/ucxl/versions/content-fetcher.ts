@@ -15,6 +15,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
+import type { FetchedContent } from '../version-reader.ts';
 import type { ContentStore } from './content-store.ts';
 import type { Purges } from './purges.ts';
 import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
@@ -227,10 +228,11 @@ export class SmallContentFetcher {
   }
 
   /** Fetches one content for a waiting client, from whichever peer has it. */
-  async find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
+  async find(pin: string): Promise<FetchedContent> {
     const { clock, syncPeers } = this.#deps;
+    const peers = syncPeers();
     const responses = await fanOut<Uint8Array | undefined>({
-      peers: syncPeers(),
+      peers,
       width: READ_CONCURRENCY,
       timeoutMs: READ_TIMEOUT_MS,
       graceMs: 0,
@@ -249,6 +251,6 @@ export class SmallContentFetcher {
       decide: (all) => ([...all.values()].some((bytes) => bytes !== undefined) ? 'done' : 'more'),
     });
     for (const [peer, bytes] of responses) if (bytes !== undefined) return [peer, bytes];
-    return undefined;
+    return responses.size === peers.length ? 'absent' : 'unknown';
   }
 }

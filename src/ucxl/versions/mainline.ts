@@ -18,6 +18,7 @@ import type { Version } from './version.ts';
 export type ReadableVersions = Pick<VersionStore, 'latest' | 'heads' | 'version' | 'withNumber'>;
 
 /**
+ * @param latestId saves a read if the caller has already looked up the latest version.
  * @returns undefined if the address has no versions.
  * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists.
  */
@@ -25,8 +26,9 @@ export async function findVersion(
   store: ReadableVersions,
   address: ConcreteAddress,
   nextTurn: NextTurn,
+  latestId?: Version['id'],
 ): Promise<Version | undefined> {
-  const latest = await latestVersion(store, address);
+  const latest = await (latestId ? required(store, latestId) : latestVersion(store, address));
   if (latest === undefined) return undefined;
   const found = await new Mainline(store, latest, nextTurn).find(
     address.temporal,

@@ -74,9 +74,9 @@ describe('a host that joins late', () => {
     lan.cut = (_from, to) => to === late.signer.peerId;
     await putText(first, 'text');
     lan.cut = () => false;
-    const [holder, bytes] = (await late.exchange.fetcher.find(pinOf('text'))) ?? [];
+    const [holder, bytes] = await late.exchange.fetcher.find(pinOf('text'));
     expect([holder !== undefined, bytes]).toEqual([true, utf8Bytes('text')]);
-    expect(await late.exchange.fetcher.find(pinOf('never written'))).toBeUndefined();
+    expect(await late.exchange.fetcher.find(pinOf('never written'))).toBe('absent');
   });
 });
 
