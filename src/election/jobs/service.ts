@@ -104,7 +104,7 @@ export class JobService implements Service {
 
   /** Call this when the voters may have changed, so that new voters get the job table. */
   votersChanged(): void {
-    this.#leader?.wake();
+    this.#leader?.votersChanged();
   }
 
   /** Returns the health of the scheduler, which runs only on the leader. */

@@ -1,5 +1,5 @@
 /** Tests that each background job completes exactly once while leaders and owners fail. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -409,6 +409,27 @@ describe('job owners', () => {
 });
 
 describe('new voters', () => {
+  it.each(['the takeover', 'a submission'])(
+    'receive the job table if they are promoted while %s is being stored',
+    async (stage) => {
+      await withCluster(3, { voters: 1 }, async (cluster) => {
+        const { service, disk } = cluster.node(0);
+        cluster.promote(cluster.node(0), 1);
+        if (stage === 'a submission') await until('the takeover', () => service.isReplicated);
+        vi.spyOn(disk, 'set').mockImplementationOnce((key, value) => {
+          cluster.voters = cluster.nodes.slice(0, 2).map(({ peerId }) => peerId);
+          service.votersChanged();
+          return disk.set(key, value);
+        });
+        await Promise.all([
+          service.submit('repair', '', 'a'),
+          until('the new voter has the result', allDone(cluster, 1, ['a']), 10_000),
+        ]);
+        await until('the next promotion is allowed', () => service.isReplicated);
+      });
+    },
+  );
+
   it('receive a replica of the job table, and the leader reports when they have it', async () => {
     await withCluster(5, { voters: 1 }, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
