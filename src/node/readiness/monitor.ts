@@ -1,7 +1,10 @@
 /**
  * The readiness monitor. Once a second it samples this host's disk, clock and connections, runs the
- * checks in checks.ts, and reports any change. The node shows the result to operators and announces
- * it to the other members.
+ * checks in checks.ts, and logs any change.
+ *
+ * It also reconciles the announced readiness with the actual one. The node announces on other events
+ * too, and may then catch a condition that ends without an event, such as a wait for approval. The
+ * other members would never again select or promote this host.
  * @module
  */
 import { coarseClock } from '../../base/coarse-clock.ts';
@@ -10,7 +13,14 @@ import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
-import { type FailedCheck, failedChecks, isIsolated, isSlow, type Links } from './checks.ts';
+import {
+  type FailedCheck,
+  failedChecks,
+  isIsolated,
+  isSlow,
+  isSoftFailure,
+  type Links,
+} from './checks.ts';
 
 const TICK_MS = 1_000;
 /**
@@ -21,10 +31,12 @@ const SUSPENDED_MS = 5_000;
 
 export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<Store, 'root' | 'writeError' | 'freeBytes'>;
-  readonly network: Pick<Network, 'peers' | 'clockSkew'>;
-  readonly roster: Pick<RosterService, 'view'>;
-  /** Called when a check starts or stops failing. */
-  readonly changed: () => void;
+  readonly network: Pick<Network, 'peers' | 'clockSkew' | 'announcer'>;
+  readonly roster: Pick<RosterService, 'view' | 'self'>;
+  /** Whether the node refuses new work for a reason other than these checks. */
+  readonly isRefusing: () => boolean;
+  /** Announces the node's current readiness. */
+  readonly announce: () => void;
 }
 
 export class ReadinessMonitor {
@@ -71,7 +83,7 @@ export class ReadinessMonitor {
   }
 
   #tick(): void {
-    const { store, clock, log, changed } = this.#deps;
+    const { store, network, roster, clock, log, isRefusing, announce } = this.#deps;
     const now = clock.now();
     const links = this.#links();
     if (!isIsolated(links) || now - this.#tickedAt > SUSPENDED_MS) this.#linkedAt = now;
@@ -87,8 +99,9 @@ export class ReadinessMonitor {
           `not ready: ${reason}`,
         );
       if (failures.length === 0) log.info({}, 'disk, clock and network checks are passing again');
-      changed();
     }
+    const isReady = failures.every(isSoftFailure) && !isRefusing();
+    if (isReady !== network.announcer.isReady(roster.self)) announce();
     this.#timer = coarseClock(clock).after(TICK_MS, () => this.#tick());
   }
 

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
+import { isSoftFailure } from '../../../src/node/readiness/checks.ts';
 import { type ReadinessDeps, ReadinessMonitor } from '../../../src/node/readiness/monitor.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
@@ -13,6 +14,7 @@ function host() {
   /** While set, writes block until it resolves. */
   let thaw: PromiseWithResolvers<void> | undefined;
   const free = { bytes: 1e9 };
+  const disk: { error?: string } = {};
   const memory = memoryKeyValue();
   const root: KeyValue = {
     ...memory,
@@ -25,22 +27,27 @@ function host() {
   const peers = () =>
     ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
+  const node = { isRefusing: false, announcedReady: true };
+  const announce = (): void => {
+    const failures = monitor.failedChecks();
+    kinds.push(failures.map((check) => check.with).join());
+    node.announcedReady = failures.every(isSoftFailure) && !node.isRefusing;
+  };
+  const announcer = { isReady: () => node.announcedReady };
   const monitor = new ReadinessMonitor({
-    store: { root, writeError: () => undefined, freeBytes: async () => free.bytes },
-    network: { peers, clockSkew: { ownErrorMs: () => 0 } },
+    store: { root, writeError: () => disk.error, freeBytes: async () => free.bytes },
+    network: { peers, announcer, clockSkew: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
     clock,
     log: quietLogger,
-    changed: () =>
-      void kinds.push(
-        monitor
-          .failedChecks()
-          .map((check) => check.with)
-          .join(),
-      ),
+    isRefusing: () => node.isRefusing,
+    announce,
   } as unknown as ReadinessDeps);
   monitor.start();
   return {
+    disk,
+    node,
+    announce,
     connected,
     kinds,
     room: free,
@@ -91,4 +98,24 @@ it('detects a network outage and its recovery', async () => {
   connected.add('ben' as PeerId);
   await pass(2);
   expect(kinds).toEqual(['network', '']);
+});
+
+it('corrects the announcement of a failure that began and ended between two samples', async () => {
+  const { disk, announce, pass, kinds } = host();
+  disk.error = 'no space left on device';
+  announce();
+  delete disk.error;
+  await pass(60);
+  expect(kinds).toEqual(['disk', '']);
+});
+
+it('announces once when a refusal begins or ends without an event', async () => {
+  const { node, pass, kinds } = host();
+  for (const isRefusing of [true, false]) {
+    node.isRefusing = isRefusing;
+    await pass(1);
+    expect(node.announcedReady).toBe(!isRefusing);
+    await pass(60);
+  }
+  expect(kinds).toHaveLength(2);
 });
