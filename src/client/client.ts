@@ -32,6 +32,7 @@ import type {
   NodeEvent,
   Published,
   Purged,
+  ReadOptions,
   RouteInput,
   Routes,
   Signature,
@@ -134,7 +135,7 @@ export class Client implements Connector {
     return this.#signatures.sign(key, toBytes(message), options);
   }
 
-  get(address: string, options: CallOptions = {}): Promise<Content> {
+  get(address: string, options: ReadOptions = {}): Promise<Content> {
     return this.#records.get(address, options);
   }
 
@@ -146,7 +147,7 @@ export class Client implements Connector {
     return this.#records.write('put', address, content, options);
   }
 
-  download(address: string, options: CallOptions = {}): Promise<Download> {
+  download(address: string, options: ReadOptions = {}): Promise<Download> {
     return this.#records.download(address, options);
   }
 

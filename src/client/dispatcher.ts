@@ -20,6 +20,7 @@ import {
 import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
+  cannotReadConsistently,
   isHostError,
   isLagging,
   isUnavailable,
@@ -296,7 +297,11 @@ export class Dispatcher {
       }
       const { error } = attempt;
       errors.push(error);
-      if (!shouldFailOver(kind, error) && !anyHost?.isRefusal(call.method, call.path, error)) {
+      if (
+        !shouldFailOver(kind, error) &&
+        !cannotReadConsistently(call.path, error) &&
+        !anyHost?.isRefusal(call.method, call.path, error)
+      ) {
         this.#stayWith(index, first);
         return { error, allRefused: allRefused() };
       }

@@ -19,6 +19,7 @@ import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
+import { conflictWarning, noConsistentReads, rejectsConsistent } from './consistent-reads.ts';
 import type { AnyHostPolicy, Call, Dispatcher } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
@@ -44,6 +45,7 @@ import type {
   Content,
   Download,
   Purged,
+  ReadOptions,
   Routes,
   UploadOptions,
   WatchEvent,
@@ -74,6 +76,7 @@ export interface RecordsDeps {
 
 type Put = Routes['POST /v1/records/put']['result'];
 type Found = Routes['GET /v1/records/get']['result'];
+type Metadata = Omit<Download, 'size' | 'chunks'>;
 type SomeVersion = Pick<Found, 'version'>;
 type WriteRequest = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVersion'>;
 
@@ -139,7 +142,7 @@ export class Records {
     });
   }
 
-  async get(given: string, options: CallOptions): Promise<Content> {
+  async get(given: string, options: ReadOptions): Promise<Content> {
     await this.outbox.load();
     const address = await this.#expandSelf(given, options);
     const canonical = canonicalAddress(address);
@@ -148,27 +151,31 @@ export class Records {
     // A queued write makes the cached value outdated. Drop the value now, because this program
     // would not notice if another program delivered the write.
     if (queued !== undefined) this.#cache.delete(key);
-    const own = queued === undefined ? undefined : await this.#queuedContent(queued);
+    const own =
+      queued === undefined || options.consistent ? undefined : await this.#queuedContent(queued);
     if (own !== undefined) return own;
     const { run } = this.#deps;
     const cached = async (): Promise<Content | undefined> => {
       const one = this.#cache.get(key);
       return one && this.#isOld(one, key) ? undefined : one;
     };
-    const found = await run(this.#readCall(address, options), cached).catch((error: unknown) => {
+    const fallback = options.consistent ? undefined : cached;
+    const found = await run(this.#readCall(address, options), fallback).catch((error: unknown) => {
       if (toBzzzError(error).code !== 'TOO_LARGE') throw error;
       return this.#getLarge(address, options);
     });
-    if (!found.stale) this.#remember(key, found);
+    if (!found.stale && !(queued && options.consistent)) this.#remember(key, found);
     return found;
   }
 
-  async download(given: string, { signal, timeoutMs = IDLE_MS }: CallOptions): Promise<Download> {
-    const options = { signal, timeoutMs };
+  async download(
+    given: string,
+    { signal, timeoutMs = IDLE_MS, consistent }: ReadOptions,
+  ): Promise<Download> {
+    const options = { signal, timeoutMs, consistent };
     const found = await this.#resolve(await this.#expandSelf(given, options), options);
-    const { address, version, pin, by, stale, size } = found;
-    const chunks = download(this.#deps, contentPath(found), timeoutMs, signal);
-    return { address, version, pin, ...(by && { by }), stale, size, chunks };
+    const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal);
+    return { ...metadataOf(found), size: found.size, chunks };
   }
 
   /** A `Blob` is never queued, because the outbox would have to copy it. */
@@ -274,12 +281,12 @@ export class Records {
     }
   }
 
-  #readCall(address: string, { signal, timeoutMs }: CallOptions): Call<Content> {
+  #readCall(address: string, { signal, timeoutMs, consistent }: ReadOptions): Call<Content> {
     const fast = { method: 'GET', kind: 'read', signal } as const;
     const limit = timeoutMs ?? this.#deps.timeoutMs;
     return {
       ...fast,
-      path: `/v1/records/get${queryText({ address })}`,
+      path: readPath('get', address, consistent),
       timeoutMs: limit,
       read: async (response, host) => {
         const found = await this.#readFound<Found>(response, host, address);
@@ -299,6 +306,7 @@ export class Records {
   ): Promise<T> {
     const found = (await readJson(response).catch((error: unknown) => {
       const failure = toBzzzError(error);
+      if (rejectsConsistent(failure)) throw noConsistentReads();
       // NOT_FOUND or GONE can also come from a host that is lagging.
       const version = failure.code === 'NOT_FOUND' ? 0 : goneVersion(failure);
       if (version !== null && this.#isOld({ version }, address))
@@ -331,19 +339,19 @@ export class Records {
     if (this.#deps.isHybrid && isSmall) this.#cache.set(canonical, { ...content, stale: true });
   }
 
-  #resolve(address: string, { signal, timeoutMs = this.#deps.timeoutMs }: CallOptions) {
+  #resolve(address: string, { signal, timeoutMs = this.#deps.timeoutMs, consistent }: ReadOptions) {
     return this.#deps.run({
       kind: 'read',
       method: 'GET',
       signal,
-      path: `/v1/records/resolve${queryText({ address })}`,
+      path: readPath('resolve', address, consistent),
       timeoutMs,
       read: (response, host) => this.#readFound<Omit<Found, 'bytes'>>(response, host, address),
     });
   }
 
   /** Reads content that is too large for a JSON response in two steps: metadata, then bytes. */
-  async #getLarge(address: string, options: CallOptions): Promise<Content> {
+  async #getLarge(address: string, options: ReadOptions): Promise<Content> {
     const { signal, timeoutMs = this.#deps.timeoutMs } = options;
     const found = await this.#resolve(address, options);
     if (found.size > MAX_BYTES) {
@@ -355,7 +363,7 @@ export class Records {
       kind: 'read',
       method: 'GET',
       signal,
-      path: contentPath(found),
+      path: contentPath(found, options),
       timeoutMs: timeoutMs + found.size / BYTES_PER_MS,
       read: async (response) => {
         await checkStatus(response);
@@ -506,19 +514,27 @@ export class Records {
   }
 }
 
-const contentPath = ({ pin, address }: Pick<Found, 'pin' | 'address'>): string =>
-  `/v1/records/content${queryText({ address: pin ? pinnedAddress(address, pin) : address })}`;
+/** Daemons before 0.6 reject even `consistent=false`. */
+const readPath = (route: string, address: string, consistent: boolean | undefined): string =>
+  `/v1/records/${route}${queryText({ address, consistent: consistent ? 'true' : undefined })}`;
 
-const contentOf = (
-  { address, version, pin, by, stale, queued }: Omit<Content, 'bytes' | 'text'>,
-  bytes: Uint8Array,
-): Content => ({
+const contentPath = (
+  { pin, address }: Pick<Found, 'pin' | 'address'>,
+  { consistent }: ReadOptions,
+): string => readPath('content', pin ? pinnedAddress(address, pin) : address, consistent);
+
+const metadataOf = ({ address, version, pin, by, stale, conflicts }: Metadata): Metadata => ({
   address,
   version,
   pin,
   ...(by && { by }),
   stale,
-  queued,
+  ...(conflicts && { conflicts, warnings: [conflictWarning(address, conflicts)] }),
+});
+
+const contentOf = (found: Omit<Content, 'bytes' | 'text'>, bytes: Uint8Array): Content => ({
+  ...metadataOf(found),
+  queued: found.queued,
   bytes,
   text: () => new TextDecoder().decode(bytes),
 });

@@ -8,6 +8,7 @@
  * | the host is unavailable: no connection, `DRAINING`, `BUSY`, ...   | try the next host    |
  * | it reaches too few peers: `TIMEOUT`, `SESSION_EXPIRED`, ...       | try the next host    |
  * | the key's policy does not accept requests from this host          | try the next host    |
+ * | it cannot serve a consistent read                                 | try the next host    |
  * | any other                                                         | throw to the caller  |
  *
  * | call    | retried                                                                      |
@@ -25,6 +26,7 @@
 import { BzzzError, type ErrorCode } from '../base/errors.ts';
 import { LOGIN_COMMAND } from '../base/hints.ts';
 import { usesSelf } from './addresses.ts';
+import { rejectsConsistent } from './consistent-reads.ts';
 import { retryOf, routeOf } from './declarations.ts';
 import { checkRecipient, checkRemoteBody } from './secrets.ts';
 
@@ -80,6 +82,11 @@ export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);
 
 // In the following functions, a path may have a query string.
+
+/** Whether a host could not serve a consistent read because it is cut off or runs an old release. */
+export const cannotReadConsistently = (path: string, error: BzzzError): boolean =>
+  /[?&]consistent=/.test(path) &&
+  (error.code === 'NO_QUORUM' || error.code === 'NOT_SUPPORTED' || rejectsConsistent(error));
 
 /** Whether a request makes the holders of a key sign or decrypt. */
 export const isKeyOperation = (method: string, path: string): boolean =>

@@ -72,6 +72,14 @@ export interface SignOptions extends CallOptions {
 
 export type Signature = Routes['POST /v1/sign']['result'];
 
+export interface ReadOptions extends CallOptions {
+  /**
+   * Include every write that a majority acknowledged before the call, or fail. Neither the offline
+   * cache nor the outbox is used.
+   */
+  readonly consistent?: boolean | undefined;
+}
+
 export interface WriteOptions extends CallOptions {
   /** Return as soon as the write is durable in the outbox, and deliver it in the background. */
   readonly optimistic?: boolean;
@@ -95,7 +103,7 @@ export interface UploadOptions extends Omit<WriteOptions, 'optimistic'> {
 }
 
 /** A version whose content is streamed. */
-export interface Download extends Pick<Content, 'address' | 'version' | 'pin' | 'by' | 'stale'> {
+export interface Download extends Omit<Content, 'queued' | 'bytes' | 'text'> {
   readonly size: number;
   /** Can be read once. It throws if the content is incomplete. */
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -115,8 +123,12 @@ export interface Content {
   readonly pin: string | null;
   /** The user who wrote the version. Absent if a token or a local client did. */
   readonly by?: string;
-  /** Whether a newer version may exist. */
+  /** Whether writes may have been missed. Only a consistent read rules that out. */
   readonly stale: boolean;
+  /** The number of other versions that conflict with this latest version, if there are any. */
+  readonly conflicts?: number;
+  /** Messages for the user. Present only with `conflicts`. */
+  readonly warnings?: readonly string[];
   /** Whether the value is still queued in the outbox. */
   readonly queued: boolean;
   readonly bytes: Uint8Array;
@@ -196,7 +208,7 @@ export interface Connector {
   /**
    * Reads the content at an address. It is never older than a version that this program has seen.
    */
-  get(address: string, options?: CallOptions): Promise<Content>;
+  get(address: string, options?: ReadOptions): Promise<Content>;
   put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written>;
   /** Streams content of up to 1 GiB, such as a file from `fs.openAsBlob`. It is never queued. */
   upload(address: string, content: Blob, options?: UploadOptions): Promise<Written>;
@@ -204,7 +216,7 @@ export interface Connector {
    * Streams the content at an address. It uses neither the outbox nor the offline cache.
    * `timeoutMs` is how long to wait without progress, by default 30,000.
    */
-  download(address: string, options?: CallOptions): Promise<Download>;
+  download(address: string, options?: ReadOptions): Promise<Download>;
   /** Deletes a record by writing a version without content (a tombstone). */
   rm(address: string, options?: WriteOptions): Promise<Written>;
   /**

@@ -72,6 +72,7 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
   /** The length in bytes. */
   readonly size?: number;
   readonly stale?: boolean;
+  readonly consistent?: boolean | undefined;
   /** The number of conflicting versions, if there are any. */
   readonly conflicts?: number | undefined;
 }

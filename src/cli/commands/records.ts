@@ -26,7 +26,14 @@ import { fields, table } from '../terminal/text.ts';
 import { withFileArgument } from './content/directories.ts';
 import { VERSION_FORMS } from './content/find-version.ts';
 import { type GetOptions, get } from './content/get.ts';
-import { readersOf } from './content/read.ts';
+import {
+  CONSISTENT,
+  consistentQuery,
+  explainOldDaemon,
+  type ReadFlags,
+  readersOf,
+  reportConflicts,
+} from './content/read.ts';
 import {
   ACK,
   IF_VERSION,
@@ -173,6 +180,7 @@ export function addRecords(program: Command, act: Act): void {
       '--out <file>',
       'Write to a file or into a directory; a file is replaced only when it is complete',
     )
+    .option(...CONSISTENT)
     .option('--fast', 'Return the first valid replica (immutable records are always read this way)')
     .option('--sealed', 'Print the stored bytes without decrypting them')
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
@@ -202,11 +210,14 @@ export function addRecords(program: Command, act: Act): void {
       'bzzz resolve ucxl://leader:slurp@lab:election/current',
     )
     .argument('<path>', FILE_ARGUMENT)
+    .option(...CONSISTENT)
     .action(
-      act(async (context, _o, [path = '']) => {
+      act<ReadFlags>(async (context, options, [path = '']) => {
         const client = await context.client({ waitForStart: true });
         const found = await withFileArgument(client, path, (address) =>
-          client.invoke('GET /v1/records/resolve', { query: { address } }),
+          client
+            .invoke('GET /v1/records/resolve', { query: { address, ...consistentQuery(options) } })
+            .catch(explainOldDaemon),
         );
         const readers =
           found.type === ENCRYPTED_TYPE
@@ -214,7 +225,11 @@ export function addRecords(program: Command, act: Act): void {
             : undefined;
         const nameOf = await namesOrIds(context, client);
         context.result<Resolved>(
-          withPath(readers === undefined ? found : { ...found, readers }),
+          withPath({
+            ...found,
+            ...(readers && { readers }),
+            ...reportConflicts(context, found.address, found.conflicts),
+          }),
           (r) => resolvedText(r, nameOf),
           ({ pin }) => [pin],
         );

@@ -17,7 +17,13 @@ import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
 import { flagParam, NO_QUERY } from '../../base/api-input.ts';
 import { failure, readiness } from '../../schemas/schemas.ts';
-import { CONFLICTS_HEADER, SIZE_HEADER, STALE_HEADER, TYPE_HEADER } from './body.ts';
+import {
+  CONFLICTS_HEADER,
+  CONSISTENT_HEADER,
+  SIZE_HEADER,
+  STALE_HEADER,
+  TYPE_HEADER,
+} from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
@@ -217,6 +223,10 @@ const contentOctets = () => ({
         [CONFLICTS_HEADER]: {
           description: 'Number of conflicting versions, if any',
           schema: { type: 'integer' },
+        },
+        [CONSISTENT_HEADER]: {
+          description: 'Present if a consistent read was requested',
+          schema: { type: 'boolean' },
         },
         [STALE_HEADER]: {
           description: 'Present if the content may be out of date',

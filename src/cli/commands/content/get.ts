@@ -20,10 +20,17 @@ import {
   withFileArgument,
 } from './directories.ts';
 import { addressAt } from './find-version.ts';
-import { openContent, readRecord } from './read.ts';
+import {
+  consistentQuery,
+  explainOldDaemon,
+  openContent,
+  type ReadFlags,
+  readRecord,
+  reportConflicts,
+} from './read.ts';
 import { isLocalDirectory } from './upload.ts';
 
-export interface GetOptions {
+export interface GetOptions extends ReadFlags {
   readonly at?: string;
   readonly fast?: boolean;
   readonly sealed?: boolean;
@@ -44,7 +51,7 @@ export async function get(context: Context, path: string, options: GetOptions): 
     return withFileArgument(
       client,
       path,
-      (address) => getFile(context, client, address, options, out),
+      (address) => getFile(context, client, address, options, out).catch(explainOldDaemon),
       hint,
     );
   }
@@ -52,6 +59,12 @@ export async function get(context: Context, path: string, options: GetOptions): 
     ? await directoryArgument(client, path)
     : await saveFile(context, client, path, options, out);
   if (directory === undefined) return;
+  if (options.consistent === true) {
+    throw new BzzzError('BAD_USAGE', `--consistent cannot be used with the directory ${path}`, {
+      why: 'a consistent read covers one file, and a directory is listed from the local copy',
+      hint: 'read each file with --consistent, or omit the option',
+    });
+  }
   const { getTree } = await import('./get-tree.ts');
   await getTree(context, client, directory, { ...options, out });
 }
@@ -70,7 +83,7 @@ async function saveFile(
   const address = await addressArgument(client, path);
   const keepsName = out.endsWith('/') || (await isLocalDirectory(out));
   try {
-    await getFile(context, client, address, options, out, keepsName);
+    await getFile(context, client, address, options, out, keepsName).catch(explainOldDaemon);
   } catch (thrown) {
     const removed = options.at !== undefined;
     const directory = mayBeDirectory(thrown)
@@ -103,10 +116,16 @@ async function getFile(
   out: string | undefined,
   keepsName = false,
 ): Promise<void> {
-  const address = await addressAt(client, file, options.at);
-  const query = { address, fast: options.fast === true ? 'true' : undefined };
+  const address = await addressAt(client, file, options.at, options);
+  const query = {
+    address,
+    fast: options.fast === true ? 'true' : undefined,
+    ...consistentQuery(options),
+  };
   if (context.json && out === undefined) {
-    context.result(withPath(await readRecord(client, query, options.sealed)), () => '');
+    const record = await readRecord(client, query, options.sealed);
+    const reported = reportConflicts(context, file, record.conflicts);
+    context.result(withPath({ ...record, ...reported }), () => '');
     return;
   }
   // On a terminal, the content itself shows the progress.
@@ -118,17 +137,18 @@ async function getFile(
       const opening = openContent(client, query, options.sealed, (bytes, total) =>
         show(bytes, { total }),
       );
-      const { parts, isEncrypted, close } = await whileSlow(
+      const { parts, isEncrypted, conflicts, close } = await whileSlow(
         context,
         opening,
         () => 'searching other hosts for the content...',
       );
       try {
+        const reported = reportConflicts(context, file, conflicts);
         if (out === undefined) return await writeStdout(context, parts);
         const { writeOutput } = await import('../../terminal/output-file.ts');
         const target = keepsName ? await localFileFor(context, file, out) : out;
         await writeOutput(context, target, parts, { secret: isEncrypted && !options.sealed });
-        context.result(withPath({ address, file: target }), () => '');
+        context.result(withPath({ address, file: target, ...reported }), () => '');
       } finally {
         await close();
       }

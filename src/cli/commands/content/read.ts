@@ -7,17 +7,62 @@ import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
+import { toBzzzError } from '../../../base/errors.ts';
 import { pinSelector } from '../../../base/pinned-address.ts';
-import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
+import {
+  conflictWarning,
+  noConsistentReads,
+  rejectsConsistent,
+} from '../../../client/consistent-reads.ts';
+import {
+  CONFLICTS_HEADER,
+  CONSISTENT_HEADER,
+  SIZE_HEADER,
+  TYPE_HEADER,
+} from '../../../frontends/http/body.ts';
 import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
 import { withSelector } from '../../terminal/file-arguments.ts';
 import type { ClientCall } from '../../terminal/routes.ts';
 
 export interface ContentQuery {
   readonly address: string;
   readonly fast?: string | undefined;
+  readonly consistent?: 'true' | undefined;
+}
+
+export interface ReadFlags {
+  readonly consistent?: boolean;
+}
+
+export const CONSISTENT = [
+  '--consistent',
+  'Include every write that a majority has acknowledged, or fail',
+] as const;
+
+export const consistentQuery = ({ consistent }: ReadFlags): { readonly consistent?: 'true' } =>
+  consistent === true ? { consistent: 'true' } : {};
+
+/** Rethrows the error of a read, as NOT_SUPPORTED if the daemon is too old for `--consistent`. */
+export function explainOldDaemon(thrown: unknown): never {
+  throw rejectsConsistent(toBzzzError(thrown)) ? noConsistentReads() : thrown;
+}
+
+/**
+ * Warns if the version that was read has conflicting versions.
+ * @returns the fields for the command's JSON result.
+ */
+export function reportConflicts(
+  context: Context,
+  address: string,
+  conflicts: number | undefined,
+): { readonly conflicts?: number; readonly warnings?: readonly string[] } {
+  if (conflicts === undefined) return {};
+  const warnings = [`${conflictWarning(address, conflicts)}; \`bzzz history\` lists all versions`];
+  context.warn(warnings);
+  return { conflicts, warnings };
 }
 
 /**
@@ -39,10 +84,14 @@ export async function* streamContent(
   yield* (await openContent(client, query, asStored)).parts;
 }
 
+const ABSENT = ['NOT_FOUND', 'GONE', 'TEMPORAL_OUT_OF_RANGE'];
+
 interface OpenContent {
   /** The media type of the stored bytes. */
   readonly type: string | undefined;
   readonly isEncrypted: boolean;
+  /** The number of conflicting versions, if there are any. */
+  readonly conflicts: number | undefined;
   readonly parts: AsyncIterable<Uint8Array>;
   /** Call it unless `parts` is read. */
   close(): Promise<void>;
@@ -61,11 +110,15 @@ export async function openContent(
 ): Promise<OpenContent> {
   let type: string | undefined;
   let total: number | undefined;
+  let conflicts: number | undefined;
+  let isConsistent = false;
   const call: ClientCall = {
     query: { ...query },
     onHeaders: (headers) => {
       type = headers[TYPE_HEADER]?.toString();
       total = Number(headers[SIZE_HEADER]) || undefined;
+      conflicts = Number(headers[CONFLICTS_HEADER]) || undefined;
+      isConsistent = headers[CONSISTENT_HEADER] === 'true';
     },
   };
   async function* stored(): AsyncGenerator<Uint8Array> {
@@ -79,13 +132,23 @@ export async function openContent(
   }
   const content = new ChunkReader(stored());
   // The headers, which carry the type, arrive before the first byte.
-  await content.peek(1);
+  await content.peek(1).catch(async (thrown: unknown) => {
+    const { address, consistent } = query;
+    // A daemon before 0.6 ignores the parameter on this route, but rejects it on the others.
+    if (consistent && ABSENT.includes(toBzzzError(thrown).code))
+      await client.invoke('GET /v1/records/resolve', { query: { address, consistent } });
+    throw thrown;
+  });
+  if (query.consistent && !isConsistent) {
+    await content.close();
+    throw noConsistentReads();
+  }
   const isEncrypted = type === ENCRYPTED_TYPE;
   const parts =
     asStored || !isEncrypted
       ? content.rest()
       : (await loadEncryption()).decryptStream(client, query.address, content);
-  return { type, isEncrypted, parts, close: () => content.close() };
+  return { type, isEncrypted, conflicts, parts, close: () => content.close() };
 }
 
 /**

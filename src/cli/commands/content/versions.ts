@@ -17,6 +17,7 @@ import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
+import { CONSISTENT, consistentQuery, explainOldDaemon, type ReadFlags } from './read.ts';
 
 /** The default media type, which is not worth displaying. */
 const ANY_BYTES = 'application/octet-stream';
@@ -124,7 +125,11 @@ async function history(context: Context, path: string, options: HistoryFlags): P
   const before =
     options.before === undefined ? undefined : `${parseInteger('--before', options.before)}`;
   const found = await withFileArgument(client, path, (address) =>
-    client.invoke('GET /v1/records/history', { query: { address, limit, before } }),
+    client
+      .invoke('GET /v1/records/history', {
+        query: { address, limit, before, ...consistentQuery(options) },
+      })
+      .catch(explainOldDaemon),
   );
   const nameOf = await namesOrIds(context, client);
   context.result(
@@ -161,7 +166,7 @@ function sizeOf({ deleted, dropped, purged, size }: VersionResponse): string {
   return dropped === true ? 'dropped' : `${size}`;
 }
 
-interface HistoryFlags {
+interface HistoryFlags extends ReadFlags {
   readonly limit?: string;
   readonly before?: string;
 }
@@ -174,5 +179,6 @@ export function addVersions(program: Command, act: Act): void {
     .argument('<path>', FILE_ARGUMENT)
     .option('--limit <n>', 'Maximum number of versions to show (up to 1000)')
     .option('--before <n>', 'Show only versions before version n')
+    .option(...CONSISTENT)
     .action(act<HistoryFlags>((context, options, [path = '']) => history(context, path, options)));
 }
