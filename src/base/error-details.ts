@@ -14,6 +14,8 @@ type ClientDetails = {
   readonly silent?: boolean | readonly string[];
   /** The number of versions that conflict with a deletion. */
   readonly conflicts?: number;
+  /** The host that reported a deletion may lack a later version. */
+  readonly stale?: boolean;
   /** The host lacks a version that the client has seen. */
   readonly lagging?: boolean;
   /** An address of the host refused the connection, so the network works. */

@@ -22,6 +22,7 @@ import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { nativeSodium } from '../base/native-sodium.ts';
 import { watchOverload } from '../base/overload.ts';
 import type { Cancel, Logger } from '../base/ports.ts';
+import { watchStalls } from '../base/stall-detector.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
@@ -167,6 +168,7 @@ async function run(
     clock,
     operations: () => (node ? operationsOf(node) : 0),
   });
+  const stopSampling = watchStalls(clock);
   const stopWatching = watchOverload(clock, (isOverloaded) => {
     if (isOverloaded) log.info({}, 'this host is short of CPU time; extending its timeouts');
     else log.info({}, 'this host has enough CPU time again');
@@ -216,6 +218,7 @@ async function run(
     const forced = setTimeout(() => process.exit(1), STOP_MS);
     stopSaving();
     stopWatching();
+    stopSampling();
     stopNotifications?.();
     await node?.stop(end.forced);
     await Promise.all([agent.stop(), control.stop()]);

@@ -46,6 +46,11 @@ export interface ReadOptions {
    * request that began earlier, and `Resolver` reports unreachable content as NO_QUORUM.
    */
   readonly consistent?: boolean;
+  /**
+   * For an ordinary read on a host that may have missed writes: whether a quorum read has fetched
+   * the address's versions. If it is false, the result is stale.
+   */
+  readonly caughtUp?: boolean;
 }
 
 /** `records` lists the valid records found, sorted by CID. It may be empty. */

@@ -398,14 +398,20 @@ export class Resolver {
     target: ConcreteAddress,
     options: ReadOptions,
   ): Promise<FoundContent> {
+    // Check first: a sync that ends during the read does not make its result current.
+    const stale = options.consistent !== true && (options.caughtUp === false || versions.isStale);
     const { version, siblings, conflicts, purgedBy } = await versions.find(target);
     const { pin, seq, type, author, by, timeMs } = version;
-    if (pin === null) throw addressDeleted(target, version, siblings, conflicts);
+    if (pin === null) throw addressDeleted(target, version, siblings, { conflicts, stale });
     if (purgedBy !== undefined) throw erasedByPurge(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
-    const found = await this.#find(pinned, options).catch((thrown: unknown) => {
+    const found = await this.#find(pinned, options).catch(async (thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
-      if (code === 'NO_QUORUM' && options.consistent === true) throw contentUnreachable(target);
+      if (code === 'NO_QUORUM' && options.consistent === true) {
+        // The latest version is never pruned, but it can repeat the content of a version that was.
+        const isPruned = target.temporal.form !== 'latest' && (await versions.prunedVersion(pin));
+        throw isPruned ? prunedByRetention(target, version) : contentUnreachable(target);
+      }
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
       const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
@@ -419,7 +425,7 @@ export class Resolver {
       version: seq,
       writer: author,
       ...(by && { by }),
-      stale: options.consistent !== true && versions.isStale,
+      stale,
       ...(conflicts > 0 && { conflicts }),
       address: format({ ...target, fragment: '' }),
       time: new Date(timeMs).toISOString(),
@@ -572,7 +578,8 @@ export class Resolver {
     if (options.localOnly === true) return inDht;
     // A quorum read fetches versions without their content. Ask the peers for it at once, because
     // a miss in the DHT can wait for an unresponsive host.
-    const early = options.consistent === true ? this.#readFromPeers(location, options) : undefined;
+    const early =
+      options.consistent || options.caughtUp ? this.#readFromPeers(location, options) : undefined;
     const first = await (early === undefined ? inDht : Promise.race([inDht, early]));
     if (first.records.length > 0) return first;
     const result = await inDht;

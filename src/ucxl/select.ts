@@ -19,6 +19,7 @@
  * @module
  */
 
+import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { shellQuote } from '../base/shell-quote.ts';
@@ -149,13 +150,12 @@ export function contentUnreachable(address: ConcreteAddress): BzzzError {
 /**
  * GONE for a deleted address.
  * @param conflicting the versions that conflict with the deletion, for an address with `?siblings`.
- * @param conflicts their number, for any address.
  */
 export function addressDeleted(
   address: ConcreteAddress,
   { seq, author, by, timeMs, isPurge }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
-  conflicts = 0,
+  { conflicts = 0, stale = false } = {},
 ): BzzzError {
   const back = series(address);
   const siblings = conflicting.map((one) => {
@@ -166,16 +166,19 @@ export function addressDeleted(
     writer: author,
     ...(siblings.length === 0 ? {} : { siblings }),
     ...(conflicts > 0 && { conflicts }),
+    ...(stale && { stale }),
   };
+  const warning =
+    conflicts > 0 ? `; the deletion conflicts with ${counted(conflicts, 'other version')}` : '';
   if (isPurge === true) {
     return new BzzzError('GONE', `${format(address)} was purged`, {
-      why: `${author} erased the content of all versions at ${new Date(timeMs).toISOString()} (version ${seq})`,
+      why: `${author} erased the content of all versions at ${new Date(timeMs).toISOString()} (version ${seq})${warning}`,
       hint: PURGED_HINT,
       details: { ...details, purged: true },
     });
   }
   return new BzzzError('GONE', `${format(address)} was deleted`, {
-    why: `${by === undefined ? '' : `${by} via `}${author} deleted the record at ${new Date(timeMs).toISOString()} (version ${seq})`,
+    why: `${by === undefined ? '' : `${by} via `}${author} deleted the record at ${new Date(timeMs).toISOString()} (version ${seq})${warning}`,
     hint: `run \`bzzz history ${shellQuote(back)}\` to list the earlier versions, which are still available`,
     details,
   });

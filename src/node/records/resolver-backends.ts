@@ -9,7 +9,8 @@
  * | real    | a majority of the holders; fails if too few respond     |
  * | hybrid  | this host's disk, and on a miss from the holders        |
  *
- * A consistent read uses `real`, whichever backend is selected.
+ * A consistent read uses `real`, whichever backend is selected. While this host may have missed
+ * writes, as after a pause, `hybrid` tries a quorum read too, and marks the result stale if it fails.
  *
  * `real` and `hybrid` serve a repeated read of a signing result from the cache.
  *
@@ -17,13 +18,16 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { graceMs } from '../../base/overload.ts';
 import type { Backend } from '../../base/switch.ts';
+import { majority } from '../../roster/entry.ts';
 import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened, Resolver } from '../../ucxl/resolver.ts';
-import { notFound } from '../../ucxl/select.ts';
+import { notFound, notFoundUncertain } from '../../ucxl/select.ts';
 import { LATEST } from '../../ucxl/temporal.ts';
+import type { VersionAntiEntropy } from '../../ucxl/versions/anti-entropy.ts';
 import type { CatchUp } from '../../ucxl/versions/catch-up.ts';
 import type { Navigation } from '../../ucxl/versions/navigate.ts';
 import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
@@ -34,10 +38,19 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   /** The initial backend. */
   readonly backend: Backend;
   readonly resolver: Resolver;
-  readonly versions: Pick<Versions, 'history' | 'navigate'>;
+  readonly versions: Pick<Versions, 'history' | 'navigate' | 'isStale'>;
   readonly announcements: Announcements;
-  readonly exchange: { readonly isEnabled: boolean; readonly catchUp: Pick<CatchUp, 'forRead'> };
+  readonly exchange: {
+    readonly isEnabled: boolean;
+    readonly antiEntropy: Pick<VersionAntiEntropy, 'checkForGap'>;
+    readonly catchUp: Pick<CatchUp, 'forRead'>;
+  };
 }
+
+type Freshness = Pick<ReadOptions, 'consistent' | 'caughtUp'>;
+
+/** How long an ordinary read waits for a quorum read. An overloaded host waits up to twice as long. */
+const GAP_WAIT_MS = 1_000;
 
 const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
   mock: { localOnly: true },
@@ -70,11 +83,11 @@ export class ResolverBackends {
     return this.#read(
       address,
       options.consistent === true,
-      (target, backend, isCurrent) => {
+      (target, backend, freshness) => {
         // Content is verified by hash, so one host's copy is enough.
-        if (isCurrent) return resolver.open(target, { consistent: true });
+        if (freshness.consistent) return resolver.open(target, freshness);
         if (announcements.has(target)) return announcements.open(target, backend);
-        return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
+        return resolver.open(target, { ...options, ...freshness, ...READ_OPTIONS[backend] });
       },
       ({ source }) => source === 'local' || source === 'cache',
     );
@@ -98,13 +111,12 @@ export class ResolverBackends {
   }
 
   /**
-   * @param work is told whether a quorum read has just fetched the versions of the address.
    * @param isLocal is omitted by reads of the history, which use versions even to find a pin.
    */
   async #read<T>(
     address: string,
     consistent: boolean,
-    work: (target: ConcreteAddress, backend: Backend, isCurrent: boolean) => Promise<T>,
+    work: (target: ConcreteAddress, backend: Backend, freshness: Freshness) => Promise<T>,
     isLocal?: (result: T) => boolean,
   ): Promise<T> {
     const { resolver, exchange } = this.#deps;
@@ -113,22 +125,48 @@ export class ResolverBackends {
     if (consistent && !resolver.hasVersions({ ...target, temporal: LATEST })) throw builtIn(at);
     const usesVersions = (): boolean => consistent || !isLocal || resolver.hasVersions(target);
     const read = async (backend: Backend): Promise<T> => {
-      let isCurrent = false;
+      let freshness: Freshness = {};
       try {
         if (backend === 'real' && usesVersions()) {
           await exchange.catchUp.forRead(at);
-          isCurrent = true;
+          freshness = { consistent: true };
+        } else if (this.#checkForGap() && usesVersions()) {
+          freshness = { caughtUp: backend === 'hybrid' && (await this.#tryQuorumRead(at)) };
         }
-        return await work(target, backend, isCurrent);
+        return await work(target, backend, freshness);
       } catch (thrown) {
         const { code } = toBzzzError(thrown);
         // The majority has confirmed the absence, even if this host is behind on other addresses.
-        if (isCurrent) throw code === 'NOT_FOUND' ? notFound(target) : thrown;
+        if (freshness.consistent) throw code === 'NOT_FOUND' ? notFound(target) : thrown;
         if (consistent && code === 'NO_QUORUM') throw this.#noQuorum(target);
-        throw withBackendHint(thrown, target, backend);
+        const isUncertain = code === 'NOT_FOUND' && freshness.caughtUp === false;
+        throw withBackendHint(isUncertain ? notFoundUncertain(target) : thrown, target, backend);
       }
     };
     return this.backends.serve(at, read, isLocal ?? (() => true), consistent ? 'real' : undefined);
+  }
+
+  /** A host that is stale anyway responds at once, and marks its result. */
+  #checkForGap(): boolean {
+    const { exchange, roster, versions } = this.#deps;
+    const need = majority(roster.view.members.size) - 1;
+    return exchange.antiEntropy.checkForGap(need) && !versions.isStale;
+  }
+
+  /** Resolves to false if the quorum read fails or takes too long for an ordinary read. */
+  #tryQuorumRead(at: string): Promise<boolean> {
+    const { clock, exchange } = this.#deps;
+    const waitMs = GAP_WAIT_MS + Math.min(GAP_WAIT_MS, graceMs(clock));
+    return new Promise((resolve) => {
+      const cancel = clock.after(waitMs, () => resolve(false));
+      void exchange.catchUp
+        .forRead(at)
+        .then(
+          () => resolve(true),
+          () => resolve(false),
+        )
+        .finally(cancel);
+    });
   }
 
   #noQuorum(target: ConcreteAddress): BzzzError {

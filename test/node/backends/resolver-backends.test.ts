@@ -30,6 +30,8 @@ function setup(backend: Backend, isHeard = true) {
     direct: { connected: () => [], onPeer: () => () => {} },
     roster: { view: { members: { size: 5 } }, onChange: () => () => {} } as never,
     exchange: {
+      isEnabled: true,
+      antiEntropy: { checkForGap: () => false },
       catchUp: {
         async forRead(at) {
           asked.push(at);
@@ -45,7 +47,7 @@ describe('on dht', () => {
   it('a read first queries a majority', async () => {
     const { reads, asked, opened } = setup('real');
     await reads.open(PAGE);
-    expect([asked, opened]).toEqual([[PAGE], [{}]]);
+    expect([asked, opened]).toEqual([[PAGE], [{ consistent: true }]]);
   });
 
   it('a read fails without a majority, and the error says how to read anyway', async () => {
