@@ -30,12 +30,15 @@ export type ChannelEvent =
   | ChannelMessage
   /** The subscription is active. It is repeated after each reconnection. */
   | { readonly kind: 'subscribed' }
-  /** The subscriber was too slow and lost `missed` messages, or it reconnected and may have. */
-  | { readonly kind: 'lagged'; readonly missed?: number };
+  /**
+   * The subscriber was too slow and lost `missed` messages. Without `missed`, it may have lost any
+   * number: between the hosts if `upstream` is set, and otherwise while it reconnected.
+   */
+  | { readonly kind: 'lagged'; readonly missed?: number; readonly upstream?: true };
 
 /** Converts a subscriber's queue to its events. */
 export async function* channelEvents(
-  queue: AsyncIterable<QueueItem<ChannelMessage>>,
+  queue: AsyncIterable<QueueItem<ChannelEvent>>,
 ): AsyncGenerator<ChannelEvent, void, undefined> {
   yield { kind: 'subscribed' };
   for await (const item of queue) yield item.kind === 'item' ? item.value : item;

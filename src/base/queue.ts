@@ -31,15 +31,18 @@ export class BoundedQueue<T> implements AsyncIterable<QueueItem<T>> {
     return this.#items.length;
   }
 
-  push(value: T): void {
-    if (this.#closed) return;
+  /** @returns the item that was dropped to make room, if any. */
+  push(value: T): T | undefined {
+    if (this.#closed) return undefined;
+    let dropped: T | undefined;
     if (this.#items.length >= this.#limit) {
-      this.#items.shift();
+      dropped = this.#items.shift();
       this.#missed++;
       this.#droppedTotal++;
     }
     this.#items.push(value);
     this.#wake?.();
+    return dropped;
   }
 
   /** Ends the iteration after the items that are already queued. */

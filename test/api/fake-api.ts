@@ -18,6 +18,7 @@ import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { loneChannelDeps } from '../net/channel-deps.ts';
 import { type FakeNode, KEY, PEER_A, PEER_B } from './fake-node.ts';
 
 /** Any subset of T. The compiler checks the names of the members, but not their signatures. */
@@ -285,14 +286,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
 }
 
 export function fakeApi(fake: FakeNode, record: ApiDeps['record'], auditsReads = () => false): Api {
-  const channels = new Channels({
-    self: PEER_A as PeerId,
-    clock: systemClock,
-    gossip: { subscribe: () => {}, broadcast: async () => [] },
-    members: () => [],
-    nameOf: () => 'ann',
-    clockOffsetMs: () => 0,
-  });
+  const channels = new Channels(loneChannelDeps(PEER_A as PeerId));
   const context = async () => contextOf(fake, channels);
   const api = new Api({ clock: systemClock, context, record, auditsReads });
   const stubs = stubsOf(fake);

@@ -196,6 +196,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       return channelWire.encode({ v: 1, channel: `c${n}`, timeMs, data: random.bytes(8_192) });
     },
   },
+  'channel/tail': ask(
+    (n) => encode({ run: hash(n).slice(0, 8), boot: 1, count: n }),
+    () => encode({}),
+  ),
   'dial/back': ask(
     (n) => encode({ v: 1, n }),
     () => encode({ dialled: null }),

@@ -55,6 +55,8 @@ it('subscribers get the messages of another host, also after a restart', async (
   );
   await until('delivery', () => logged().includes('n2: web 1.4.2\n'));
 
+  expect(printed()).not.toContain('warning');
+
   await attic.kill('SIGTERM');
   await until('a warning', async () => {
     const message = { channel: 'deploy', message: 'missed' };
@@ -66,6 +68,12 @@ it('subscribers get the messages of another host, also after a restart', async (
   expect(printed()).toContain('warning: reconnected to the daemon; messages may have been lost');
   expect(printed()).not.toContain('missed');
   expect(printed().match(/web 1\.4\.2/g)).toHaveLength(1);
+
+  const before = printed().length;
+  await office.kill('SIGKILL');
+  await office.start();
+  const warning = 'warning: delivery from another host was interrupted';
+  await until('a warning of the gap', () => printed().includes(warning, before));
 });
 
 it('a token publishes only on its channel, and subscribes only with the scope read', async () => {

@@ -1,13 +1,15 @@
 /** Tests application channels between real nodes, and their limits with a fake clock. */
 import { peerIdFromString } from '@libp2p/peer-id';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Millis, PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
-import type { ChannelMessage } from '../../src/base/channel-message.ts';
+import type { ChannelEvent } from '../../src/base/channel-message.ts';
 import type { BoundedQueue } from '../../src/base/queue.ts';
 import { Channels, channelWire } from '../../src/net/channels.ts';
 import type { LowPriority } from '../../src/net/gossip.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { testClock } from '../support/world.ts';
+import { loneChannelDeps } from './channel-deps.ts';
 import {
   bootstrapPeerOf,
   genesisOf,
@@ -21,6 +23,7 @@ import { GOSSIP } from './topics.ts';
 
 const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
+const GAP = { kind: 'lagged', upstream: true };
 const forever = new AbortController().signal;
 
 afterEach(() => lab.close());
@@ -47,8 +50,9 @@ const wire = (text: string, timeMs: number): Uint8Array =>
 
 /** Starts three connected nodes. */
 async function start(ofCyd: NodeSettings = {}): Promise<readonly [Node, Node, Node]> {
-  const ada = await lab.start('ada', chain);
-  const settings = { bootstrapPeers: [bootstrapPeerOf(ada)] };
+  const protocols = ['channel-tail/1'];
+  const ada = await lab.start('ada', chain, { protocols });
+  const settings = { protocols, bootstrapPeers: [bootstrapPeerOf(ada)] };
   const ben = await lab.start('ben', chain, settings);
   const cyd = await lab.start('cyd', chain, { ...settings, ...ofCyd });
   const nodes = [ada, ben, cyd] as const;
@@ -61,8 +65,8 @@ async function start(ofCyd: NodeSettings = {}): Promise<readonly [Node, Node, No
   return nodes;
 }
 
-function drain(queue: BoundedQueue<ChannelMessage>): (ChannelMessage | number)[] {
-  const items: (ChannelMessage | number)[] = [];
+function drain(queue: BoundedQueue<ChannelEvent>): (ChannelEvent | number)[] {
+  const items: (ChannelEvent | number)[] = [];
   for (let one = queue.take(); one !== undefined; one = queue.take()) {
     items.push(one.kind === 'item' ? one.value : one.missed);
   }
@@ -126,6 +130,20 @@ describe('a channel between nodes', () => {
     expect(await ada.network.gossip.broadcast('announce', new Uint8Array(1))).toContain(ben.peerId);
   });
 
+  it('reports a lost last message, and sends no report to a host without the tag', async () => {
+    const [ada, ben, cyd] = await start({ protocols: [] });
+    const queue = listen(ben);
+    const request = vi.spyOn(ada.network.direct, 'request');
+    await ada.network.channels.publish('deploy', 'one');
+    await until('delivery', () => queue.size === 1);
+    vi.spyOn(inside(ada), 'sendRpc').mockReturnValue(true);
+    expect((await ada.network.channels.publish('deploy', 'lost')).unreachable).toEqual([]);
+    await until('a warning', () => queue.size === 2);
+    expect(drain(queue)).toMatchObject([{ message: 'one' }, GAP]);
+    const asked = request.mock.calls.filter(([, topic]) => topic === 'channel/tail');
+    expect(asked.map(([peer]) => peer)).not.toContain(cyd.peerId);
+  });
+
   it("drops replayed, stale, oversized and removed members' messages", async () => {
     const [ada, ben, cyd] = await start();
     const queue = listen(ada);
@@ -137,14 +155,15 @@ describe('a channel between nodes', () => {
     const late = messages.splice(-1);
     await relay(ben, ada, messages);
     // The stale messages did not use up the author's rate limit.
-    await until('delivery', () => queue.size > 0 && counters.rejected > 0);
+    await until('delivery', () => queue.size > 1 && counters.rejected > 0);
     await relay(ben, ada, messages.slice(-1));
 
     await ada.roster.remove(cyd.peerId);
     const { ignored } = counters;
     await relay(ben, ada, late);
     await until('ignored', () => counters.ignored > ignored);
-    expect(drain(queue)).toMatchObject([{ message: 'fresh' }]);
+    // The stale messages leave the first gap, and the removal leaves the second.
+    expect(drain(queue)).toMatchObject([GAP, { message: 'fresh' }, GAP]);
   });
 
   it('limits a flooding author, and neither blames its relay nor drops announcements', async () => {
@@ -175,13 +194,16 @@ describe('a channel between nodes', () => {
       return isSent;
     };
 
+    const pushed = vi.spyOn(queue, 'push');
     const since = performance.now();
     const rpcs = [flood, flood, flood, [...flood, ...important]];
     await Promise.all(rpcs.map((messages) => relay(ben, ada, messages)));
-    const delivered = (): number => queue.size + queue.dropped;
+    const delivered = (): number =>
+      pushed.mock.calls.filter(([{ kind }]) => kind === 'message').length;
     await until('delivery', () => heard === 1 && delivered() >= 256);
     const seconds = (performance.now() - since) / 1_000;
     expect(delivered()).toBeLessThanOrEqual(256 + 25 * seconds);
+    expect(pushed).toHaveBeenCalledWith(GAP);
     expect(forwarded).toBeGreaterThanOrEqual(100);
     expect(forwarded).toBeLessThanOrEqual(100 + 50 * seconds);
     expect(inside(ada).getScore(ben.peerId)).toBe(0);
@@ -191,7 +213,9 @@ describe('a channel between nodes', () => {
       // The test's monotonic clock skips stalls, which looks like clock skew to ada.
       const nowMs = Date.now() + Math.round(ada.network.clockSkew.offsetsMs().get(ben.peerId) ?? 0);
       await ben.network.gossip.publish('channel', wire('still here', nowMs));
-      return drain(queue).some((one) => typeof one === 'object' && one.sender === 'ben');
+      return drain(queue).some(
+        (one) => typeof one === 'object' && one.kind === 'message' && one.sender === 'ben',
+      );
     });
   });
 });
@@ -204,16 +228,14 @@ describe('channels on one host', () => {
     const sent: Uint8Array[] = [];
     let options: LowPriority | undefined;
     const channels = new Channels({
-      self,
-      clock: { now: () => time.now as Millis, wallMs: () => 1e9 + time.now },
+      ...loneChannelDeps(self),
+      clock: { ...testClock(), now: () => time.now as Millis, wallMs: () => 1e9 + time.now },
       gossip: {
         subscribe: (_topic, _accept, _handler, given) => {
           options = given;
         },
         broadcast: async (_, body) => (sent.push(body) ? [] : []),
       },
-      members: () => [self],
-      nameOf: () => 'ada',
       clockOffsetMs: () => time.offsetMs,
     });
     const isStale = (ageMs: number) => options?.isStale(self, wire('', 1e9 + time.now - ageMs));

@@ -113,6 +113,7 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'net/channels',
     'limits a flooding author, and neither blames its relay nor drops announcements',
   ],
+  [['channel/tail'], 'net/channel-gaps', 'merges consecutive gaps, and bounds the held messages'],
   [['clock'], 'net/clock-skew', 'ignores two liars among five'],
   [
     ['dial/back'],

@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import {
   CHANNEL_MESSAGE_BYTES,
+  type ChannelEvent,
   type ChannelMessage,
   checkChannelName,
   messageTooLarge,
@@ -58,10 +59,15 @@ const shown = (message: string): string => message.replace(/\n$/, '');
 const messageLine = ({ time, sender, message }: ChannelMessage): string =>
   `${visible(`${time}  ${sender}`)}  ${escapeText(shown(message))}\n`;
 
-const lossText = (missed: number | undefined): string =>
-  missed === undefined
-    ? 'reconnected to the daemon; messages may have been lost'
-    : `lost ${counted(missed, 'message')}, because this subscriber is too slow`;
+function lossText({ missed, upstream }: Extract<ChannelEvent, { kind: 'lagged' }>): string {
+  if (missed !== undefined) {
+    return `lost ${counted(missed, 'message')}, because this subscriber is too slow`;
+  }
+  const cause = upstream
+    ? 'delivery from another host was interrupted'
+    : 'reconnected to the daemon';
+  return `${cause}; messages may have been lost`;
+}
 
 /** Runs the program for one message, and reports a failure. */
 async function handle(context: Context, program: ExecProgram, one: ChannelMessage): Promise<void> {
@@ -98,7 +104,7 @@ async function subscribe(
     if (event.kind === 'subscribed') context.inform(`Waiting for messages on ${channel}...`);
     else if (event.kind === 'lagged') {
       context.result(event, () => '');
-      context.warn([lossText(event.missed)]);
+      context.warn([lossText(event)]);
     } else if (program !== undefined) await handle(context, program, event);
     else context.result(event, messageLine, ({ message }) => [shown(message)]);
   }

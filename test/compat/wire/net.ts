@@ -17,6 +17,7 @@ import {
 } from '../../../src/net/announcement.ts';
 import * as lookup from '../../../src/net/announcement-lookup.ts';
 import { ackSchema, syncSchema } from '../../../src/net/announcer.ts';
+import { tailRpc } from '../../../src/net/channel-gaps.ts';
 import { channelWire } from '../../../src/net/channels.ts';
 import { ClockSkew } from '../../../src/net/clock-skew.ts';
 import {
@@ -221,6 +222,17 @@ export const topics: Record<string, Samples> = {
   },
   channel: {
     message: coded(channelWire, { v: 1, channel: 'deploy', timeMs, data: utf8Bytes('web 1.4') }),
+    'message, numbered': coded(channelWire, {
+      v: 1,
+      channel: 'deploy',
+      timeMs,
+      data: utf8Bytes('web 1.4'),
+      sequence: { run: new Uint8Array(8).fill(7), boot: 2, count: 3 },
+    }),
+  },
+  'channel/tail': {
+    request: coded(tailRpc.request, { run: new Uint8Array(8).fill(7), boot: 2, count: 3 }),
+    response: coded(tailRpc.response, {}),
   },
   clock: { message: sample(timeMs, clockNote, readClockNote) },
   pulse: {
