@@ -36,7 +36,7 @@ import { parseArgs, promisify } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
 import { commitOf, openOldRelease } from '../test/support/old-release.ts';
 import { lacks } from '../test/support/programs.ts';
-import { anonymousMb, childrenCpuMs, cpuMs, residentMb } from './cpu.ts';
+import { anonymousMb, childrenCpuMs, cpuLaps, cpuOf, type Processes, residentMb } from './cpu.ts';
 import { ETCD_DEFAULTS, EtcdCluster } from './etcd.ts';
 import { bodyOf, type ServerAddress } from './http.ts';
 import { HttpCluster } from './http-cluster.ts';
@@ -127,24 +127,6 @@ function print(row: Row, samples: Samples, more: object = {}): void {
     ...(release && { release_ratio: ratioOfMeans(release, theirs).ratio }),
     ...more,
   });
-}
-
-type Processes = readonly { readonly pid: number }[];
-
-const cpuOf = (processes: Processes): number => processes.reduce((sum, p) => sum + cpuMs(p), 0);
-
-/** Each call of `next` records the CPU time that each group used since the last call, over `units`. */
-function cpuLaps(groups: ReadonlyMap<string, Processes>) {
-  const last = new Map([...groups].map(([name, group]) => [name, cpuOf(group)]));
-  const samples = new Map([...groups.keys()].map((name): [string, number[]] => [name, []]));
-  const next = (units: number): void => {
-    for (const [name, group] of groups) {
-      const now = cpuOf(group);
-      samples.get(name)!.push((now - last.get(name)!) / units);
-      last.set(name, now);
-    }
-  };
-  return { samples, next };
 }
 
 /** The clusters of this checkout and of the release, by side. */

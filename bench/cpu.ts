@@ -68,3 +68,22 @@ export function watchUsage(processes: readonly { readonly pid: number }[]): () =
     };
   };
 }
+
+export type Processes = readonly { readonly pid: number }[];
+
+export const cpuOf = (processes: Processes): number =>
+  processes.reduce((sum, p) => sum + cpuMs(p), 0);
+
+/** Each call of `next` records the CPU time that each group used since the last call, over `units`. */
+export function cpuLaps(groups: ReadonlyMap<string, Processes>) {
+  const last = new Map([...groups].map(([name, group]) => [name, cpuOf(group)]));
+  const samples = new Map([...groups.keys()].map((name): [string, number[]] => [name, []]));
+  const next = (units: number): void => {
+    for (const [name, group] of groups) {
+      const now = cpuOf(group);
+      samples.get(name)!.push((now - last.get(name)!) / units);
+      last.set(name, now);
+    }
+  };
+  return { samples, next };
+}

@@ -116,9 +116,18 @@ class EtcdNode {
     await bodyOf(this.#address, '/v3/kv/put', { key: base64(key), value });
   }
 
-  /** Reads a base64-encoded value from this node's replica, which may be stale. */
-  async get(key: string): Promise<string | undefined> {
-    const json = { key: base64(key), serializable: true };
+  /** Compare-and-swap. @throws unless the key has `version`, which is 0 for a new key. */
+  async setIf(key: string, value: string, version: number): Promise<void> {
+    const { succeeded } = await bodyOf<{ succeeded?: boolean }>(this.#address, '/v3/kv/txn', {
+      compare: [{ key: base64(key), target: 'VERSION', result: 'EQUAL', version }],
+      success: [{ request_put: { key: base64(key), value } }],
+    });
+    if (!succeeded) throw new Error(`${key} does not have version ${version}`);
+  }
+
+  /** Reads a base64-encoded value. Without `consistent`, it comes from this node's replica. */
+  async get(key: string, { consistent = false } = {}): Promise<string | undefined> {
+    const json = { key: base64(key), serializable: !consistent };
     const { kvs } = await bodyOf<{ kvs?: { value: string }[] }>(
       this.#address,
       '/v3/kv/range',

@@ -8,6 +8,11 @@ export interface KeySpec {
   readonly suite: string;
 }
 
+interface PutOptions {
+  readonly ack?: 'quorum';
+  readonly ifVersion?: number;
+}
+
 const addressOf = (name: string): string => `ucxl://shared:files@lab:bench/${name}`;
 
 /** The first daemon serves writes and Transit requests, and the second serves reads. */
@@ -67,14 +72,15 @@ export class HttpCluster implements AsyncDisposable {
   }
 
   /** @param bytes base64-encoded. */
-  put(name: string, bytes: string): Promise<unknown> {
-    const json = { address: addressOf(name), bytes, encoding: 'base64', ack: 'quorum' };
+  put(name: string, bytes: string, options: PutOptions = { ack: 'quorum' }): Promise<unknown> {
+    const json = { address: addressOf(name), bytes, encoding: 'base64', ...options };
     return bodyOf(this.api, '/v1/records/put', json);
   }
 
   /** Returns base64. */
-  async get(name: string): Promise<string> {
-    const path = `/v1/records/get?address=${encodeURIComponent(addressOf(name))}`;
+  async get(name: string, { consistent = false } = {}): Promise<string> {
+    const flag = consistent ? '&consistent=true' : '';
+    const path = `/v1/records/get?address=${encodeURIComponent(addressOf(name))}${flag}`;
     const body = await bodyOf<{ response: { data: { bytes: string } } }>(this.#listeners[1]!, path);
     return Buffer.from(body.response.data.bytes, 'hex').toString('base64');
   }

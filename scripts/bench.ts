@@ -19,6 +19,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     backends: { summary: 'Reads and writes on the network backends, against the local ones' },
     command: { summary: 'Startup time of the command line' },
     confined: { summary: 'Signing with 256 MiB and half a CPU per daemon' },
+    consistency: { summary: 'Consistent requests against etcd, and ordinary ones against 0.5' },
     core: { summary: 'The targets for signing, puts, startup, encryption and an idle cluster' },
     cost: { summary: 'Signing latency, throughput and CPU time' },
     decrypt: { summary: 'Decryption with SOPS and age' },

@@ -1,0 +1,226 @@
+/**
+ * Measures the cost of the consistency guarantees, on three freshly started daemons with filled
+ * stores. Each row alternates between this checkout and its reference. Values have 256 bytes.
+ *
+ *     Row              Request                                        Reference     Clients
+ *     put              Put at a shared address, without options       release 0.5   1
+ *     put-quorum       The same with `ack: quorum`                    release 0.5   1
+ *     get              Ordinary read on another host                  release 0.5   1
+ *     sign             2-of-3 Ed25519 signature                       release 0.5   1
+ *     put-conditional  Put with `ifVersion`; a transaction in etcd    etcd          1, 16
+ *     get-consistent   Consistent read; a linearizable one in etcd    etcd          1, 16
+ *
+ * Each client writes four versions of an address and then takes a new one, so clients never compete.
+ * etcd gets writes on its leader and reads on a follower.
+ *
+ * `cpu_ms` is the CPU time per request of all three hosts, including their deferred and idle work.
+ * `latency_ms` is the mean of the turns' medians. Ratios have a 95% confidence interval. Options:
+ *
+ *     --against NAME   `release` or `etcd`, which take about three minutes each (release)
+ *     --only ROW,...   the rows to measure (all of that reference)
+ *     --old PATH       a built checkout of the release (built from the git history)
+ *     --rounds N       turns of each side (12)
+ *     --requests N     writes or signatures per turn; more for reads and for 16 clients (48)
+ *     --results N      signing results in each store (10000)
+ *     --files N        files in each store (1000)
+ *     --settle S       pause between the start and the first request (12)
+ */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { bzzzPath } from '../test/support/cluster.ts';
+import { commitOf, openOldRelease } from '../test/support/old-release.ts';
+import { cpuLaps, type Processes } from './cpu.ts';
+import { ETCD_DEFAULTS, EtcdCluster, etcdVersion } from './etcd.ts';
+import { bodyOf } from './http.ts';
+import { HttpCluster } from './http-cluster.ts';
+import { interleave } from './interleave.ts';
+import { fillCluster } from './seed-results.ts';
+import { mean, quantiles, ratioOfMeans, report, round, timed } from './stats.ts';
+
+/** Lets one side's background work end before the next side is timed. */
+const PAUSE_MS = 250;
+/** Longer than any delay before a result is published or a replica is stored. */
+const DEFERRED_MS = 3_500;
+const VERSIONS_PER_ADDRESS = 4;
+const MANY_CLIENTS = 16;
+/** Cheap requests need longer turns, or idle work would dominate their CPU time. */
+const TURN_FACTOR = { reads: 6, manyClients: 3 };
+
+const { values } = parseArgs({
+  options: {
+    against: { type: 'string', default: 'release' },
+    only: { type: 'string' },
+    old: { type: 'string' },
+    rounds: { type: 'string', default: '12' },
+    requests: { type: 'string', default: '48' },
+    results: { type: 'string', default: '10000' },
+    files: { type: 'string', default: '1000' },
+    settle: { type: 'string', default: '12' },
+  },
+});
+
+function wholeNumber(name: keyof typeof values, min: number): number {
+  const value = Number(values[name]);
+  if (Number.isSafeInteger(value) && value >= min) return value;
+  throw new Error(`--${name} takes a whole number of at least ${min}`);
+}
+const rounds = wholeNumber('rounds', 2);
+const requests = wholeNumber('requests', 1);
+const results = wholeNumber('results', 0);
+const settleMs = 1_000 * wholeNumber('settle', 0);
+
+const randomValue = (): string => randomBytes(256).toString('base64');
+const files = Array.from({ length: wholeNumber('files', 1) }, randomValue);
+
+interface Side extends Pick<HttpCluster, 'name' | 'put'> {
+  processes(): Processes;
+  get(name: string, options: { consistent: boolean }): Promise<string | undefined>;
+}
+
+/** The address and its version are for writes, and the index into `files` is for reads. */
+interface Target {
+  readonly name: string;
+  readonly version: number;
+  readonly file: number;
+}
+
+type Request<S> = (side: S, target: Target) => Promise<unknown>;
+type Rows<S> = Readonly<Record<string, Request<S>>>;
+
+const read =
+  (consistent: boolean): Request<Side> =>
+  async (side, { file }) =>
+    assert.equal(await side.get(`file-${file}`, { consistent }), files[file]);
+
+const RELEASE_ROWS: Rows<HttpCluster> = {
+  put: (side, { name }) => side.put(name, randomValue(), {}),
+  'put-quorum': (side, { name }) => side.put(name, randomValue(), { ack: 'quorum' }),
+  get: read(false),
+  sign: ({ api }) =>
+    bodyOf(api, '/v1/transit/sign/ed25519', { input: randomBytes(32).toString('base64') }),
+};
+
+const ETCD_ROWS: Rows<Side> = {
+  'put-conditional': (side, { name, version }) =>
+    side.put(name, randomValue(), { ack: 'quorum', ifVersion: version }),
+  'get-consistent': read(true),
+};
+
+function select<S>(rows: Rows<S>): readonly [string, Request<S>][] {
+  return (values.only?.split(',') ?? Object.keys(rows)).map((row) => {
+    if (Object.hasOwn(rows, row)) return [row, rows[row]!];
+    throw new Error(`no row "${row}"; choose from ${Object.keys(rows).join(', ')}`);
+  });
+}
+
+const inParallel = (clients: number, work: (client: number) => Promise<void>): Promise<unknown> =>
+  Promise.all(Array.from({ length: clients }, (_, client) => work(client)));
+
+/** CPU time is sampled once per round, so that it includes the work that a turn has deferred. */
+async function measure<S extends Side>(
+  [row, request]: readonly [string, Request<S>],
+  sides: readonly [ours: S, reference: S],
+  clients: number,
+): Promise<void> {
+  const factor =
+    (row.startsWith('get') ? TURN_FACTOR.reads : 1) * (clients > 1 ? TURN_FACTOR.manyClients : 1);
+  const perClient = Math.ceil((requests * factor) / clients);
+  const cpu = cpuLaps(new Map(sides.map((side) => [side.name, side.processes()])));
+  let current = 0;
+  const latencies = await interleave(sides, rounds, async (side, turn) => {
+    if (turn > current) cpu.next(perClient * clients);
+    current = turn;
+    const times: number[] = [];
+    await inParallel(clients, async (client) => {
+      for (let i = turn * perClient; i < (turn + 1) * perClient; i++) {
+        const target = {
+          name: `${row}-${clients}-${client}-${Math.floor(i / VERSIONS_PER_ADDRESS)}`,
+          version: i % VERSIONS_PER_ADDRESS,
+          file: (i * clients + client) % files.length,
+        };
+        times.push(await timed(async () => void (await request(side, target))));
+      }
+    });
+    await sleep(PAUSE_MS);
+    return [quantiles(times).p50];
+  });
+  await sleep(DEFERRED_MS);
+  cpu.next(perClient * clients);
+  const compare = (samplesOf: (side: S) => readonly number[]) => ({
+    ...Object.fromEntries(sides.map((side) => [side.name, round(mean(samplesOf(side)))])),
+    ...ratioOfMeans(samplesOf(sides[0]), samplesOf(sides[1])),
+  });
+  report('consistency', {
+    row,
+    clients,
+    cpu_ms: compare(({ name }) => cpu.samples.get(name)!),
+    latency_ms: compare((side) => latencies.get(side)!),
+  });
+}
+
+const storeFiles = (side: Side): Promise<unknown> =>
+  inParallel(MANY_CLIENTS, async (client) => {
+    for (let i = client; i < files.length; i += MANY_CLIENTS)
+      await side.put(`file-${i}`, files[i]!);
+  });
+
+/** Returns a filled cluster whose daemons are stopped. */
+async function prepare(
+  cleanup: AsyncDisposableStack,
+  name: string,
+  program: string,
+): Promise<HttpCluster> {
+  const keys = [{ name: 'ed25519', suite: 'ed25519' }];
+  const side = cleanup.use(await HttpCluster.start(name, program, keys));
+  await fillCluster(side.cluster, results);
+  await side.restart();
+  await storeFiles(side);
+  await side.shutDown();
+  return side;
+}
+
+async function compareWithRelease(): Promise<void> {
+  const rows = select(RELEASE_ROWS);
+  const program =
+    values.old === undefined
+      ? openOldRelease(commitOf('0.5.0')).program
+      : resolve(values.old, 'bin/bzzz');
+  await using cleanup = new AsyncDisposableStack();
+  const release = await prepare(cleanup, 'release', program);
+  const ours = await prepare(cleanup, 'bzzz', bzzzPath);
+  await Promise.all([ours.restart(), release.restart()]);
+  await sleep(settleMs);
+  for (const row of rows) await measure(row, [ours, release], 1);
+}
+
+async function compareWithEtcd(): Promise<void> {
+  const rows = select(ETCD_ROWS);
+  if (etcdVersion() === undefined) throw new Error('etcd is not on the PATH');
+  await using cleanup = new AsyncDisposableStack();
+  const ours = await prepare(cleanup, 'bzzz', bzzzPath);
+  const etcd = cleanup.adopt(new EtcdCluster(ETCD_DEFAULTS), (one) => one.stop());
+  await etcd.start();
+  const leader = await etcd.settled();
+  const follower = etcd.nodes.find((node) => node !== leader)!;
+  const reference: Side = {
+    name: 'etcd',
+    processes: () => etcd.nodes,
+    put: (name, value, { ifVersion } = {}) =>
+      ifVersion === undefined ? leader.set(name, value) : leader.setIf(name, value, ifVersion),
+    get: (name, options) => follower.get(name, options),
+  };
+  await storeFiles(reference);
+  await ours.restart();
+  await sleep(settleMs);
+  for (const row of rows) {
+    for (const clients of [1, MANY_CLIENTS]) await measure(row, [ours, reference], clients);
+  }
+}
+
+if (values.against === 'release') await compareWithRelease();
+else if (values.against === 'etcd') await compareWithEtcd();
+else throw new Error('--against takes release or etcd');
+process.exit();
