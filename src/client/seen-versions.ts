@@ -14,6 +14,8 @@ export interface SeenVersion {
   readonly version: number;
   readonly pin: string | null;
   readonly kind: 'put' | 'rm' | 'conflict';
+  readonly request?: string;
+  readonly repeated?: true;
 }
 
 /** The highest version that this program has seen at each address. */
@@ -36,16 +38,27 @@ export class SeenVersions {
 export class VersionDeduplicator {
   readonly #newest = new BoundedMap<string, number>(MAX_ADDRESSES);
   readonly #versions = new BoundedMap<string, true>(MAX_VERSIONS);
+  /** The write in the last delivered event of each address, unless that was a conflict. */
+  readonly #current = new BoundedMap<string, string>(MAX_ADDRESSES);
+  readonly #writes = new BoundedMap<string, true>(MAX_VERSIONS);
 
-  /** Returns true the first time that a version is seen, unless it is already superseded. */
-  isNew({ address, version, pin, kind }: SeenVersion): boolean {
+  /**
+   * Returns true the first time that a write is seen, unless it is already superseded. Hosts can
+   * give a retried write different numbers. It is new again only if it may have displaced another.
+   */
+  isNew({ address, version, pin, kind, request, repeated }: SeenVersion): boolean {
     const id = `${address} ${version} ${pin}`;
+    const write = request === undefined ? id : `${address} ${request} ${pin}`;
     const newest = this.#newest.get(address) ?? 0;
-    // Drop versions older than the newest one. Conflicts are kept, because they are concurrent with
-    // it rather than superseded.
-    if (this.#versions.get(id) === true || (kind !== 'conflict' && version < newest)) return false;
+    if (this.#versions.get(id) === true && repeated !== true) return false;
+    // Drop versions older than the newest one. New conflicts are kept, because they are concurrent
+    // with it rather than superseded.
+    if (version < newest && (kind !== 'conflict' || this.#writes.get(write) === true)) return false;
     this.#versions.set(id, true);
+    this.#writes.set(write, true);
     this.#newest.set(address, Math.max(newest, version));
+    if (this.#current.get(address) === write) return false;
+    this.#current.set(address, kind === 'conflict' ? '' : write);
     return true;
   }
 }

@@ -156,6 +156,10 @@ export type WatchEvent =
       readonly pin: string | null;
       /** The user who wrote the version. */
       readonly by?: string;
+      /** The write's idempotency key. */
+      readonly request?: string;
+      /** The write had an earlier event, and has now displaced another as the latest version. */
+      readonly repeated?: true;
       readonly cursor: string;
     }
   /** This program has queued a write. A version event follows when a daemon accepts it. */

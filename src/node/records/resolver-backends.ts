@@ -29,8 +29,9 @@ import { notFound, notFoundUncertain } from '../../ucxl/select.ts';
 import { LATEST } from '../../ucxl/temporal.ts';
 import type { VersionAntiEntropy } from '../../ucxl/versions/anti-entropy.ts';
 import type { CatchUp } from '../../ucxl/versions/catch-up.ts';
+import type { HistoryEntry } from '../../ucxl/versions/history.ts';
 import type { Navigation } from '../../ucxl/versions/navigate.ts';
-import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
+import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
 import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';
 

@@ -27,8 +27,11 @@ import { byRank, type Rank, type Version } from './version.ts';
 
 /** The result of trying to add a version. `known` means that it was already stored. */
 export type Admission =
-  /** `forked` is another version of this address with the same author and sequence number. */
-  | { readonly state: 'added'; readonly forked?: Version }
+  /**
+   * `forked` is another version of this address with the same author and sequence number. `copyOf`
+   * is a duplicate that was stored before.
+   */
+  | { readonly state: 'added'; readonly forked?: Version; readonly copyOf?: Rank }
   | { readonly state: 'known' }
   /** A parent has not arrived yet, or this host does not know the author as a member yet. */
   | { readonly state: 'early' }
@@ -94,7 +97,8 @@ export const readRequestRow = (row: Uint8Array): Rank =>
 /** Decodes the number of addresses and the number of addresses in conflict. */
 export const readTotals = (row: Uint8Array | undefined): Totals =>
   row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalsRow, row, 64);
-const readDuplicatesRow = (row: Uint8Array) =>
+/** Decodes the highest of a set of duplicates. `named` is true if any of them has a child. */
+export const readDuplicatesRow = (row: Uint8Array): z.output<typeof duplicatesRow> =>
   decode('duplicate versions row', duplicatesRow, row, ROW_BYTES);
 
 /**
@@ -160,6 +164,8 @@ class Insertion {
   readonly #sid: string;
   /** The net change in the number of head rows. */
   #headDelta = 0;
+  /** The highest duplicate that was stored before. */
+  #copyOf: Rank | undefined;
 
   constructor(batch: WriteBatch, version: Version, address: Address, context: AdmissionContext) {
     this.#batch = batch;
@@ -186,7 +192,11 @@ class Insertion {
       this.#headDelta++;
     }
     await this.#updateLatest(latest, isHead);
-    return { state: 'added', ...(forked === undefined ? {} : { forked }) };
+    return {
+      state: 'added',
+      ...(forked && { forked }),
+      ...(this.#copyOf && { copyOf: this.#copyOf }),
+    };
   }
 
   /**
@@ -201,6 +211,7 @@ class Insertion {
     const key = rowKeys.duplicates(this.#version);
     const row = await batch.get(key);
     const highest = row === undefined ? undefined : readDuplicatesRow(row);
+    this.#copyOf = highest;
     if (highest !== undefined && byRank(highest, this.#version) < 0) return false;
     if (highest !== undefined) await this.#removeHead(highest);
     const named = highest?.named ?? false;

@@ -12,10 +12,16 @@ import { BzzzError } from '../../base/errors.ts';
 import { type Address, type ConcreteAddress, format, series } from '../address.ts';
 import type { BaseVersion, Temporal } from '../temporal.ts';
 import { formatTemporal } from '../temporal.ts';
-import { missingVersion, type VersionStore } from './store.ts';
-import type { Version } from './version.ts';
+import type { LatestEntry } from './admission.ts';
+import { missingVersion } from './rows.ts';
+import type { Rank, Version } from './version.ts';
 
-export type ReadableVersions = Pick<VersionStore, 'latest' | 'heads' | 'version' | 'withNumber'>;
+/** The reads of `VersionStore` that finding a version needs. */
+export interface ReadableVersions {
+  latest(address: Address): Promise<LatestEntry | undefined>;
+  version(id: Version['id']): Promise<Version | undefined>;
+  withNumber(at: string, seq: number): AsyncIterable<Version>;
+}
 
 /**
  * @param latestId saves a read if the caller has already looked up the latest version.
@@ -54,7 +60,7 @@ const YIELD_EVERY = 256;
 
 /** Yields a version and its first-parent ancestors, in descending order. */
 export async function* firstParents(
-  store: Pick<VersionStore, 'version'>,
+  store: Pick<ReadableVersions, 'version'>,
   latest: Version,
   nextTurn: NextTurn,
 ): AsyncGenerator<Version> {
@@ -67,7 +73,10 @@ export async function* firstParents(
   }
 }
 
-async function required(store: Pick<VersionStore, 'version'>, id: Version['id']): Promise<Version> {
+async function required(
+  store: Pick<ReadableVersions, 'version'>,
+  id: Version['id'],
+): Promise<Version> {
   const found = await store.version(id);
   if (found !== undefined) return found;
   throw missingVersion(id);
@@ -78,6 +87,8 @@ export class Mainline {
   readonly #store: ReadableVersions;
   readonly #latest: Version;
   readonly #nextTurn: NextTurn;
+  /** The ids that `withNumber` has visited, so that many lookups walk a long fork only once. */
+  readonly #visited = new Map<number, Version['id']>();
 
   constructor(store: ReadableVersions, latest: Version, nextTurn: NextTurn) {
     this.#store = store;
@@ -117,13 +128,21 @@ export class Mainline {
     if (n < 1 || n > this.#latest.seq) return undefined;
     let from = this.#latest;
     for (let seq = n; seq < this.#latest.seq; seq++) {
-      const only = await this.#only(seq);
+      const id = this.#visited.get(seq);
+      const only = await (id === undefined ? this.#only(seq) : required(this.#store, id));
       if (only === undefined) continue;
       from = only;
       break;
     }
-    for await (const version of this.#from(from)) if (version.seq === n) return version;
+    for await (const version of this.#from(from)) {
+      this.#visited.set(version.seq, version.id);
+      if (version.seq === n) return version;
+    }
     return undefined;
+  }
+
+  async includes({ seq, id }: Rank): Promise<boolean> {
+    return id === (this.#visited.get(seq) ?? (await this.withNumber(seq))?.id);
   }
 
   #from(version: Version): AsyncGenerator<Version> {

@@ -36,9 +36,12 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Purged } from '../version-reader.ts';
 import type { ContentStore } from './content-store.ts';
 import { coverageOf, type PurgeInput } from './purge-rule.ts';
-import { padded, readNumber } from './rows.ts';
-import { isCorruption, readBatch, type VersionStore } from './store.ts';
+import { isCorruption, padded, readNumber } from './rows.ts';
+import { readBatch, type VersionStore } from './store.ts';
 import { byRank, type Version } from './version.ts';
+
+/** A version with its feed offset. */
+type StoredInput = PurgeInput & { readonly n: number; readonly request: string | undefined };
 
 export interface PurgesDeps {
   /** Shared with the version store. */
@@ -259,13 +262,13 @@ export class Purges {
   }
 
   /** Returns the versions of an address below the offset `end`, in ascending rank. */
-  async #history(at: string, end: number): Promise<readonly (PurgeInput & { n: number })[]> {
-    const history: (PurgeInput & { n: number })[] = [];
+  async #history(at: string, end: number): Promise<readonly StoredInput[]> {
+    const history: StoredInput[] = [];
     for await (const n of this.#deps.store.offsetsOf(at)) {
       const version = n < end ? await this.#versionAt(n) : undefined;
       if (version === undefined) continue;
-      const { id, seq, parents, pin, timeMs, isPurge } = version;
-      history.push({ id, seq, parents, pin, timeMs, n, ...(isPurge && { isPurge }) });
+      const { id, seq, parents, pin, timeMs, isPurge, request } = version;
+      history.push({ id, seq, parents, pin, timeMs, n, request, ...(isPurge && { isPurge }) });
     }
     return history;
   }
@@ -377,16 +380,23 @@ export class Purges {
     await this.settle();
     const history = await this.#history(at, end);
     const pins = new Set<string>();
-    let [purged, remaining] = [0, 0];
-    for (const { id, pin } of history) {
+    // The copies of a retried write count once, as in the history.
+    const writes = new Set<string>();
+    let remaining = 0;
+    for (const { id, pin, request } of history) {
       if (pin === null) continue;
       if ((await kv.get(keys.version(id))) === undefined) remaining++;
       else {
-        purged++;
+        writes.add(`${request ?? id} ${pin}`);
         pins.add(pin);
       }
     }
-    return { marker: history.findLast(({ isPurge }) => isPurge), purged, remaining, pins };
+    return {
+      marker: history.findLast(({ isPurge }) => isPurge),
+      purged: writes.size,
+      remaining,
+      pins,
+    };
   }
 
   /** Returns up to `limit` addresses that have a content in a version that is not purged. */

@@ -29,6 +29,7 @@
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { taggedHashHex, toHex } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import type { Address } from '../address.ts';
 import type { Rank, StoredEnvelope, Version } from './version.ts';
@@ -75,6 +76,12 @@ export const rowKeys = {
   rollback: (peer: PeerId, incarnation: string) => `pr/${peer}/${incarnation}`,
 } as const;
 
+/** The inverse of `rowKeys.ranked`. */
+export function rankInKey(key: string): Rank {
+  const [, , seq, id] = key.split('/');
+  return { seq: Number(seq), id: id as VersionId };
+}
+
 /**
  * Decodes a row that holds a single number.
  * @throws BAD_MESSAGE.
@@ -99,3 +106,14 @@ export const decodeFeedRow = (row: Uint8Array): StoredEnvelope => ({
   id: toHex(row.subarray(0, ID_BYTES)) as VersionId,
   envelope: row.slice(ID_BYTES),
 });
+
+/** Whether an error indicates corrupt rows, as opposed to a failed disk. */
+export const isCorruption = (thrown: unknown): boolean =>
+  thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
+
+/**
+ * The error for a version that is indexed but missing.
+ * @param which its id or feed offset.
+ */
+export const missingVersion = (which: VersionId | number): BzzzError =>
+  new BzzzError('STORE_CORRUPT', `stored version ${which} is missing from the data directory`);

@@ -19,12 +19,17 @@ export interface SearchOptions {
   readonly removed?: boolean;
   /** Hides the other addresses, also from `next`. */
   readonly isVisible?: ((address: Address) => boolean) | undefined;
-  /** Adds `by`. That reads each version, because release 0.3 rejects an index with a new field. */
+  /**
+   * Adds `by` and `request`. That reads each version, because release 0.3 rejects an index with a new
+   * field.
+   */
   readonly withUsers?: boolean;
 }
 
+type SearchEntry = LatestEntry & { readonly request?: string };
+
 export interface SearchPage {
-  readonly entries: readonly LatestEntry[];
+  readonly entries: readonly SearchEntry[];
   /** The cursor for the next page, or undefined at the end. An empty page may still have one. */
   readonly next: string | undefined;
 }
@@ -66,10 +71,10 @@ export async function searchLatest(
 ): Promise<SearchPage> {
   const page = await searchIndex(store, pattern, nextTurn, options);
   if (options.withUsers !== true) return page;
-  const entries: LatestEntry[] = [];
+  const entries: SearchEntry[] = [];
   for (const entry of page.entries) {
-    const by = (await store.version(entry.id))?.by;
-    entries.push(by === undefined ? entry : { ...entry, by });
+    const { by, request } = (await store.version(entry.id)) ?? {};
+    entries.push({ ...entry, ...(by && { by }), ...(request && { request }) });
     if (entries.length % YIELD_EVERY === 0) await nextTurn();
   }
   return { ...page, entries };

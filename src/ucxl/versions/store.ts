@@ -34,6 +34,7 @@ import {
 } from './admission.ts';
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import { CounterChanges, type Counters, loadCounters } from './counters.ts';
+import { Duplicates } from './duplicates.ts';
 import {
   type Cursor,
   decodeIncarnations,
@@ -55,10 +56,12 @@ import {
   decodeFeedRow,
   encodeFeedRow,
   INCARNATIONS_KEY,
+  isCorruption,
+  missingVersion,
   readNumber,
   rowKeys,
 } from './rows.ts';
-import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
+import { type Rank, readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 export interface VersionStoreDeps {
   /** A dedicated database namespace. */
@@ -99,10 +102,13 @@ export class VersionStore {
   readonly #deps: VersionStoreDeps;
   readonly #incarnations: readonly Incarnation[];
   #counters: Counters;
+  #duplicates: Duplicates;
   #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
   readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
   #pending: PendingWrite[] = [];
   #isWriting = false;
+  /** The current or last group commit. */
+  #transaction: Promise<readonly AddResult[]> | undefined;
   /** Versions whose rows are corrupt. They count as missing until a peer sends them again. */
   readonly #corrupt = new Set<VersionId>();
   /**
@@ -119,6 +125,13 @@ export class VersionStore {
     this.#deps = deps;
     this.#incarnations = incarnations;
     this.#counters = counters;
+    this.#duplicates = this.#newDuplicates();
+  }
+
+  #newDuplicates(): Duplicates {
+    const { kv, nextTurn } = this.#deps;
+    const settled = (): Promise<unknown> => Promise.allSettled([this.#transaction]);
+    return new Duplicates({ kv, nextTurn, settled, store: this });
   }
 
   /**
@@ -155,6 +168,11 @@ export class VersionStore {
   /** The number of versions, which is also the feed offset of the next one. */
   get end(): number {
     return this.#counters.end;
+  }
+
+  /** Decides which copy of a retried write clients see. */
+  get duplicates(): Duplicates {
+    return this.#duplicates;
   }
 
   get digests(): RangeDigests {
@@ -233,9 +251,10 @@ export class VersionStore {
       await nextTurn();
       const group = this.#pending.splice(0, BATCH_SIZE);
       try {
-        const admissions = await contents.transaction((batch, commit) =>
+        this.#transaction = contents.transaction((batch, commit) =>
           this.#addGroup(group, batch, commit),
         );
+        const admissions = await this.#transaction;
         for (const [i, { done }] of group.entries()) done(admissions[i] ?? { state: 'early' });
       } catch (thrown) {
         this.#needsReload = true;
@@ -256,6 +275,7 @@ export class VersionStore {
       sync: true,
     });
     this.#counters = await loadCounters(this.#deps.kv);
+    this.#duplicates = this.#newDuplicates();
     this.#recent = new BoundedMap(RECENT_CACHE_SIZE);
     this.#needsReload = false;
   }
@@ -276,7 +296,7 @@ export class VersionStore {
       version: async (id) => built.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
       versionAt: (row) => this.#versionAt(readNumber(row), batch),
     };
-    const added: (readonly [Version, hasContent: boolean])[] = [];
+    const added: (readonly [Version, hasContent: boolean, copyOf: Rank | undefined])[] = [];
     const admissions: AddResult[] = [];
     for (const [i, write] of group.entries()) {
       const { version, origin, content } = write;
@@ -292,7 +312,7 @@ export class VersionStore {
       const lacksContent = await this.#addContent(write, admission, batch);
       admissions.push(lacksContent ? { ...admission, lacksContent } : admission);
       if (admission.state !== 'added') continue;
-      added.push([version, content !== undefined && !lacksContent]);
+      added.push([version, content !== undefined && !lacksContent, admission.copyOf]);
       built.set(version.id, version);
       changes.addVersion(version);
     }
@@ -301,7 +321,8 @@ export class VersionStore {
     await commit({ sync: true, immediate: true });
     const first = this.end;
     changes.apply();
-    for (const [i, [version, hasContent]] of added.entries()) {
+    for (const [i, [version, hasContent, copyOf]] of added.entries()) {
+      if (copyOf !== undefined) this.#duplicates.noteCopy(version, first + i, copyOf);
       this.#recent.set(version.id, version);
       this.#listeners.emit(version, first + i, hasContent);
     }
@@ -461,9 +482,9 @@ export class VersionStore {
     return newest;
   }
 
-  /** Yields all versions of an address that have this sequence number. */
-  async *withNumber(at: string, seq: number): AsyncGenerator<Version> {
-    yield* this.#listed(rowKeys.ofSeq(seriesId(at), seq));
+  /** Yields all versions of an address that have this sequence number, up to feed offset `end`. */
+  async *withNumber(at: string, seq: number, end?: number): AsyncGenerator<Version> {
+    yield* this.#listed(rowKeys.ofSeq(seriesId(at), seq), end);
   }
 
   /** Yields the feed offsets of all versions of an address, in ascending rank. */
@@ -482,19 +503,32 @@ export class VersionStore {
     return first === undefined ? undefined : this.#versionAt(first, kv);
   }
 
-  async *#listed(prefix: string): AsyncGenerator<Version> {
+  async *#listed(prefix: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Version> {
     const { kv } = this.#deps;
-    for await (const [, row] of kv.entries(prefix))
-      yield await this.#versionAt(readNumber(row), kv);
+    for await (const [, row] of kv.entries(prefix)) {
+      const n = readNumber(row);
+      if (n < end) yield await this.#versionAt(n, kv);
+    }
   }
 
   /**
    * Finds the version that a client's request created. Request ids are public, so other members can
    * reuse them. The closest match wins: same address and content, then same address, then any. If
-   * disconnected hosts each created a version for the request, the highest sequence number wins,
-   * then the highest id.
+   * disconnected hosts each created a version for the request, the one in the history wins.
    */
   async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
+    const highest = await this.#highestOfRequest(request, at, content);
+    if (highest === undefined) return undefined;
+    const shown = await this.#duplicates.canonical(highest);
+    // Duplicates can differ in their media type, but a retry must find its own.
+    return shown.type === highest.type ? shown : highest;
+  }
+
+  async #highestOfRequest(
+    request: string,
+    at: string,
+    content?: Content,
+  ): Promise<Version | undefined> {
     const versionIn = async (key: string): Promise<Version | undefined> => {
       const row = await this.#deps.kv.get(key);
       return row === undefined ? undefined : this.version(readRequestRow(row).id);
@@ -578,14 +612,3 @@ export async function readBatch(
   }
   return versions;
 }
-
-/** Whether an error indicates corrupt rows, as opposed to a failed disk. */
-export const isCorruption = (thrown: unknown): boolean =>
-  thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
-
-/**
- * The error for a version that is indexed but missing.
- * @param which its id or feed offset.
- */
-export const missingVersion = (which: VersionId | number): BzzzError =>
-  new BzzzError('STORE_CORRUPT', `stored version ${which} is missing from the data directory`);

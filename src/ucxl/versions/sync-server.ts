@@ -10,7 +10,8 @@ import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
 import type { ContentStore } from './content-store.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
-import { isCorruption, type VersionStore } from './store.ts';
+import { isCorruption } from './rows.ts';
+import type { VersionStore } from './store.ts';
 import { syncDisabled } from './sync-client.ts';
 import {
   decodeFeedRequest,

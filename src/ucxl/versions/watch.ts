@@ -9,8 +9,13 @@
  * If the disk was replaced by an older copy, the stream resumes where that copy ends. If the cursor
  * is unknown, the stream starts with a snapshot: the latest version of every matching address. In
  * both cases the client may see versions twice.
+ *
+ * A write that several hosts accepted has one event, with the exception in duplicates.ts. The last
+ * event of an address is always either its latest write or a `conflict`.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
+import type { VersionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { BoundedQueue } from '../../base/queue.ts';
@@ -20,7 +25,7 @@ import { matchesPattern } from '../pattern.ts';
 import type { Cursor } from './incarnations.ts';
 import { searchLatest } from './search.ts';
 import { readBatch, type VersionStore } from './store.ts';
-import type { Version } from './version.ts';
+import { areDuplicates, type Version } from './version.ts';
 
 /** The event for one new version. */
 export interface WatchedVersion {
@@ -29,12 +34,16 @@ export interface WatchedVersion {
   /** The CID of the content, or null for a deletion. */
   readonly pin: string | null;
   /**
-   * `conflict` means that the address has several concurrent versions that nothing has merged yet,
-   * and this is one of them.
+   * `conflict` means that this version is concurrent with another, and only a read shows which of
+   * them is the latest.
    */
   readonly kind: 'put' | 'rm' | 'conflict';
   /** The user who wrote the version. */
   readonly by?: string;
+  /** The write's idempotency key, which identifies it on every host. */
+  readonly request?: string;
+  /** Set if the write had an earlier event, and has now displaced another as the latest version. */
+  readonly repeated?: true;
   /** The cursor for resuming after this event. */
   readonly cursor: string;
 }
@@ -51,6 +60,7 @@ export interface WatchDeps {
     | 'heads'
     | 'scanAddresses'
     | 'version'
+    | 'duplicates'
   >;
   readonly nextTurn: () => Promise<void>;
   /** Ends the watch. */
@@ -79,6 +89,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
   readonly #initialCursor: string;
+  /** Caches `Duplicates.lastEventOf` for latest versions. */
+  readonly #lastEvents = new BoundedMap<VersionId, number>(BATCH_SIZE);
 
   /**
    * @param from a cursor. Without one, only future versions are streamed.
@@ -138,7 +150,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     do {
       const options = { removed: true, withUsers: true, ...(after === undefined ? {} : { after }) };
       const page = await searchLatest(store, this.#pattern, nextTurn, options);
-      for (const { at, seq, pin, open, by } of page.entries) {
+      for (const { at, seq, pin, open, by, request } of page.entries) {
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = {
@@ -147,6 +159,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           pin,
           kind: kindOf(pin, open > 1),
           ...(by && { by }),
+          ...(request && { request }),
           cursor: this.#initialCursor,
         };
       }
@@ -169,15 +182,19 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   }
 
   async *#emit(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
-    const { at, seq, pin, by } = version;
-    if (matchesPattern(this.#pattern, parseSeries(at))) {
-      const kind = kindOf(pin, await this.#isConflict(version));
+    const { at, seq, pin, by, request } = version;
+    const isMatch = matchesPattern(this.#pattern, parseSeries(at));
+    const arrival = isMatch && (await this.#deps.store.duplicates.arrivalOf(version, n));
+    if (isMatch && arrival !== 'redundant') {
+      const kind = kindOf(pin, await this.#isConflict(version, n));
       yield {
         address: at,
         version: seq,
         pin,
         kind,
         ...(by && { by }),
+        ...(request && { request }),
+        ...(arrival === 'reinstated' && { repeated: true }),
         cursor: this.#cursorAt(n + 1),
       };
     }
@@ -185,11 +202,19 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     this.#next = n + 1;
   }
 
-  async #isConflict({ at, id }: Version): Promise<boolean> {
+  async #isConflict(version: Version, n: number): Promise<boolean> {
     const { store } = this.#deps;
-    const latest = await store.latest(parseSeries(at));
-    if (latest === undefined || latest.open < 2) return false;
-    for await (const open of store.heads(at)) if (open.id === id) return true;
+    const latest = await store.latest(parseSeries(version.at));
+    if (latest === undefined) return false;
+    if (latest.id === version.id) return latest.open > 1;
+    // No event for the latest write will follow, so this version must not look like the latest,
+    // even if it is not a head: its child may be a copy that has no event.
+    const last = this.#lastEvents.get(latest.id) ?? (await store.duplicates.lastEventOf(latest.id));
+    this.#lastEvents.set(latest.id, last);
+    if (last < n) return true;
+    if (latest.open < 2) return false;
+    for await (const head of store.heads(version.at))
+      if (head.id === version.id || areDuplicates(head, version)) return true;
     return false;
   }
 

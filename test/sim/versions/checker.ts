@@ -12,6 +12,7 @@ import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import type { Host } from './host.ts';
 import { type ExpectedState, expectedStateOf, purgedAmong } from './model.ts';
+import { checkAppearsOnce } from './once.ts';
 import type { Process, Service } from './process.ts';
 import { numbered, type WriteRequest, writeTo } from './requests.ts';
 import type { World } from './world.ts';
@@ -188,6 +189,7 @@ export class Checker {
       }
     }
     if (this.#world.hasPurges) await this.#checkPurges(services, versions);
+    await checkAppearsOnce(services, (message) => this.fail('A9', message));
     await this.#checkRetries(services, versions);
   }
 

@@ -1,0 +1,149 @@
+/** Tests that a write that several hosts accepted appears once in every view. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { contentCid } from '../../../src/base/codec.ts';
+import { VersionDeduplicator } from '../../../src/client/seen-versions.ts';
+import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
+import type { WatchedVersion } from '../../../src/ucxl/versions/watch.ts';
+import { checkAppearsOnce, checkEvents } from '../../sim/versions/once.ts';
+import { memoryKeyValue, testRandom } from '../../support/world.ts';
+import { CLUSTER, PAGE, type TestHost, TestLan, versionsOf } from './support.ts';
+
+const fail = (message: string): never => expect.fail(message);
+const requestOf = (write: number): string => write.toString(16).padStart(32, '0');
+
+async function feedOf({ store }: TestHost): Promise<Version[]> {
+  const feed: Version[] = [];
+  for await (const version of store.feed(0)) feed.push(version);
+  return feed;
+}
+
+/** Signs a version on top of the host's heads. Every fifth write is a deletion. */
+async function accept({ store, signer }: TestHost, write: number): Promise<Version> {
+  const heads = await store.topHeads(PAGE, 16);
+  const version = signVersion(signer, CLUSTER, {
+    at: PAGE,
+    seq: 1 + (heads[0]?.seq ?? 0),
+    parents: heads.map(({ id }) => id),
+    timeMs: 0,
+    pin: write % 5 === 0 ? null : contentCid(utf8Bytes(`${write}`)).toString(),
+    size: 0,
+    type: 'text/plain',
+    request: requestOf(write),
+  });
+  await store.add([version]);
+  return version;
+}
+
+/** Starts a watch. The returned function waits until it has caught up, and returns its events. */
+function follow(lan: TestLan, host: TestHost, from?: string): () => Promise<WatchedVersion[]> {
+  const abort = new AbortController();
+  onTestFinished(() => abort.abort());
+  const watch = versionsOf(lan, host).watch(parseSeries(PAGE), abort.signal, from);
+  const events: WatchedVersion[] = [];
+  const running = (async () => {
+    for await (const event of watch) events.push(event);
+  })();
+  return async () => {
+    while (watch.cursor !== `${host.store.incarnation}.${host.store.end}`)
+      await Promise.race([running, new Promise(setImmediate)]);
+    return events;
+  };
+}
+
+async function twoHosts(): Promise<readonly [TestLan, TestHost, TestHost]> {
+  const lan = new TestLan();
+  return [lan, await lan.add('a'), await lan.add('b')];
+}
+
+describe('a write that several hosts accepted', () => {
+  const seeds = Array.from({ length: 25 }, (_, seed) => seed);
+
+  it.each(seeds)('appears once with random partitions and retries (seed %i)', async (seed) => {
+    const random = testRandom(`duplicates ${seed}`);
+    const below = (n: number): number => random.bytes(1)[0]! % n;
+    const [lan, a, b] = await twoHosts();
+    const hosts = [a, b, await lan.add('c')];
+    const watches = hosts.map((host) => follow(lan, host));
+    let writes = 1;
+    for (let step = 0; step < 30; step++) {
+      const host = hosts[below(3)]!;
+      if (below(4) === 0) {
+        const feed = await feedOf(hosts[below(3)]!);
+        await host.store.add(feed.slice(0, feed.length - below(2)));
+        await checkAppearsOnce([host], fail);
+        continue;
+      }
+      const write = below(3) === 0 ? ++writes : Math.max(1, writes - below(3));
+      const earlier = await host.store.ofRequest(requestOf(write), PAGE);
+      const [, ...losers] = await host.store.topHeads(PAGE, 16);
+      if (earlier === undefined || losers.some(({ id }) => id === earlier.id))
+        await accept(host, write);
+    }
+    for (const host of hosts) for (const from of hosts) await host.store.add(await feedOf(from));
+    expect(a.store.end).toBeGreaterThan(writes);
+    await checkAppearsOnce(hosts, fail);
+    for (const [i, host] of hosts.entries()) {
+      const events = await watches[i]!();
+      checkEvents(await feedOf(host), events, fail);
+      // A client must not drop an event that changes the latest value.
+      const client = new VersionDeduplicator();
+      const last = events.filter((event) => client.isNew(event)).at(-1);
+      if (last?.kind !== 'conflict')
+        expect(last?.pin).toBe((await host.store.latest(parseSeries(PAGE)))?.pin);
+      await checkAppearsOnce([await lan.restart(host)], fail);
+    }
+  });
+
+  it('does not merge itself, and counts once in a purge', async () => {
+    const [lan, a, b] = await twoHosts();
+    await accept(a, 1);
+    await a.store.add([await accept(b, 2), await accept(b, 3)]);
+    const second = await accept(a, 1);
+    expect(second.parents).toHaveLength(2);
+    expect(await a.store.duplicates.mergedBy(second)).toEqual([]);
+    const purge = versionsOf(lan, a).purge(parseConcrete(PAGE), {});
+    expect(await lan.runUntilSettled(purge)).toMatchObject({ purged: 3 });
+  });
+
+  it('is listed once while the commit of a copy is finishing', async () => {
+    const disk = memoryKeyValue();
+    let afterWrite = async (): Promise<void> => {};
+    const batch: typeof disk.batch = (...args) => disk.batch(...args).then(() => afterWrite());
+    const lan = new TestLan();
+    const [a, b] = [await lan.add('a', { kv: { ...disk, batch } }), await lan.add('b')];
+    for (let write = 1; write <= 8; write++) {
+      await accept(a, write);
+      const read = Promise.withResolvers<readonly { siblings: readonly Version[] }[]>();
+      afterWrite = async () => {
+        read.resolve(versionsOf(lan, a).history(parseConcrete(PAGE), 10));
+        await new Promise(setImmediate);
+      };
+      await a.store.add([await accept(b, write)]);
+      expect((await read.promise).flatMap(({ siblings }) => siblings)).toEqual([]);
+    }
+  });
+
+  it('is not repeated after a failover to a host that gave it another number', async () => {
+    const [lan, a, b] = await twoHosts();
+    const onA = follow(lan, a);
+    await accept(a, 1);
+    await accept(b, 2);
+    await accept(b, 1);
+    const [first] = await onA();
+    const [second] = await follow(lan, b, first?.cursor)();
+    expect([first?.version, second?.version]).toEqual([1, 2]);
+    const client = new VersionDeduplicator();
+    expect([client.isNew(first!), client.isNew(second!)]).toEqual([true, false]);
+  });
+
+  it('reaches a client again if it displaces another write with the same number', () => {
+    const client = new VersionDeduplicator();
+    const event = { address: PAGE, version: 1, pin: 'w', request: 'r', kind: 'conflict' } as const;
+    client.isNew({ ...event, kind: 'put' });
+    client.isNew({ ...event, pin: 'x', request: 's' });
+    expect(client.isNew(event)).toBe(false);
+    expect(client.isNew({ ...event, repeated: true })).toBe(true);
+  });
+});
