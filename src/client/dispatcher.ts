@@ -25,6 +25,7 @@ import {
   isLagging,
   isUnavailable,
   shouldFailOver,
+  writeError,
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 
@@ -193,8 +194,11 @@ export class Dispatcher {
     const updating = updateHosts?.();
     if (updating) await this.#waitFor(updating, call);
     let error: BzzzError;
+    const failures: BzzzError[] = [];
     for (let round = 0, retries = 0; ; round++) {
-      const attempt = await this.#round(call, end, expiry);
+      const errors: BzzzError[] = [];
+      const attempt = await this.#round(call, end, expiry, errors);
+      failures.push(...errors);
       if ('value' in attempt) {
         report('responded');
         return attempt.value;
@@ -213,7 +217,7 @@ export class Dispatcher {
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
     if (isUnavailable(error)) report('failed');
-    throw error;
+    throw call.kind === 'write' ? writeError(error, failures) : error;
   }
 
   /**
@@ -248,11 +252,15 @@ export class Dispatcher {
     return true;
   }
 
-  /** Tries one host after another until one responds. */
+  /**
+   * Tries one host after another until one responds.
+   * @param errors receives the error of each attempt.
+   */
   async #round<T>(
     call: AnyCall<T>,
     end: number,
     expiry: number,
+    errors: BzzzError[],
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock, anyHost } = this.#deps;
     const { isSticky = false } = this.#options;
@@ -263,7 +271,6 @@ export class Dispatcher {
     );
     const isEveryHost = left.size === this.loads.length;
     const first = this.#pick(call, left);
-    const errors: BzzzError[] = [];
     const allRefused = (): boolean =>
       isEveryHost &&
       errors.every(({ code, details }) => code === 'DAEMON_UNREACHABLE' && details.sent === false);

@@ -37,6 +37,7 @@ import {
   readBytes,
   readJson,
 } from './responses.ts';
+import { isOutcomeUnknown } from './retry-policy.ts';
 import { type SeenVersion, SeenVersions, VersionDeduplicator } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
 import { EventStream } from './streams.ts';
@@ -200,7 +201,11 @@ export class Records {
     }
     const canWait = this.#deps.isHybrid && !usesSelf(address);
     const call: Call<Written> = this.#writeCall(write, content, options);
-    return this.#deps.run(call, canWait ? queue : undefined);
+    return this.#deps.run(call, canWait ? queue : undefined).catch((thrown: unknown) => {
+      // Only a retry with the same key can tell the caller the outcome.
+      const isUnknown = thrown instanceof BzzzError && isOutcomeUnknown(thrown);
+      throw isUnknown ? thrown.withDetails({ request }) : thrown;
+    });
   }
 
   async purge(given: string, options: CallOptions): Promise<Purged> {

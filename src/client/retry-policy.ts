@@ -81,6 +81,23 @@ export const isTransient = (error: BzzzError): boolean =>
 export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);
 
+const INDEFINITE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  ...(['TIMEOUT', 'DAEMON_UNREACHABLE', 'NO_QUORUM', 'DISK_FAILED'] as const),
+]);
+
+/** Whether a write that failed with this error may have been applied, or may still be. */
+export const isOutcomeUnknown = ({ code, details }: BzzzError): boolean =>
+  typeof details.sent === 'boolean' ? details.sent : INDEFINITE.has(code);
+
+/**
+ * Chooses the error to report for a write. A host that could not serve a retry knows nothing about
+ * an earlier attempt, so its error must not hide that the outcome is unknown.
+ */
+export const writeError = (last: BzzzError, attempts: readonly BzzzError[]): BzzzError =>
+  isTransient(last) && !isOutcomeUnknown(last)
+    ? (attempts.findLast(isOutcomeUnknown) ?? last)
+    : last;
+
 // In the following functions, a path may have a query string.
 
 /** Whether a host could not serve a consistent read because it is cut off or runs an old release. */

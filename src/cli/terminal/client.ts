@@ -657,7 +657,11 @@ export class ControlClient implements HostClient {
     return new BzzzError('DAEMON_UNREACHABLE', `cannot connect to the daemon at ${socket}`, {
       why,
       ...(hint === undefined ? {} : { hint }),
-      details: { socket, ...(this.#options.isLoginMissing && !isGroup && { loginMissing: true }) },
+      details: {
+        socket,
+        sent: false,
+        ...(this.#options.isLoginMissing && !isGroup && { loginMissing: true }),
+      },
       cause: thrown,
     });
   }

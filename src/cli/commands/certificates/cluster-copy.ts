@@ -5,6 +5,7 @@
  * @module
  */
 
+import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withOtherPermission } from '../../../access/advice.ts';
 import { sha256, toHex } from '../../../base/bytes.ts';
@@ -87,8 +88,10 @@ export class ClusterCopy {
    * @throws CONFLICT if another command wrote first.
    */
   async write(list: Uint8Array, heads: readonly Version[]): Promise<readonly string[]> {
+    // An attempt that fails with NO_QUORUM may still be applied, so all attempts share a key.
+    const request = toHex(randomBytes(16));
     const put = (condition: { ifVersion?: number; replaces?: string }): Promise<unknown> => {
-      const query = { address: this.#address, type: 'application/pkix-crl', ...condition };
+      const query = { address: this.#address, type: 'application/pkix-crl', request, ...condition };
       return this.#client.invoke('POST /v1/records/put', { query, octets: list });
     };
     // This condition needs no quorum, and leaves concurrent versions for the next `read` to merge.

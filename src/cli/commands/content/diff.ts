@@ -100,7 +100,10 @@ async function parentOf(
   const { entry } = await findVersion(client, address, '--to', `${child.version - 1}`);
   // Daemons before 0.3 do not report parents.
   const [parent] = child.parents ?? [];
-  return entry.siblings.find(({ id }) => id !== undefined && id === parent) ?? entry;
+  if (parent === undefined) return entry;
+  // If the parent was a retried write, the history may list it under another number.
+  const found = [entry, ...entry.siblings].find(({ id }) => id === parent);
+  return found ?? (await findVersion(client, address, '--from', parent)).version;
 }
 
 async function compare(

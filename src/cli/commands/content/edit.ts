@@ -10,6 +10,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
+import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import type { HistoryEntryView, PutResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import { isPlainPath } from '../../../ucxl/file-paths.ts';
@@ -304,7 +305,11 @@ async function edit(context: Context, file: string, flags: WriteFlags): Promise<
 
 /** Adds the path of the unsaved text to the hint of an error. */
 function withFileHint(thrown: unknown, file: string): BzzzError {
-  const { code, message, why, hint, details, cause } = toBzzzError(thrown);
+  const error = toBzzzError(thrown);
+  const { code, message, why, hint, details, cause } = error;
+  const outcome = isOutcomeUnknown(error)
+    ? 'the write may have been applied, so check the file first; '
+    : '';
   const reason = why === undefined ? {} : { why };
   // The daemon's hint for NO_QUORUM suggests an option that only `put` has, so replace it.
   const advice =
@@ -313,7 +318,7 @@ function withFileHint(thrown: unknown, file: string): BzzzError {
       : hint;
   const options = {
     ...reason,
-    hint: `${advice}; your changes are saved in ${file}`,
+    hint: `${advice}; ${outcome}your changes are saved in ${file}`,
     details,
     cause,
   };

@@ -6,6 +6,7 @@
 
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
+import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import { requestIdOf } from '../../../schemas/idempotency-key.ts';
 import type { VersionResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
@@ -68,18 +69,17 @@ export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) 
   };
 }
 
-/**
- * Adds a hint to the timeout error of a write, which says how to check the outcome and retry
- * safely.
- */
+/** If a write's outcome is unknown, adds a hint on how to check it and to retry safely. */
 export function withRetryHint(
   thrown: unknown,
   { address, request }: { readonly address: string; readonly request: string },
 ): unknown {
-  const { code, message, why = '', details } = toBzzzError(thrown);
-  if (code !== 'TIMEOUT') return thrown;
+  const error = toBzzzError(thrown);
+  if (!isOutcomeUnknown(error)) return thrown;
+  const { code, message, reason: why, details } = error;
   const again = `to retry safely, repeat the command with --request ${request}`;
-  const hint = `check \`bzzz history ${shellQuote(address)}\`; ${again}`;
+  const check = `the write may have been applied, so check \`bzzz history ${shellQuote(address)}\`; ${again}`;
+  const hint = code === 'TIMEOUT' ? check : `${error.hint}; ${check}`;
   return new BzzzError(code, message, { why, hint, details });
 }
 
