@@ -9,6 +9,10 @@ export class KeyQueue {
   /** The last task of each key that has unfinished tasks. */
   readonly #tails = new Map<string, Promise<unknown>>();
 
+  isBusy(key: string): boolean {
+    return this.#tails.has(key);
+  }
+
   /** Resolves when all tasks queued for the key so far have ended, including failed ones. */
   async settled(key: string): Promise<void> {
     await Promise.allSettled([this.#tails.get(key)]);

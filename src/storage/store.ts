@@ -36,9 +36,10 @@ export interface Store {
   /**
    * Compacts a namespace, which purges its deleted and overwritten rows from the files. Safe to
    * call at any time.
+   * @param prefix limits the sweep to the keys that start with it. It must not be a key itself.
    * @throws DISK_FAILED, in which case some of those rows may remain.
    */
-  sweep(namespace: string): Promise<void>;
+  sweep(namespace: string, prefix?: string): Promise<void>;
   /** Like `sweep`, for the rows with these database keys, which must have the same length. */
   sweepRows(keys: readonly string[]): Promise<void>;
   /**
@@ -126,7 +127,7 @@ export async function openStore(
     db,
     root,
     blockFiles: blockFiles(path, root),
-    sweep: (namespace) => sweeps.run(prefixOf(namespace)),
+    sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
     writeError,
     filterKeys: (options) => filter.enable(options),

@@ -616,6 +616,15 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         versions: junk(16, 4_000),
       }),
   ),
+  'versions/accept': ask(
+    (n, ...rest) =>
+      versions.encodeAcceptRequest({
+        voters: hex(n),
+        round: 1 + n,
+        proposal: { version: versions.decodePush(fork(n, ...rest)).versions[0]! },
+      }),
+    () => versions.encodeAcceptResponse('no'),
+  ),
 };
 
 function hostReport(n: number): Uint8Array {

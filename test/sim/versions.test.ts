@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import { simulate, versionsHold } from './campaigns.ts';
 
-it('upholds A1, A2, A5, A8 and A9 for 200 seeds', () => versionsHold({ from: 1, seeds: 200 }));
+it('upholds A1, A2, A5, A8, A9, A11 and A12 for 200 seeds', () =>
+  versionsHold({ from: 1, seeds: 200 }));
 
 it('upholds A10 for 20 seeds with purges', () => versionsHold({ from: 1_000_001, seeds: 20 }));
 

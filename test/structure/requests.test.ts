@@ -340,9 +340,9 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'reports an offline host as pending, and erases its copies when it returns',
   ],
   [
-    ['versions/claim'],
+    ['versions/claim', 'versions/accept'],
     'ucxl/versions/hostile',
-    'blocks conditional writes at that address for 10 s, and no other writes',
+    'occupies at most 1,024 ballots, and the others can still write',
   ],
   [
     ['mpc/session'],

@@ -13,6 +13,7 @@ import type { Journal } from '../../dht/storage/journal.ts';
 import { KAD_PREFIX, type ValidatingDatastore } from '../../dht/storage/validating-datastore.ts';
 import { prefixOf, type Store } from '../../storage/store.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
+import { BALLOT_PREFIX } from '../../ucxl/versions/ballot-store.ts';
 import { contentKey } from '../../ucxl/versions/content-store.ts';
 import type { OtherCopies } from '../../ucxl/versions/eraser.ts';
 import type { Purges } from '../../ucxl/versions/purges.ts';
@@ -63,6 +64,8 @@ export function otherCopies(deps: CopiesDeps): OtherCopies {
         (pin: string) => datastoreKey(KAD_PREFIX, keyOf(pin)),
       ];
       for (const rowOf of rows) await store.sweepRows(pins.map(rowOf));
+      // Deleted ballots have the contents of conditional writes.
+      await store.sweep(TABLES.versions, BALLOT_PREFIX);
       await store.sweep(TABLES.links);
       // The blocks may have been deleted long ago, so their keys are not known.
       if (contents.some(({ isLarge }) => isLarge)) await store.sweep(TABLES.blocks);

@@ -15,6 +15,7 @@ import type { PeerSpace } from '../../dht/peer-space.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
+import { BallotStore } from '../../ucxl/versions/ballot-store.ts';
 import { ContentStore } from '../../ucxl/versions/content-store.ts';
 import { Eraser, type OtherCopies } from '../../ucxl/versions/eraser.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
@@ -34,6 +35,7 @@ export interface VersionStorage {
   readonly contents: ContentStore;
   readonly wantList: WantList;
   readonly purges: Purges;
+  readonly ballots: BallotStore;
   /** The database namespace that holds all of this state. */
   readonly kv: KeyValue;
 }
@@ -49,6 +51,7 @@ export async function openVersionStorage(
   random: Random,
   settings: LiveSettings,
   boot: number,
+  clock: Clock,
 ): Promise<VersionStorage> {
   const quotas = () => quotasOf(settings.current.storageCapacity);
   const contents = await ContentStore.open(kv, {
@@ -71,7 +74,8 @@ export async function openVersionStorage(
   });
   const wantList = await WantList.open({ kv, store, contents });
   const purges = await Purges.open({ kv, store, contents, nextTurn, boot });
-  return { kv, store, contents, wantList, purges };
+  const ballots = await BallotStore.open(kv, clock.now());
+  return { kv, store, contents, wantList, purges, ballots };
 }
 
 export interface VersionNetworkDeps {

@@ -316,6 +316,11 @@ export class ContentStore {
     return fits(author, LIMITS.contentBytes + OVERHEAD, this.#state.used, this.#maxBytes);
   }
 
+  /** Whether the quota allows `author` this content. */
+  accepts(pin: string, bytes: Uint8Array, author: PeerId): Promise<boolean> {
+    return new ContentBatch(this.#kv, this.#state, this.#maxBytes).accepts(pin, bytes, author);
+  }
+
   /** The error for a content of `author` that exceeds the quota. */
   quotaError(author: PeerId): BzzzError {
     const own = (this.#state.used.get(author) ?? 0) + LIMITS.contentBytes + OVERHEAD;

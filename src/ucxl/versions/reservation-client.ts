@@ -2,11 +2,12 @@
  * The writer's side of a cluster-wide compare-and-swap. Before a host publishes a conditional
  * write, it needs a *reservation*: the exclusive right to replace the current version. Reservations
  * are granted by a majority of the *voters*, the members that also elect the leader.
- * reservations.ts describes the protocol.
+ * reservations.ts and ballots.ts describe the protocol. This file sends the requests and counts the
+ * votes.
  *
  * Concurrent writers, such as timers that fire on all hosts, can split the vote. The first voter in
  * the membership list then breaks the tie: the writer that this voter accepted retries, and the
- * other writers give up.
+ * other writers release their votes.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,27 +15,72 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
+import type { Accepted, Proposal } from './ballots.ts';
+import { toWire } from './proposals.ts';
 import { hashOfVoters, type ReservationVoter } from './reservation-voter.ts';
-import { RESERVATION_TTL_MS } from './reservations.ts';
 import type { Version } from './version.ts';
 import {
+  type AcceptAnswer,
+  decodeAcceptResponse,
   decodeReserveResponse,
+  encodeAcceptRequest,
   encodeReserveRequest,
   type ReserveRequest,
   type ReserveResponse,
   TOPICS,
+  type WireProposal,
 } from './wire.ts';
 
 export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   /** Casts this host's own vote, without the network. */
-  readonly voter: Pick<ReservationVoter, 'vote' | 'confirms'>;
+  readonly voter: Pick<ReservationVoter, 'vote' | 'accept' | 'confirms'>;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly voters: () => readonly PeerId[];
   /** The request timeout for a peer. */
   readonly timeoutMs: (peer: PeerId) => number;
   /** Verifies and stores the versions that a voter returned. */
   readonly ingest: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
+  /** Validates the proposal that a voter returned. */
+  readonly open: (from: PeerId, proposal: WireProposal) => Promise<Proposal>;
+}
+
+export interface ReserveOptions {
+  /** If false, only this host is asked. */
+  readonly isReplicated: boolean;
+  /** The first round to try. Without it, the voters promise nothing. */
+  readonly round?: number;
+  /** Ends the wait for votes, because the address has changed. */
+  readonly signal?: AbortSignal;
+}
+
+/** A reservation that a majority of `voters` has granted. */
+export interface Granted {
+  readonly state: 'granted';
+  readonly voters: readonly PeerId[];
+  /** The promised round, or 0. */
+  readonly round: number;
+  readonly accepted: readonly Accepted<Proposal>[];
+  readonly responses: Poll['responses'];
+}
+
+type ReserveResult =
+  | Granted
+  /** The address has other heads. This host has tried to store them. */
+  | { readonly state: 'changed' }
+  /** Another writer has reserved the version. */
+  | { readonly state: 'claimed'; readonly by: PeerId | null };
+
+interface Vote extends Omit<ReserveResponse, 'accepted'> {
+  readonly accepted?: Accepted<Proposal>;
+}
+type Votes = ReadonlyMap<PeerId, Vote>;
+
+interface Poll {
+  /** The votes received so far. */
+  readonly votes: Votes;
+  /** One entry for each voter that was asked, including the slow ones. */
+  readonly responses: ReadonlyMap<PeerId, Promise<Vote | undefined>>;
 }
 
 /**
@@ -44,6 +90,8 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
 const RETRY_MARGIN_MS = 1_000;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
 const RETRY_STEP_MS = 25;
+/** Limits the rounds that a faulty voter can use up by reporting a false promise. */
+const MAX_ROUND_STEP = 1_048_576;
 
 /** Obtains reservations for this host's conditional writes. */
 export class ReservationClient {
@@ -55,35 +103,74 @@ export class ReservationClient {
 
   /**
    * Reserves the right to publish `version`.
-   * @param isReplicated if false, only this host is asked.
-   * @returns the voters, a majority of which granted the reservation and must later confirm the
-   * version. Undefined if a voter has different heads (versions without children) at the address;
-   * this host has then stored those heads.
-   * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
+   * @throws NO_QUORUM.
    */
-  async reserve(version: Version, isReplicated: boolean): Promise<readonly PeerId[] | undefined> {
+  async reserve(version: Version, options: ReserveOptions): Promise<ReserveResult> {
     const { clock, timeoutMs } = this.#deps;
+    const { isReplicated, round, signal } = options;
     const voters = this.#deps.voters();
-    const request = requestFor(version, voters);
-    let responses = await this.#askAll(voters, request, isReplicated);
-    const heldMs = Math.min(Math.max(...voters.map(timeoutMs)), RESERVATION_TTL_MS);
-    const deadline = clock.now() + heldMs + RETRY_MARGIN_MS;
-    for (let attempt = 1; clock.now() < deadline && wonTieBreak(voters, responses); attempt++) {
-      await pause(clock, attempt * RETRY_STEP_MS);
-      responses = await this.#askAll(voters, request, isReplicated);
+    let request = { ...requestFor(version, voters), ...(round !== undefined && { round }) };
+    // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
+    let { votes, responses } = await this.#askAll(voters, request, options, isReserved);
+    const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
+    for (let attempt = 0; clock.now() < deadline && shouldRetry(voters, votes); attempt++) {
+      if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
+      if (signal?.aborted === true) break;
+      if (request.round !== undefined)
+        request = { ...request, round: nextRound(request.round, votes) };
+      ({ votes, responses } = await this.#askAll(voters, request, options, isYes));
     }
-    if (countYes(responses) >= majority(voters.length)) return voters;
+    const granting = [...votes.values()].filter(isYes);
+    if (granting.length >= majority(voters.length)) {
+      const accepted = granting.flatMap((vote) => vote.accepted ?? []);
+      return { state: 'granted', voters, round: request.round ?? 0, accepted, responses };
+    }
     this.release(version, isReplicated);
-    for (const [peer, { answer, versions }] of responses) {
+    if (signal?.aborted === true) return { state: 'changed' };
+    for (const [peer, { answer, versions }] of votes) {
       if (answer !== 'other') continue;
       await this.#deps.ingest(peer, versions);
-      return undefined;
+      return { state: 'changed' };
     }
-    if (isReplicated) throw reservationError(version, voters, responses);
+    const claimed = [...votes.values()].find(({ answer }) => answer === 'claimed');
+    if (claimed !== undefined) return { state: 'claimed', by: claimed.by };
+    if (isReplicated) throw reservationError(version, voters, votes);
     throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
       hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
     });
+  }
+
+  /**
+   * Asks the voters to accept a proposal in the granted round.
+   * @returns `lost` if too many voters have another version for any later round to succeed.
+   */
+  async accept(
+    proposal: Proposal,
+    { voters, round, responses }: Granted,
+  ): Promise<'chosen' | 'lost' | 'unknown'> {
+    const { self, voter, direct, timeoutMs } = this.#deps;
+    const need = majority(voters.length);
+    const hash = hashOfVoters(voters);
+    const body = encodeAcceptRequest({ voters: hash, round, proposal: toWire(proposal) });
+    const ask = async (peer: PeerId): Promise<AcceptAnswer> => {
+      const vote = await responses.get(peer);
+      if (vote === undefined) return 'no';
+      // A voter that runs 0.5 keeps no ballots, so its reservation counts as acceptance.
+      if (vote.promised === undefined) return isYes(vote) ? 'yes' : 'no';
+      if (peer === self) return voter.accept(self, hash, { round, proposal });
+      return decodeAcceptResponse(await direct.request(peer, TOPICS.accept, body, timeoutMs(peer)));
+    };
+    const counts = { yes: 0, no: 0, other: 0 };
+    const { promise, resolve } = Promise.withResolvers<'chosen' | 'lost' | 'unknown'>();
+    const requests = [...responses.keys()].map(async (peer) => {
+      const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
+      counts[answer ?? 'no']++;
+      if (counts.yes >= need) resolve('chosen');
+      if (counts.other > voters.length - need) resolve('lost');
+    });
+    void Promise.all(requests).then(() => resolve('unknown'));
+    return promise;
   }
 
   /**
@@ -116,66 +203,82 @@ export class ReservationClient {
   async #askAll(
     voters: readonly PeerId[],
     request: ReserveRequest,
-    isReplicated: boolean,
-  ): Promise<ReadonlyMap<PeerId, ReserveResponse>> {
-    const responses = new Map<PeerId, ReserveResponse>();
+    { isReplicated, signal }: ReserveOptions,
+    agrees: (vote: Vote) => boolean,
+  ): Promise<Poll> {
+    const votes = new Map<PeerId, Vote>();
     const { promise, resolve } = Promise.withResolvers<void>();
     const queried = this.#reachable(voters, isReplicated);
     const need = majority(voters.length);
     const pending = new Set(queried);
     const check = (): void => {
-      const yes = countYes(responses);
+      const yes = count(votes, agrees);
       const [next] = pending;
-      const first = queried.find((voter) => pending.has(voter) || responses.has(voter));
-      const isFirstKnown = next !== first || [...responses.values()].some(isOther);
-      const isRefused = responses.size > yes && yes + pending.size < need && isFirstKnown;
-      if (yes >= need || isRefused || pending.size === 0) resolve();
+      const first = queried.find((voter) => pending.has(voter) || votes.has(voter));
+      const isFirstKnown = next !== first || count(votes, isOther) > 0;
+      const isRefused = votes.size > yes && yes + pending.size < need && isFirstKnown;
+      if (yes >= need || isRefused || pending.size === 0 || signal?.aborted === true) resolve();
     };
     check();
-    for (const voter of queried) {
-      void this.#ask(voter, request).then((response) => {
+    const responses = new Map(queried.map((voter) => [voter, this.#ask(voter, request)]));
+    for (const [voter, response] of responses) {
+      void response.then((vote) => {
         pending.delete(voter);
-        if (response !== undefined) responses.set(voter, response);
+        if (vote !== undefined) votes.set(voter, vote);
         check();
       });
     }
+    signal?.addEventListener('abort', check);
     await promise;
-    return responses;
+    signal?.removeEventListener('abort', check);
+    return { votes, responses };
   }
 
-  /** Returns undefined if the voter does not respond. */
-  async #ask(peer: PeerId, request: ReserveRequest): Promise<ReserveResponse | undefined> {
-    const { self, voter, direct, log, timeoutMs } = this.#deps;
+  /** Returns undefined if the voter does not respond, or returns an invalid proposal. */
+  async #ask(peer: PeerId, request: ReserveRequest): Promise<Vote | undefined> {
+    const { self, voter, direct, open, timeoutMs } = this.#deps;
+    const send = (): Promise<Uint8Array> =>
+      direct.request(peer, TOPICS.reserve, encodeReserveRequest(request), timeoutMs(peer));
     try {
-      if (peer === self) return await voter.vote(self, request);
-      const body = encodeReserveRequest(request);
-      return decodeReserveResponse(
-        await direct.request(peer, TOPICS.reserve, body, timeoutMs(peer)),
-      );
+      const { accepted, ...vote } =
+        peer === self ? await voter.vote(self, request) : decodeReserveResponse(await send());
+      if (accepted === undefined) return vote;
+      const proposal = await open(peer, accepted.proposal);
+      if (proposal.version.at !== request.at || proposal.version.seq !== request.seq)
+        throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
+      return { ...vote, accepted: { round: accepted.round, proposal } };
     } catch (thrown) {
-      // This counts as a refusal. The caller reports a missing quorum.
-      log.debug(
-        { peer, error: errorText(thrown) },
-        'voter did not respond to a reservation request',
-      );
-      return undefined;
+      return this.#failed(peer, thrown);
     }
+  }
+
+  /** A failure counts as a refusal. The caller reports a missing quorum. */
+  #failed(peer: PeerId, thrown: unknown): undefined {
+    this.#deps.log.debug({ peer, error: errorText(thrown) }, 'failed to get a vote on a write');
   }
 }
 
-const isOther = ({ answer }: ReserveResponse): boolean => answer === 'other';
+const isOther = ({ answer }: Vote): boolean => answer === 'other';
+const isYes = ({ answer }: Vote): boolean => answer === 'yes';
+/** A voter grants the reservation even if it needs a higher round for its promise. */
+const isReserved = ({ answer }: Vote): boolean => answer === 'yes' || answer === 'outdated';
 
-const countYes = (responses: ReadonlyMap<PeerId, ReserveResponse>): number =>
-  [...responses.values()].filter(({ answer }) => answer === 'yes').length;
+const count = (votes: Votes, matches: (vote: Vote) => boolean): number =>
+  [...votes.values()].filter(matches).length;
 
-/** Whether the vote is split and this host won the tie-break, so that it should retry. */
-function wonTieBreak(
-  voters: readonly PeerId[],
-  responses: ReadonlyMap<PeerId, ReserveResponse>,
-): boolean {
-  const votes = voters.flatMap((voter) => responses.get(voter)?.answer ?? []);
-  const isContested = votes.includes('claimed') && !votes.includes('other');
-  return isContested && votes[0] === 'yes' && countYes(responses) < majority(voters.length);
+/** Whether this host only needs a higher round, or has won the tie-break of a split vote. */
+function shouldRetry(voters: readonly PeerId[], votes: Votes): boolean {
+  const need = majority(voters.length);
+  if (count(votes, isYes) >= need) return false;
+  if (count(votes, isReserved) >= need) return true;
+  const [first, ...rest] = voters.flatMap((voter) => votes.get(voter) ?? []);
+  const isContested = rest.some(({ answer }) => answer === 'claimed') && !rest.some(isOther);
+  return isContested && first !== undefined && isReserved(first);
+}
+
+function nextRound(round: number, votes: Votes): number {
+  const promised = Math.max(round, ...[...votes.values()].map((vote) => vote.promised ?? 0));
+  return Math.min(promised + 1, round + MAX_ROUND_STEP);
 }
 
 const requestFor = (
@@ -190,23 +293,19 @@ const requestFor = (
   ends: false,
 });
 
-function reservationError(
-  { at, seq }: Version,
-  voters: readonly PeerId[],
-  responses: ReadonlyMap<PeerId, ReserveResponse>,
-): BzzzError {
-  const votes = [...responses.values()];
-  const writer = votes.find(({ answer }) => answer === 'claimed')?.by ?? undefined;
-  if (writer !== undefined) {
-    return new BzzzError('CONFLICT', `another host is writing to ${at}`, {
-      why: `${writer} has already reserved the next version`,
-      hint: 'wait a moment, read the latest version and try again',
-      details: { newest: seq - 1, writer },
+function reservationError({ at }: Version, voters: readonly PeerId[], votes: Votes): BzzzError {
+  const countOf = (answer: Vote['answer']): number =>
+    count(votes, (vote) => vote.answer === answer);
+  const [yes, need] = [count(votes, isReserved), majority(voters.length)];
+  const details = { agreed: yes, need, voters };
+  if (yes >= need) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: 'the voters have promised the next version to another writer',
+      hint: 'try again in a moment, or write once without --if-version',
+      details,
     });
   }
-  const [yes, need] = [countYes(responses), majority(voters.length)];
-  const details = { agreed: yes, need, voters };
-  if (votes.some(({ answer }) => answer === 'voters')) {
+  if (countOf('voters') > 0) {
     return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: 'the set of voters is changing, and some hosts have not received the change yet',
       hint: 'try again in a moment',
@@ -214,9 +313,7 @@ function reservationError(
     });
   }
   const agreement = `${yes} of ${voters.length} voters accepted the write, but --if-version requires ${need}`;
-  const count = (vote: ReserveResponse['answer']): number =>
-    votes.filter(({ answer }) => answer === vote).length;
-  const [behind, silent] = [count('behind'), count('silent')];
+  const [behind, silent] = [countOf('behind'), countOf('silent')];
   if (behind > 0) {
     return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `${agreement} (${behind} still syncing this address)`,

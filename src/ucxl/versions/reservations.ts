@@ -4,8 +4,9 @@
  *
  * A conditional write replaces an old version only if that version is still the latest. The writer
  * first asks the voters to *reserve* the old version (a "claim" on the wire). When a majority
- * agrees, it publishes the new version. The write succeeds when a majority *confirms* the new
- * version by replying `held`.
+ * agrees, it has the voters choose the new version (ballots.ts), and publishes it. The write
+ * succeeds when a majority *confirms* the new version by replying `held`. Ballots exclude other
+ * conditional writes. Confirmations also detect unconditional writes, and writers that run 0.5.
  *
  * For each old version, a voter remembers the last reservation that it granted. In the table, a
  * *head* is a version of the address that has no children.
@@ -28,7 +29,7 @@
  * Their majorities share a voter, which would have to confirm both versions. But a voter confirms
  * only the version that arrived first, and its disk records that order.
  *
- * Safety thus rests on confirmations alone. Reservations only keep writers from colliding, so they
+ * Reservations play no part in this. They only keep writers from colliding, so they
  * need neither persistence nor accurate clocks. A voter that restarts confirms nothing until it
  * grants a new reservation. The voter set changes by one member at a time, so majorities before and
  * after a change also intersect, and a voter refuses writers whose voter set differs from its own.
@@ -73,7 +74,7 @@ export interface ReservationStep {
 }
 
 /** How long an unresponsive writer can block other writers. */
-export const RESERVATION_TTL_MS = 10_000;
+export const RESERVATION_TTL_MS = 3_000;
 
 /** Returns the voter's reply to an input, and its next state. */
 export function stepReservation(

@@ -17,7 +17,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { type RangeDigests, rootHash } from '../../base/reconciliation.ts';
-import type { WriteBatch } from '../../base/write-batch.ts';
+import { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import type { Room } from '../../dht/peer-space.ts';
 import { type Address, seriesId } from '../address.ts';
@@ -240,6 +240,22 @@ export class VersionStore {
     });
     void this.#write();
     return Promise.all(added);
+  }
+
+  /**
+   * A dry run of `add` for one version, without its content.
+   * @throws DISK_FAILED.
+   */
+  async check(version: Version, origin: Origin): Promise<Admission> {
+    const { kv, mayWrite } = this.#deps;
+    const reason = recordQuotaError(version.author, origin, this.#counters.used, this.#limits);
+    if (reason !== undefined) return { state: 'refused', reason };
+    return admit(new WriteBatch(kv), version, this.end, {
+      mayWrite,
+      addToTotals: () => {},
+      version: async (id) => this.#recent.get(id) ?? this.#parent(id, kv),
+      versionAt: (row) => this.at(readNumber(row)),
+    });
   }
 
   async #write(): Promise<void> {

@@ -14,11 +14,15 @@ import { isCorruption } from './rows.ts';
 import type { VersionStore } from './store.ts';
 import { syncDisabled } from './sync-client.ts';
 import {
+  type AcceptAnswer,
+  type AcceptRequest,
+  decodeAcceptRequest,
   decodeFeedRequest,
   decodeGetRequest,
   decodeListRequest,
   decodePush,
   decodeReserveRequest,
+  encodeAcceptResponse,
   encodeFeedPage,
   encodeGetResponse,
   encodeListResponse,
@@ -53,6 +57,8 @@ export interface SyncServerDeps {
    * Votes on a writer's request to reserve an address for a conditional (compare-and-swap) write.
    */
   readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
+  /** Votes on the version that such a writer then proposes. */
+  readonly accept: (from: PeerId, request: AcceptRequest) => Promise<AcceptAnswer>;
   readonly log: Logger;
   readonly checkpoints: FeedCheckpoints;
   /** Called when a peer proves that this host's disk was rolled back. */
@@ -80,6 +86,9 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
   );
   handle(TOPICS.reserve, async (by, body) =>
     encodeReserveResponse(await vote(by, decodeReserveRequest(body))),
+  );
+  handle(TOPICS.accept, async (by, body) =>
+    encodeAcceptResponse(await deps.accept(by, decodeAcceptRequest(body))),
   );
 }
 

@@ -12,6 +12,7 @@
  * | `versions/ids` | id ranges, an address, or neither | ids, head ids, or range digests |
  * | `versions/get` | ids and pins | versions and contents |
  * | `versions/claim` | a compare-and-swap reservation, or its release | a vote |
+ * | `versions/accept` | the proposed version of a compare-and-swap | a vote |
  * @module
  */
 import { z } from 'zod';
@@ -25,6 +26,7 @@ import {
   digestsToWire,
   type RangeDigests,
 } from '../../base/reconciliation.ts';
+import type { Accepted } from './ballots.ts';
 import type { Cursor } from './incarnations.ts';
 
 export const TOPICS = {
@@ -33,6 +35,7 @@ export const TOPICS = {
   ids: 'versions/ids',
   get: 'versions/get',
   reserve: 'versions/claim',
+  accept: 'versions/accept',
 } as const;
 
 /** A response is cut off at about this size, so that it arrives in time on a slow link. */
@@ -217,6 +220,7 @@ const reserveRequestSchema = wireObject({
   old: versionId.nullable(),
   voters: idBytes.transform(toHex),
   ends: z.boolean(),
+  round: z.int().min(1).exactOptional(),
 });
 /** Asks a voter to reserve the replacement of one version by another. */
 export interface ReserveRequest {
@@ -231,18 +235,32 @@ export interface ReserveRequest {
   readonly voters: string;
   /** True to release the reservation after a failed write. */
   readonly ends: boolean;
+  /** The round to promise. Absent if the version is already stored, or the writer runs 0.5. */
+  readonly round?: number;
 }
 export const encodeReserveRequest = ({ id, old, voters, ...request }: ReserveRequest): Uint8Array =>
   encode({ ...request, id: fromId(id), old: old && fromId(old), voters: fromId(voters) });
 export const decodeReserveRequest = (bytes: Uint8Array): ReserveRequest =>
   decode('reservation request', reserveRequestSchema, bytes, 2_048);
 
+export interface WireProposal {
+  readonly version: Uint8Array;
+  readonly content?: Uint8Array;
+}
+const acceptedFields = {
+  round: z.int().min(1),
+  proposal: wireObject({ version: envelope, content: content.exactOptional() }),
+};
+export const acceptedSchema = wireObject(acceptedFields);
+
 /** Maximum heads per response. */
 export const MAX_HEADS = 16;
 const reserveResponseSchema = wireObject({
-  answer: z.enum(['yes', 'other', 'claimed', 'voters', 'behind', 'silent']),
+  answer: z.enum(['yes', 'other', 'claimed', 'voters', 'behind', 'silent', 'outdated']),
   by: field.peerId.nullable(),
   versions: z.array(envelope).max(MAX_HEADS),
+  promised: field.uint.exactOptional(),
+  accepted: acceptedSchema.exactOptional(),
 });
 /** A voter's response to a reservation request. */
 export interface ReserveResponse {
@@ -250,13 +268,33 @@ export interface ReserveResponse {
    * `yes`: granted. `other`: the voter has different heads. `claimed`: another host holds the
    * reservation. `voters`: the voter sets differ. `behind`: the voter lacks the old version.
    * `silent`: the voter abstains, because its disk may have lost earlier votes.
+   * `outdated`: the voter has already promised this round or a higher one.
    */
-  readonly answer: 'yes' | 'other' | 'claimed' | 'voters' | 'behind' | 'silent';
+  readonly answer: 'yes' | 'other' | 'claimed' | 'voters' | 'behind' | 'silent' | 'outdated';
   /** With `claimed`, the host that holds the reservation. */
   readonly by: PeerId | null;
   /** With `other`, the voter's heads. */
   readonly versions: readonly Uint8Array[];
+  /** The highest promised round, or 0 if the voter refuses. A voter that runs 0.5 omits it. */
+  readonly promised?: number;
+  /** With `yes`, the proposal that the voter last accepted for this number. */
+  readonly accepted?: Accepted<WireProposal>;
 }
 export const encodeReserveResponse = (response: ReserveResponse): Uint8Array => encode(response);
 export const decodeReserveResponse = (bytes: Uint8Array): ReserveResponse =>
   decode('reservation response', reserveResponseSchema, bytes, 131_072);
+
+const acceptRequestSchema = wireObject({ ...acceptedFields, voters: idBytes.transform(toHex) });
+/** Asks a voter to accept a proposal. */
+export interface AcceptRequest extends Accepted<WireProposal>, Pick<ReserveRequest, 'voters'> {}
+export const encodeAcceptRequest = ({ voters, ...request }: AcceptRequest): Uint8Array =>
+  encode({ ...request, voters: fromId(voters) });
+export const decodeAcceptRequest = (bytes: Uint8Array): AcceptRequest =>
+  decode('accept request', acceptRequestSchema, bytes, 65_536);
+
+/** `other`: the voter has another version with this number, and will never accept the proposal. */
+export type AcceptAnswer = 'yes' | 'no' | 'other';
+const acceptResponseSchema = wireObject({ answer: z.enum(['yes', 'no', 'other']) });
+export const encodeAcceptResponse = (answer: AcceptAnswer): Uint8Array => encode({ answer });
+export const decodeAcceptResponse = (bytes: Uint8Array): AcceptAnswer =>
+  decode('accept response', acceptResponseSchema, bytes, 1_024).answer;

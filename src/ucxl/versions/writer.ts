@@ -7,8 +7,11 @@
  *
  * A conditional write (`ifVersion`) is a compare-and-swap. At an address where only this host may
  * write, local serialization is enough. At `ucxl://shared:...`, where all members may write, the
- * host must first reserve the address with a majority of the voters (the members that elect the
- * leader).
+ * voters (the members that elect the leader) must choose the version first.
+ *
+ * A write that requires a quorum first reads the heads of a majority, so that it outranks every
+ * earlier one. If that read fails, the version is stored as *stale* and the write fails. A retry
+ * signs it again if an earlier write outranks it.
  * @module
  */
 
@@ -26,22 +29,27 @@ import type { Acknowledgement } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
+import { type Conditions, requireConditions } from './conditions.ts';
 import { type ContentStore, chargeOf } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
+import { descendsFrom } from './mainline.ts';
 import type { Purges } from './purges.ts';
 import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
 import type { Content } from './rows.ts';
 import type { VersionStore } from './store.ts';
-import { byRank, signVersion, type Version, type VersionBody } from './version.ts';
+import { areDuplicates, byRank, signVersion, type Version, type VersionBody } from './version.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;
-  readonly contents: Pick<ContentStore, 'put' | 'has'>;
+  readonly contents: Pick<ContentStore, 'put' | 'has' | 'accepts' | 'quotaError'>;
   readonly purges?: Pick<Purges, 'markerOf' | 'markersMissedBy'>;
   /** Without it, members that refuse a write count as offline. */
   readonly peerSpace?: PeerSpace;
-  readonly exchange: Pick<Exchange, 'pusher' | 'replicates' | 'reservations'>;
+  readonly exchange: Pick<
+    Exchange,
+    'pusher' | 'replicates' | 'reservations' | 'proposer' | 'catchUp' | 'hasNonVoters'
+  >;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
   readonly clock: Clock;
@@ -59,18 +67,7 @@ export type VersionInput = Pick<
   readonly content?: Uint8Array;
 };
 
-export interface WriteOptions {
-  /**
-   * The write fails with CONFLICT unless this version is the only head. Use 0 to require an empty
-   * address. At most one such write per version succeeds in the whole cluster.
-   */
-  readonly ifVersion?: number;
-  /**
-   * Compare-and-swap for a write that resolves a conflict. The write fails with CONFLICT if it
-   * would replace a version that is not listed. No reservation is needed, because a version that
-   * this host has not seen remains as a sibling.
-   */
-  readonly replaces?: readonly Pick<Version, 'seq' | 'pin'>[];
+export interface WriteOptions extends Conditions {
   /**
    * The highest version number that the client has seen. This host first tries to fetch that
    * version, so that the new one follows it. This is best effort, since the version may be lost.
@@ -84,9 +81,15 @@ export interface WriteOptions {
    * it. @default the backend at the time of the call
    */
   readonly isReplicated?: boolean;
+  /** The result of `readMajority`, if the caller has already called it for this request. */
+  readonly view?: View;
 }
 
-type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
+/**
+ * This host's view of an address before a write. It is `current` or `stale` if the write must follow
+ * all quorum writes, depending on whether a majority could be read. Otherwise it is `local`.
+ */
+export type View = 'local' | 'current' | 'stale';
 
 export interface WriteResult extends WriteOutcome {
   readonly version: Version;
@@ -99,6 +102,8 @@ export interface WriteResult extends WriteOutcome {
  * and then on another expect the second host to have the first write.
  */
 const STRAGGLER_WAIT_MS = 200;
+/** How long to wait for replicas of a stale write, which has already waited for a majority once. */
+const STALE_WAIT_MS = 1_000;
 
 /** The bytes that a typical version counts against its author's quota. */
 export const RECORD_BYTES = 1_100;
@@ -135,19 +140,43 @@ export class VersionWriter {
   async write(
     address: Address,
     input: VersionInput,
-    options: WriteOptions = {},
+    given: WriteOptions = {},
   ): Promise<WriteResult> {
     const at = series(address);
-    const isReplicated = options.isReplicated ?? this.#deps.exchange.replicates(at);
+    const isReplicated = given.isReplicated ?? this.#deps.exchange.replicates(at);
+    const options = { ...given, view: given.view ?? (await this.readMajority(address, given)) };
     const needsReservation = options.ifVersion !== undefined && isShared(address);
     const committed = await this.#queue.run(at, async () => {
       if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
       return needsReservation
-        ? this.#reserveAndCommit(at, input, options, isReplicated)
+        ? this.#voteAndCommit(at, input, options, isReplicated)
         : this.#commit(at, input, options);
     });
     const outcome = await this.#replicate(committed, input.content, options, isReplicated);
     return { version: committed.version, merged: committed.merged, ...outcome };
+  }
+
+  /**
+   * Fetches the versions that a majority has at a shared address, if the write depends on them.
+   * @throws NO_QUORUM if this host cannot tell whether `ifVersion` is the latest version.
+   */
+  async readMajority(address: Address, options: WriteOptions): Promise<View> {
+    const { exchange, store } = this.#deps;
+    const { ifVersion, require: required } = options;
+    if ((ifVersion === undefined && required !== 'quorum') || !isShared(address)) return 'local';
+    const at = series(address);
+    if (!(options.isReplicated ?? exchange.replicates(at))) return 'local';
+    const { quorum } = exchange.catchUp;
+    if (ifVersion === undefined) return (await quorum.read(at)).ofMembers ? 'current' : 'stale';
+    const latestSeq = async (): Promise<number> => (await store.latest(address))?.seq ?? 0;
+    const seq = await latestSeq();
+    // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
+    if (seq > ifVersion || (seq === ifVersion && !exchange.hasNonVoters)) return 'local';
+    if ((await quorum.read(at)).ofVoters || (await latestSeq()) >= ifVersion) return 'local';
+    throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: `this host does not have version ${ifVersion}, and too few voters responded`,
+      hint: 'start more voters, or write through another host',
+    });
   }
 
   /** Fails before the version exists if the members are known to have no space for it. */
@@ -160,51 +189,78 @@ export class VersionWriter {
     });
   }
 
-  async #commit(at: string, input: VersionInput, conditions: Conditions): Promise<Committed> {
-    const { version, merged, isNew } = await this.#prepare(at, input, conditions);
+  async #commit(at: string, input: VersionInput, options: WriteOptions): Promise<Committed> {
+    const { version, merged, isNew } = await this.#prepare(at, input, options);
     await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
     return { version, merged };
   }
 
-  /** Like `#commit`, but first obtains a reservation from a majority of the voters. */
-  async #reserveAndCommit(
+  /** Like `#commit`, but the voters choose the version before it is stored. */
+  async #voteAndCommit(
     at: string,
     input: VersionInput,
-    conditions: Conditions,
+    options: WriteOptions,
     isReplicated: boolean,
   ): Promise<Committed> {
-    const { reservations } = this.#deps.exchange;
-    // If the voters have other heads, `reserve` stores them here. The second pass then sees those
+    const { store, exchange } = this.#deps;
+    // If the voters have other heads, the proposer stores them here. The next pass then sees those
     // heads, and finds either a conflict or an earlier attempt of this same request.
-    for (let attempt = 1; attempt <= 2; attempt++) {
-      const { version, merged, isNew } = await this.#prepare(at, input, conditions);
-      const voters = await reservations.reserve(version, isReplicated);
-      if (voters === undefined) continue;
-      try {
-        await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
-      } catch (thrown) {
-        reservations.release(version, isReplicated);
-        throw thrown;
+    for (let attempt = 1; attempt <= 3; attempt++) {
+      const { version, merged, isNew } = await this.#prepare(at, input, options);
+      if (isNew) {
+        await this.#requireStorable(version, input);
+        const proposal = { version, content: input.content };
+        const voters = await exchange.proposer.propose(proposal, isReplicated);
+        if (voters !== undefined) return { version, merged, voters };
+        if (!(await store.has(version.id))) continue;
       }
-      return { version, merged, voters };
+      await this.#restoreContent(version, input);
+      return {
+        version,
+        merged,
+        voters: await exchange.proposer.reserveStored(version, isReplicated),
+      };
     }
-    throw new BzzzError('CONFLICT', notLatest(at, conditions.ifVersion), {
+    throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: 'the voters have versions that this host has not received yet',
-      hint: 'wait a moment, read the latest version and try again',
+      hint: 'try again in a moment, or write through another host',
     });
   }
 
+  /** Checks the quotas before a vote, because a chosen version cannot be refused. */
+  async #requireStorable(version: Version, { content }: VersionInput): Promise<void> {
+    const { store, contents } = this.#deps;
+    const { pin, author } = version;
+    if (pin !== null && content !== undefined && !(await contents.accepts(pin, content, author)))
+      throw contents.quotaError(author);
+    const admission = await store.check(version, 'own');
+    if (admission.state === 'refused') throw admission.reason;
+  }
+
   /** Returns the version from an earlier attempt of the same request, or signs a new one. */
-  async #prepare(at: string, input: VersionInput, conditions: Conditions) {
+  async #prepare(at: string, input: VersionInput, options: WriteOptions) {
+    // Read the heads first. An earlier attempt that arrives in between must not count as a rival.
+    const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
     const before = await this.requireSameWrite(input.request, at, input);
-    if (before !== undefined) {
+    if (before !== undefined && !(await this.#mustSignAgain(before, heads, options))) {
       return { version: before, merged: await this.#mergedBy(before), isNew: false };
     }
-    const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
-    requireConditions(at, heads, conditions);
+    requireConditions(at, heads, options);
     this.#countWrite();
     const parents = await this.#withMarkers(at, heads);
-    return { version: this.#sign(at, input, parents), merged: parents.slice(1), isNew: true };
+    const version = this.#sign(at, input, parents, options.view === 'stale');
+    const merged = parents.slice(1).filter((parent) => !areDuplicates(parent, version));
+    return { version, merged, isNew: true };
+  }
+
+  /** Whether a stale attempt of a quorum write lost to a write that did not know of it. */
+  async #mustSignAgain(
+    before: Version,
+    [latest, other]: readonly Version[],
+    { view }: WriteOptions,
+  ): Promise<boolean> {
+    if (before.isStale !== true || view !== 'current' || !latest || !other) return false;
+    return !(await descendsFrom(this.#deps.store, latest, before));
   }
 
   /** Adds the purge markers from which the heads do not descend. The latest version stays first. */
@@ -272,7 +328,7 @@ export class VersionWriter {
     return merged.filter((one) => one !== undefined);
   }
 
-  #sign(at: string, input: VersionInput, heads: readonly Version[]): Version {
+  #sign(at: string, input: VersionInput, heads: readonly Version[], isStale: boolean): Version {
     const { signer, clusterId, clock } = this.#deps;
     const { pin, size, type, request, isPurge, by } = input;
     return signVersion(signer, clusterId, {
@@ -286,6 +342,7 @@ export class VersionWriter {
       ...(request === undefined ? {} : { request }),
       ...(isPurge && { isPurge }),
       ...(by && { by }),
+      ...(isStale && { isStale }),
     });
   }
 
@@ -311,7 +368,7 @@ export class VersionWriter {
   async #replicate(
     { version, voters }: Committed,
     content: Uint8Array | undefined,
-    { require: required, optimistic }: WriteOptions,
+    { require: required, optimistic, view }: WriteOptions,
     isReplicated: boolean,
   ): Promise<WriteOutcome> {
     const { exchange, signer, clock, members, peerSpace } = this.#deps;
@@ -326,6 +383,7 @@ export class VersionWriter {
       votes.push(signer.peerId);
     }
     const isWon = (): boolean => voters === undefined || votes.length >= majority(voters.length);
+    const isUnordered = view === 'stale' && version.isStale === true;
     const enough = Promise.withResolvers<void>();
     const timer = new Timer(clock);
     const end = (ms: number): void => {
@@ -340,6 +398,7 @@ export class VersionWriter {
     if (isReplicated) {
       const pushed = exchange.pusher.push(version, content, onAck, (one) => refused.push(one));
       if (optimistic === true && voters === undefined) end(0);
+      if (isUnordered) end(STALE_WAIT_MS);
       await Promise.race([pushed, enough.promise]);
     } else if (exchange.replicates(version.at)) {
       // The sync that followed the switch to the network may have missed this version.
@@ -354,6 +413,17 @@ export class VersionWriter {
     });
     if (voters !== undefined && !isWon())
       throw await this.#unconfirmedError(version, votes, voters);
+    if (isUnordered && meets(outcome.ack, 'quorum')) {
+      throw new BzzzError(
+        'NO_QUORUM',
+        `version ${version.seq} was stored, but may not be the latest`,
+        {
+          why: 'too few hosts responded in time when this host asked for their versions',
+          hint: 'repeat the write with the same --request value or Idempotency-Key header',
+          details: { ...outcome, required, version: version.seq },
+        },
+      );
+    }
     if (required === undefined || meets(outcome.ack, required))
       return { ...outcome, ...refusalsField(refusals) };
     throw new BzzzError(
@@ -369,13 +439,14 @@ export class VersionWriter {
 
   /** The error for a published version that no majority of the voters confirmed. */
   async #unconfirmedError(
-    { at, seq, id, pin }: Version,
+    version: Version,
     votes: readonly PeerId[],
     voters: readonly PeerId[],
   ): Promise<BzzzError> {
+    const { at, seq, id, pin } = version;
     const details = { version: seq, pin, held: votes.length, voters };
     for await (const other of this.#deps.store.withNumber(at, seq)) {
-      if (other.id === id) continue;
+      if (other.id === id || areDuplicates(other, version)) continue;
       return new BzzzError('CONFLICT', `version ${seq} of ${at} conflicts with another version`, {
         why: `${other.author} wrote to the same address at the same time`,
         hint: `run \`bzzz history ${at}\` to list both versions; the next write replaces both`,
@@ -390,45 +461,3 @@ export class VersionWriter {
     });
   }
 }
-
-/** @throws CONFLICT unless the heads satisfy the write's preconditions. */
-export function requireConditions(
-  at: string,
-  heads: readonly Version[],
-  { ifVersion, replaces }: Conditions,
-): void {
-  requireVersion(at, heads, ifVersion);
-  if (replaces === undefined) return;
-  const unlisted = heads.find(({ seq, pin }) => {
-    return !replaces.some((listed) => listed.seq === seq && listed.pin === pin);
-  });
-  if (unlisted === undefined) return;
-  throw new BzzzError('CONFLICT', `the write would replace version ${unlisted.seq} of ${at}`, {
-    why: 'that version is not listed in `replaces`',
-    hint: 'read the address again, merge the new version, and retry',
-    details: conflictDetails(heads),
-  });
-}
-
-const conflictDetails = (heads: readonly Version[]) => ({
-  newest: heads[0]?.seq ?? 0,
-  open: heads.map(({ pin, seq }) => ({ pin, version: seq })),
-});
-
-/** @throws CONFLICT unless version `wanted` is the only head. */
-function requireVersion(at: string, heads: readonly Version[], wanted: number | undefined): void {
-  if (wanted === undefined) return;
-  const [latest, other] = heads;
-  const now = latest?.seq ?? 0;
-  if (now === wanted && other === undefined) return;
-  const conflict = `the address has ${heads.length} conflicting versions`;
-  throw new BzzzError('CONFLICT', notLatest(at, wanted), {
-    why: other === undefined ? `the latest version is ${now}` : conflict,
-    hint: 'read the latest version and try again',
-    details: conflictDetails(heads),
-  });
-}
-
-/** Version 0 means that the address was expected to be empty. */
-const notLatest = (at: string, wanted: number | undefined): string =>
-  wanted === 0 ? `${at} already exists` : `version ${wanted} is not the latest version of ${at}`;

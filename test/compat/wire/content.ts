@@ -136,6 +136,34 @@ export const topics: Record<string, Samples> = {
       wire.encodeReserveResponse,
       wire.decodeReserveResponse,
     ),
+    'request with a round': sample<wire.ReserveRequest>(
+      { at, seq: 2, id, old: parent, voters: '78'.repeat(32), ends: false, round: 3 },
+      wire.encodeReserveRequest,
+      wire.decodeReserveRequest,
+    ),
+    'response with a promise': sample<wire.ReserveResponse>(
+      {
+        answer: 'yes',
+        by: null,
+        versions: [],
+        promised: 3,
+        accepted: { round: 2, proposal: { version: bytes(9) } },
+      },
+      wire.encodeReserveResponse,
+      wire.decodeReserveResponse,
+    ),
+  },
+  'versions/accept': {
+    request: sample<wire.AcceptRequest>(
+      { voters: '78'.repeat(32), round: 3, proposal: { version: bytes(9), content: bytes(4) } },
+      wire.encodeAcceptRequest,
+      wire.decodeAcceptRequest,
+    ),
+    response: sample<wire.AcceptAnswer>(
+      'yes',
+      wire.encodeAcceptResponse,
+      wire.decodeAcceptResponse,
+    ),
   },
 };
 

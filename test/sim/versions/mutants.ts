@@ -22,6 +22,28 @@ const IS_HIGHER = 'const isHigher = before === undefined || byRank(version, befo
 
 export const VERSION_MUTANTS: readonly VersionMutant[] = [
   {
+    name: 'a writer ignores the proposals that the voters have accepted',
+    edits: [
+      {
+        file: 'src/ucxl/versions/proposer.ts',
+        snippet: 'proposalFor(own, granted.accepted)',
+        replacement: 'own',
+      },
+    ],
+    expects: ['A11'],
+  },
+  {
+    name: 'a quorum write does not read a majority first',
+    edits: [
+      {
+        file: 'src/ucxl/versions/writer.ts',
+        snippet: '(await quorum.read(at)).ofMembers',
+        replacement: 'true',
+      },
+    ],
+    expects: ['A12'],
+  },
+  {
     name: 'timestamps decide which version is the latest',
     edits: [
       {

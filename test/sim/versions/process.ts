@@ -5,6 +5,7 @@
 import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
+import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
@@ -115,6 +116,7 @@ export class Process implements DiskUser {
       store,
       contents,
       wantList,
+      ballots: await BallotStore.open(kv, clock.now()),
       direct,
       clock,
       log,

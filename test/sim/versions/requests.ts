@@ -14,6 +14,7 @@ export interface WriteRequest {
   readonly text: string | null;
   readonly request?: string;
   readonly ifVersion?: number;
+  readonly require?: 'quorum';
   readonly isPurge?: true;
 }
 
@@ -87,7 +88,7 @@ export function writeTo(
   { writer }: Pick<Service, 'writer'>,
   write: WriteRequest,
 ): Promise<WriteResult> {
-  const { at, text, request, ifVersion, isPurge } = write;
+  const { at, text, request, isPurge, ...options } = write;
   const content = utf8Bytes(text ?? '');
   const version = {
     ...(text === null
@@ -95,7 +96,7 @@ export function writeTo(
       : { pin: contentCid(content).toString(), size: content.length, type: 'text/plain', content }),
     ...(request === undefined ? {} : { request }),
   };
-  return writer.write(parseSeries(at), version, ifVersion === undefined ? {} : { ifVersion });
+  return writer.write(parseSeries(at), version, options);
 }
 
 /** Reads version `n`, if it exists. */

@@ -6,6 +6,7 @@ import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
 import { scheduleFaults } from './faults.ts';
+import { Registers } from './registers.ts';
 import { World } from './world.ts';
 
 export interface VersionSeedResult extends SeedResult<Stats> {
@@ -26,18 +27,22 @@ export async function runSeed(seed: number, trace: boolean): Promise<VersionSeed
     for (const host of hosts) host.start();
     await world.run(2_000);
     scheduleFaults(world);
+    const registers = new Registers(world);
+    registers.schedule();
     await world.run(plan.chaosMs);
     world.trace(undefined, 'faults stop');
     const durable = checker.durableIds();
     world.stopFaults();
     const timeoutMinutes = 6 * hosts.length;
-    await world.run(10_000);
+    // Voters complete abandoned conditional writes, with a back-off of up to a minute.
+    await world.run(80_000);
     for (; !checker.areEqual(); settled++) {
       if (settled === timeoutMinutes)
         checker.fail('A5', `hosts differ after ${timeoutMinutes} quiet minutes`);
       await world.run(MINUTE);
     }
     await checker.checkConverged(durable);
+    await registers.checkConverged(world.rng.pick(hosts).process!.service!);
   } catch (thrown) {
     violation = asViolation(thrown);
     world.trace(undefined, violation.message);

@@ -148,39 +148,15 @@ describe('a published version that no majority confirmed', () => {
     expect(a.store.end).toBe(2);
   });
 
-  it('counts as written if the same request succeeded on another host', async () => {
-    // Repeat, because the ids determine which of the two versions ranks higher.
-    for (let n = 0; n < 8; n++) {
-      const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
-      const write = { ifVersion: 0, request: 'ab'.repeat(16) };
-      lan.cut = (_from, _to, topic) => topic === 'versions/new';
-      await expect(putText(a, `${n}`, write)).rejects.toMatchObject({ code: 'NO_QUORUM' });
-      lan.cut = (from, to) => [from, to].includes(a.signer.peerId);
-      await putText(b, `${n}`, write);
-      lan.cut = () => false;
-      await lan.syncAll();
-      const responses: string[] = [];
-      for (const host of [a, b, c]) responses.push((await putText(host, `${n}`, write)).version.id);
-      expect(new Set(responses).size).toBe(1);
-      expect(a.store.end).toBe(2);
-    }
-  });
-
-  it('is reported in a conflict if the voters restarted and another host wrote', async () => {
+  it('is reported in a conflict if the voters stored an unconditional write first', async () => {
     const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
-    let isSent = false;
-    lan.cut = (from, _to, topic) => {
-      isSent ||= from === a.signer.peerId && topic === 'versions/new';
-      return isSent && from === a.signer.peerId;
-    };
-    await expect(putText(a, 'cut off', { ifVersion: 0 })).rejects.toMatchObject({
-      code: 'NO_QUORUM',
-    });
-    const [b2, c2] = [await lan.restart(b), await lan.restart(c)];
-    expect((await putText(b2, 'other', { ifVersion: 0 })).version.seq).toBe(1);
+    const write = () => putText(a, 'cut off', { ifVersion: 0, request: 'ab'.repeat(16) });
+    lan.cut = (from, _to, topic) => from === a.signer.peerId && topic === 'versions/new';
+    await expect(write()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    await putText(b, 'other');
     lan.cut = () => false;
-    await lan.syncAll();
-    expect(await headsAt(c2)).toBe(2);
+    await expect(write()).rejects.toMatchObject({ code: 'CONFLICT', details: { version: 1 } });
+    expect(await headsAt(c)).toBe(2);
   });
 });
 

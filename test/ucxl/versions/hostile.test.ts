@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
+import { MAX_BALLOTS } from '../../../src/ucxl/versions/ballot-store.ts';
 import { PUSH_RATE } from '../../../src/ucxl/versions/rate-limits.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
 import { signVersion, type VersionBody } from '../../../src/ucxl/versions/version.ts';
@@ -121,7 +122,7 @@ describe('a host that receives a huge request', () => {
 });
 
 describe('a member that reserves a version but never writes', () => {
-  it('blocks conditional writes at that address for 10 s, and no other writes', async () => {
+  it('delays conditional writes at that address by 3 s, and no other writes', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const idler = (await lan.add('idler')).signer.peerId;
@@ -131,14 +132,30 @@ describe('a member that reserves a version but never writes', () => {
     for (const at of [PAGE, other]) {
       const claim = encodeReserveRequest({ at, seq: 1, id, old: null, voters, ends: false });
       await lan.ask(idler, host, TOPICS.reserve, claim);
-      await expect(putText(host, 'mine', { at, ifVersion: 0 })).rejects.toMatchObject({
-        code: 'CONFLICT',
-        details: { writer: idler },
-      });
     }
     expect((await putText(host, 'mine')).version.seq).toBe(1);
-    lan.clock.advance(10_000);
-    expect((await putText(host, 'mine', { at: other, ifVersion: 0 })).version.seq).toBe(1);
+    const before = lan.clock.now();
+    await lan.runUntilSettled(putText(host, 'mine', { at: other, ifVersion: 0 }));
+    expect(Math.floor((lan.clock.now() - before) / 1_000)).toBe(3);
+  });
+
+  it('occupies at most 1,024 ballots, and the others can still write', async () => {
+    const lan = new TestLan();
+    const host = await lan.add('a');
+    const idler = (await lan.add('idler')).signer.peerId;
+    await lan.syncAll();
+    const [voters, id] = [hashOfVoters(lan.voters()), 'ef'.repeat(32) as VersionId];
+    const claim = (n: number) => {
+      const request = { at: `${PAGE}/${n}`, seq: 1, id, old: null, voters, ends: false, round: 1 };
+      return lan.ask(idler, host, TOPICS.reserve, encodeReserveRequest(request));
+    };
+    for (let n = 0; n < MAX_BALLOTS; n++) await claim(n);
+    await expect(claim(-1)).rejects.toMatchObject({ code: 'BUSY' });
+    expect((await putText(host, 'mine', { ifVersion: 0 })).version.seq).toBe(1);
+    // Old promises make room for new ones, so failed writes never use up the limit.
+    lan.clock.advance(60_000);
+    await claim(-1);
+    expect((await lan.restart(host)).ballots.all).toHaveLength(MAX_BALLOTS);
   });
 
   it('blocks nothing once it has disconnected', async () => {

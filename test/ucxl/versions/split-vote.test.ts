@@ -41,7 +41,11 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
       self,
       clock,
       log: quietLogger,
-      voter: { vote: (by, request) => vote(self, by, request), confirms: async () => true },
+      voter: {
+        vote: (by, request) => vote(self, by, request),
+        accept: async () => 'no',
+        confirms: async () => true,
+      },
       direct: {
         connected: () => voters,
         async request(peer, _topic, body) {
@@ -52,12 +56,12 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
       voters: () => voters,
       timeoutMs: () => TIMEOUT_MS,
       ingest: async () => {},
+      open: () => Promise.reject(new Error('no voter returns a proposal')),
     });
     const version = { at: 'ucxl://shared:a@b:c/d', seq: 1, id: `${i}`.repeat(64), parents: [] };
-    return client.reserve(version as unknown as Version, true).then(
-      () => 'reserved',
-      ({ code }) => code,
-    );
+    return client
+      .reserve(version as unknown as Version, { isReplicated: true })
+      .then(({ state }) => state);
   });
   for (let ms = 0; ms < 4 * TIMEOUT_MS; ms += 10) {
     await setImmediate();
@@ -70,10 +74,10 @@ it('has a winner although the losers are still waiting for unreachable voters', 
   const results = await race((writer, voter) =>
     writer !== c && [a, b].includes(voter) ? TIMEOUT_MS : 1,
   );
-  expect(results).toEqual(['reserved', 'CONFLICT', 'CONFLICT']);
+  expect(results).toEqual(['granted', 'claimed', 'claimed']);
 });
 
 it('has a winner although the first reachable voter responds last', async () => {
   const results = await race((writer, voter) => (writer === c && voter === c ? 100 : 1));
-  expect(results).toEqual(['reserved', 'CONFLICT', 'CONFLICT']);
+  expect(results).toEqual(['granted', 'claimed', 'claimed']);
 });

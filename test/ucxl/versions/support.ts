@@ -6,9 +6,11 @@ import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
+import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
+import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
 import { Purges } from '../../../src/ucxl/versions/purges.ts';
@@ -65,6 +67,7 @@ export interface TestHost {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
+  readonly ballots: BallotStore;
   readonly purges: Purges;
   readonly exchange: Exchange;
   readonly writer: VersionWriter;
@@ -106,7 +109,7 @@ export class TestLan {
   #starts = 0;
   readonly #members = new Set<PeerId>();
   readonly #handlers = new Map<string, DirectHandler>();
-  readonly #listeners = new Map<PeerId, (peer: PeerId, live: boolean) => void>();
+  readonly #listeners = new Map<PeerId, Listeners<PeerId, [live: boolean]>>();
 
   async add(
     name: string,
@@ -142,16 +145,20 @@ export class TestLan {
     });
     const wantList = await WantList.open({ kv: disk, store, contents });
     const purges = await Purges.open({ kv: disk, store, contents, nextTurn });
+    const ballots = await BallotStore.open(disk, this.clock.now());
     const others = (): readonly PeerId[] =>
       this.hosts.map((host) => host.signer.peerId).filter((peer) => peer !== self);
     const refused: string[] = [];
     const forks: (readonly [string, string])[] = [];
     const rollbacks: PeerId[] = [];
+    const listeners = new Listeners<PeerId, [live: boolean]>();
+    this.#listeners.set(self, listeners);
     const exchange = new Exchange({
       clusterId: CLUSTER,
       store,
       contents,
       wantList,
+      ballots,
       purges,
       clock: this.clock,
       signer,
@@ -169,10 +176,7 @@ export class TestLan {
       direct: {
         handle: (topic, handler) => void this.#handlers.set(`${self}/${topic}`, handler),
         connected: () => others().filter((peer) => !this.cut(self, peer)),
-        onPeer: (listener) => {
-          this.#listeners.set(self, listener);
-          return () => void this.#listeners.delete(self);
-        },
+        onPeer: (listener) => listeners.add(listener),
         request: async (to, topic, body, timeoutMs = LIMITS.directRequestMs) => {
           const endMs = this.clock.now() + timeoutMs;
           const handler = this.#handlers.get(`${to}/${topic}`);
@@ -203,7 +207,7 @@ export class TestLan {
     const kill = (): void => {
       lifecycle.isOver = true;
     };
-    const parts = { store, contents, wantList, purges, exchange, writer };
+    const parts = { store, contents, wantList, ballots, purges, exchange, writer };
     const host = { name, kv, kill, signer, ...parts, refused, forks, rollbacks };
     this.hosts.push(host);
     return host;
@@ -211,7 +215,7 @@ export class TestLan {
 
   /** Notifies a host that a peer connected or disconnected. */
   notifyPeer(host: TestHost, peer: PeerId, live = true): void {
-    this.#listeners.get(host.signer.peerId)?.(peer, live);
+    this.#listeners.get(host.signer.peerId)?.emit(peer, live);
   }
 
   /** Replaces a host's handler for one topic with a dishonest one. */

@@ -1,0 +1,223 @@
+/** Tests what becomes of interrupted conditional writes, and the order of quorum writes. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { pause } from '../../../src/base/pause.ts';
+import { BALLOT_PREFIX } from '../../../src/ucxl/versions/ballot-store.ts';
+import { acceptProposal, promiseRound, proposalFor } from '../../../src/ucxl/versions/ballots.ts';
+import { signVersion } from '../../../src/ucxl/versions/version.ts';
+import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { CLUSTER, PAGE, putText, type TestHost, TestLan } from './support.ts';
+
+const { TOPICS } = wire;
+const request = 'ab'.repeat(16);
+const idOf = ({ signer }: TestHost): PeerId => signer.peerId;
+
+async function start(count = 3) {
+  const lan = new TestLan();
+  for (let n = 0; n < count; n++) await lan.add(`host ${n}`);
+  await lan.syncAll();
+  lan.clock.advance(5_000);
+  const [a, b, c, d, e] = lan.hosts as [TestHost, TestHost, TestHost, TestHost, TestHost];
+  const isolate = (...hosts: TestHost[]): void => {
+    const side = hosts.map(idOf);
+    lan.cut = (from, to) => side.includes(from) !== side.includes(to);
+  };
+  return { lan, a, b, c, d, e, isolate };
+}
+
+/** The contents of the heads, the latest first. */
+async function headsOf({ store, contents }: TestHost): Promise<string[]> {
+  const heads = await store.topHeads(PAGE, 16);
+  const texts = await Promise.all(heads.map(({ pin }) => contents.get(pin!)));
+  return texts.map((bytes) => Buffer.from(bytes ?? utf8Bytes('no content')).toString());
+}
+
+it('a ballot promises each round once, and accepts nothing below its promise', () => {
+  const accepted = { round: 2, proposal: 'x' };
+  expect(promiseRound({ promised: 2, accepted }, 3)).toEqual({ promised: 3, accepted });
+  expect(promiseRound({ promised: 2 }, 2)).toBeUndefined();
+  expect(acceptProposal({ promised: 1 }, accepted)).toEqual({ promised: 2, accepted });
+  expect(acceptProposal({ promised: 3 }, accepted)).toBeUndefined();
+  expect(proposalFor('own', [{ round: 1, proposal: 'old' }, accepted])).toBe('x');
+  expect(proposalFor('own', [])).toBe('own');
+});
+
+describe('A11: a conditional write that reached only the disk of its host', () => {
+  async function interrupted() {
+    const world = await start();
+    const { lan, a, isolate } = world;
+    lan.cut = (_from, _to, topic) => topic === TOPICS.push;
+    await expect(putText(a, 'first', { ifVersion: 0, request })).rejects.toMatchObject({
+      code: 'NO_QUORUM',
+    });
+    isolate(a);
+    return { ...world, b: await lan.restart(world.b), c: await lan.restart(world.c) };
+  }
+
+  it('is completed by the next writer, although the voters have restarted', async () => {
+    const { lan, a, b, c, isolate } = await interrupted();
+    await expect(lan.runUntilSettled(putText(b, 'rival', { ifVersion: 0 }))).rejects.toMatchObject({
+      code: 'CONFLICT',
+      details: { newest: 1 },
+    });
+    expect(await headsOf(b)).toEqual(['first']);
+    await lan.runUntilSettled(putText(b, 'second', { ifVersion: 1 }));
+    isolate();
+    await lan.syncAll();
+    expect(await headsOf(c)).toEqual(['second']);
+    expect((await putText(a, 'third', { ifVersion: 2 })).version.seq).toBe(3);
+  });
+
+  it('is completed by its retry on another host', async () => {
+    const { lan, a, b } = await interrupted();
+    const { version } = await lan.runUntilSettled(putText(b, 'first', { ifVersion: 0, request }));
+    expect([version.author, b.store.end]).toEqual([idOf(a), 1]);
+  });
+
+  it('is completed by the voters alone, which then keep no ballot', async () => {
+    const { lan, b, c } = await interrupted();
+    for (const { exchange } of [b, c]) exchange.proposer.start();
+    await lan.runUntilSettled(pause(lan.clock, 10_000));
+    for (const host of [b, c]) {
+      expect(await headsOf(host)).toEqual(['first']);
+      expect(await Array.fromAsync(host.kv.entries(BALLOT_PREFIX))).toEqual([]);
+      await host.exchange.proposer.stop();
+    }
+  });
+});
+
+describe('A11: a conditional write', () => {
+  it('that only its own host accepted never appears beside the winner', async () => {
+    const { lan, a, b, c, isolate } = await start();
+    lan.cut = (_from, _to, topic) => topic === TOPICS.accept;
+    const lost = () => lan.runUntilSettled(putText(a, 'lost', { ifVersion: 0, request }));
+    await expect(lost()).rejects.toThrow('is unknown');
+    isolate(a);
+    await putText(b, 'won', { ifVersion: 0 });
+    isolate();
+    await expect(lost()).rejects.toMatchObject({ code: 'CONFLICT' });
+    await lan.syncAll();
+    expect(await headsOf(c)).toEqual(['won']);
+  });
+
+  it('succeeds on a host that lacks the version that it replaces', async () => {
+    const { a, b, isolate } = await start();
+    isolate(a);
+    for (const ifVersion of [0, 1]) await putText(b, `${ifVersion}`, { ifVersion });
+    await expect(putText(a, 'x', { ifVersion: 2 })).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    isolate();
+    expect((await putText(a, 'x', { ifVersion: 2 })).version.seq).toBe(3);
+  });
+
+  it('sees a quorum write that most voters have missed', async () => {
+    const { lan, a, b, c, d, isolate } = await start(5);
+    const voters = [a, b, c].map(idOf);
+    lan.voters = () => voters;
+    isolate(a, b);
+    await putText(d, 'earlier', { require: 'quorum' });
+    isolate(c);
+    await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('sends no proposal to voters that run 0.5', async () => {
+    const { lan, a, b, c } = await start();
+    for (const old of [b, c]) {
+      lan.override(old, TOPICS.reserve, (honest) => async (from, body) => {
+        const { round: _, ...known } = wire.decodeReserveRequest(body);
+        const response = await honest(from, wire.encodeReserveRequest(known));
+        const { answer, by, versions } = wire.decodeReserveResponse(response!);
+        return wire.encodeReserveResponse({ answer, by, versions });
+      });
+    }
+    expect((await putText(a, 'x', { ifVersion: 0 })).ack).toBe('quorum');
+    expect(lan.bytes.has(TOPICS.accept)).toBe(false);
+  });
+
+  it.each(['a huge round', 'garbage', 'an orphan', 'another address'])(
+    'succeeds although the fastest voter responds with %s',
+    async (lie) => {
+      const { lan, a, b, c } = await start();
+      const body = { at: PAGE, seq: 1, parents: [], timeMs: 0, pin: null, size: 0, type: '' };
+      const other = signVersion(b.signer, CLUSTER, { ...body, at: `${PAGE}/other` });
+      const orphan = signVersion(b.signer, CLUSTER, { ...body, parents: [other.id] });
+      const version = { 'an orphan': orphan.envelope, 'another address': other.envelope }[lie];
+      const accepted = { round: 9, proposal: { version: version ?? utf8Bytes('garbage') } };
+      const vote =
+        lie === 'a huge round'
+          ? { answer: 'outdated' as const, promised: Number.MAX_SAFE_INTEGER }
+          : { answer: 'yes' as const, promised: 9, accepted };
+      const response = wire.encodeReserveResponse({ ...vote, by: null, versions: [] });
+      lan.override(b, TOPICS.reserve, () => async () => response);
+      lan.latency = (to) => pause(lan.clock, to === idOf(c) ? 20 : 1);
+      await lan.runUntilSettled(putText(a, 'mine', { ifVersion: 0 }));
+      expect(await headsOf(c)).toEqual(['mine']);
+    },
+  );
+});
+
+describe('A12: a quorum write', () => {
+  const quorum = { require: 'quorum', request } as const;
+
+  async function behind() {
+    const world = await start();
+    world.isolate(world.a);
+    for (const text of ['1', '2', '3']) await putText(world.b, text, { require: 'quorum' });
+    return world;
+  }
+
+  it('follows earlier ones that its host has missed', async () => {
+    const { a, b, c, isolate } = await behind();
+    isolate(b);
+    await putText(a, 'later', quorum);
+    expect(await headsOf(c)).toEqual(['later']);
+  });
+
+  it('that was stored without a majority wins when it is retried', async () => {
+    const { lan, a, c, isolate } = await behind();
+    for (const text of ['later', 'abandoned']) {
+      const options = text === 'later' ? quorum : { require: quorum.require };
+      await expect(putText(a, text, options)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    }
+    isolate();
+    await lan.syncAll();
+    const { version } = await putText(a, 'later', quorum);
+    expect(await headsOf(c)).toEqual(['later']);
+    expect((await putText(c, 'later', quorum)).version.id).toBe(version.id);
+  });
+
+  it('fails if it reaches a majority that it could not read', async () => {
+    const { lan, a } = await behind();
+    lan.cut = (_from, _to, topic) => topic === TOPICS.ids;
+    await expect(putText(a, 'later', quorum)).rejects.toThrow('may not be the latest');
+  });
+
+  it('asks one peer, and turns to the other if that one hangs', async () => {
+    const { lan, a, b, c } = await start();
+    lan.latency = (to) => pause(lan.clock, to === idOf(c) ? 20 : 1);
+    const write = () => lan.runUntilSettled(putText(a, 'x', { require: 'quorum' }));
+    await write();
+    let asked = 0;
+    lan.override(c, TOPICS.ids, (honest) => (from, body) => {
+      asked++;
+      return honest(from, body);
+    });
+    await write();
+    expect(asked).toBe(0);
+    lan.override(b, TOPICS.ids, () => () => new Promise(() => {}));
+    await write();
+    expect(asked).toBe(1);
+  });
+});
+
+it('A12: a consistent read needs the voters, who may have acknowledged a conditional write', async () => {
+  const { lan, a, b, c, d, isolate } = await start(5);
+  const voters = [a, b, c].map(idOf);
+  lan.voters = () => voters;
+  isolate(a, b);
+  await putText(a, 'x', { ifVersion: 0 });
+  await expect(d.exchange.catchUp.forRead(PAGE)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+  isolate(a);
+  await d.exchange.catchUp.forRead(PAGE);
+  expect(d.store.end).toBe(1);
+});
