@@ -1,0 +1,273 @@
+/** Gives each check small histories that it must accept, and similar ones that it must reject. */
+import { describe, expect, it } from 'vitest';
+import { type History, type Input, type Kind, type Operation, type Outcome, type Output, ok, type Session, type Value, type WriteRequest } from './history.ts';
+import { checkHistory, PROPERTIES } from './properties.ts';
+import { Counts, formatViolations } from './report.ts';
+
+/** @param at a host, the second of the beginning, and optionally that of the end: `h1 3 9`. */
+function op<K extends Kind>(at: string, kind: K, input: Input<K>, outcome: Outcome<Output<K>> = ok(undefined)): Operation {
+  const [host = '', begin, end = Number(begin) + 0.5] = at.split(' ');
+  return { kind, host, begin: Number(begin) * 1_000, end: Number(end) * 1_000, input, ...outcome };
+}
+
+const historyOf = (operations: readonly Operation[], isMixed = false): History => ({ hosts: ['h1', 'h2', 'h3'], isMixed, operations });
+
+const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
+const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
+const address = 'file';
+
+/** A number is the version that a quorum acknowledged. */
+type Result = number | Outcome<Output<'write'>>;
+
+const put = (at: string, value: Value, result: Result, rest: Partial<WriteRequest> = {}) =>
+  op(at, 'write', { address, key: String(value), value, ...rest }, typeof result === 'number' ? ok({ version: result, ack: 'quorum' }) : result);
+const swap = (at: string, value: Value, result: Result) => put(at, value, result, { ifVersion: 0 });
+const quorum = (at: string, value: Value, result: Result) => put(at, value, result, { ack: 'quorum' });
+const read = (at: string, value: Value, version: number, { consistent = true, conflicts = 0, matchesHash = true } = {}) =>
+  op(at, 'read', { address, consistent }, ok({ value, version, conflicts, matchesHash }));
+
+/** @param rows the values at each version number, starting with the winner. */
+function final(rows: Value[][], { host = 'h1', conflicts = 0, version = rows.length } = {}): Operation {
+  const versions = rows.flatMap((row, i) =>
+    row.map((value, j) => ({ id: `${i}${value}`, version: i + 1, value, parents: (rows[i - 1] ?? []).map((parent) => `${i - 1}${parent}`), isSibling: j > 0 })),
+  );
+  const latest = { version, value: rows.at(-1)?.[0] ?? null, conflicts };
+  return op(`${host} 99`, 'final-file', { address, versions, latest });
+}
+
+const revisit = (value: Value) =>
+  op('h1 99', 'earlier-file', { address, before: { version: 1, value: 'a', conflicts: 0 }, now: { version: 1, value, conflicts: 0 } });
+const content = (path: string, isReadable: boolean) => op('h2 99', 'final-content', { address: path, value: 'a', isReadable });
+const decrypt = (at: string, value: string) => op(at, 'decrypt', { address }, ok({ value }));
+const watched = (value: Value, version: number, event = 'put') => op('h1 9', 'watch-event', { address, event, value, version });
+const request = { key: 'frost', message: 'm' };
+const sign = (at: string, signature: string, isValid = true) => op(at, 'sign', request, ok({ signature, isValid }));
+const settled = (at: string, signature: string, isAtAddress = true) => op(at, 'final-signature', { ...request, signature, isAtAddress });
+const session = (fields: Partial<Session>) =>
+  op('h1 99', 'sessions', { sessions: [{ id: 's', state: 'completed', overdueMs: 60_000, hasReason: false, culprits: [], ...fields }] });
+const create = (at: string, publicKey: string) => op(at, 'create-key', { name: 'k', holders: ['h1', 'h2'] }, ok({ publicKey }));
+const partition = (seconds: string, ...hosts: string[]) => op(`all ${seconds}`, 'fault', { fault: 'partition', hosts });
+const publish = (second: number, message: string) => op(`h2 ${second}`, 'publish', { message });
+const notice = (second: number, event: string) => op(`h1 ${second}`, 'channel-event', { subscription: 1, event });
+const receive = (second: number, message: string, sender = 'h2') => op(`h1 ${second}`, 'channel-event', { subscription: 1, event: 'message', message, sender });
+const leader = (at: string, name: string, term: number) => op(at, 'leader', {}, ok({ leader: name, term }));
+const program = (at: string, term: number) => op(at, 'leader-program', { term });
+const roster = (at: string, hash: string) => op(at, 'roster', { entries: [{ epoch: 1, hash, change: 'admit', member: 'guest' }] });
+const changed = (change: string) => op('h1 1', 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
+const shutdown = (at: string, status: string) => op(at, 'shutdown', {}, ok({ status }));
+
+interface Examples {
+  /** The operations with which each of the histories starts. */
+  readonly given?: Operation[];
+  readonly good: Operation[][];
+  readonly bad: Operation[][];
+}
+
+const EXAMPLES: Readonly<Record<string, Examples>> = {
+  'write-durable': {
+    given: [put('h1 1', 'a', 1), put('h2 1', 'b', LOST)],
+    good: [[final([['a']])], [final([['b', 'a']])], [revisit('a')]],
+    bad: [[final([['b']])], [put('h1 2', null, 2), final([['a']])], [revisit('b')]],
+  },
+  'write-once': {
+    given: [put('h1 1', 'a', LOST), put('h2 2', 'a', 1), put('h1 3', null, 2), put('h2 3', null, 2)],
+    good: [[final([['a'], [null]])]],
+    bad: [[final([['a', 'a']])], [final([['a'], [null, null]])]],
+  },
+  'retry-result': {
+    given: [quorum('h1 1', 'a', 1)],
+    good: [[quorum('h2 2', 'a', 1)], [quorum('h2 1', 'a', 2)]],
+    bad: [[quorum('h2 2', 'a', 2)], [quorum('h1 1', 'a', 2)]],
+  },
+  'refusal-final': {
+    given: [swap('h1 1', 'a', LOST), swap('h2 2', 'a', CONFLICT)],
+    good: [[final([['b']])]],
+    bad: [[final([['b', 'a']])], [swap('h3 3', 'a', 1)]],
+  },
+  'conditional-exclusive': {
+    given: [swap('h1 1', 'a', 1)],
+    good: [[swap('h2 1', 'b', CONFLICT)], [swap('h2 1', 'a', 1)]],
+    bad: [[swap('h2 1', 'b', 1)], [swap('h2 2', 'a', 2)]],
+  },
+  'conditional-final': {
+    given: [swap('h2 2', 'a', 1), final([['b', 'a']])],
+    good: [[put('h1 1', 'b', LOST)], [put('h1 2', 'b', 1)], [put('h1 1', 'b', ok({ version: 1, ack: 'local' }))]],
+    bad: [[swap('h1 1', 'b', LOST)], [quorum('h1 1', 'b', 1)]],
+  },
+  'conditional-linear': {
+    given: [swap('h1 1', 'a', 1), read('h1 2', 'a', 1)],
+    good: [[final([['a']])], [put('h2 1', 'b', 1), final([['a', 'b']])]],
+    bad: [[final([['a', 'b']])], [read('h2 2', 'b', 1)], [read('h2 2', 'a', 1, { conflicts: 1 })]],
+  },
+  'conflict-justified': {
+    given: [swap('h1 2', 'a', CONFLICT)],
+    good: [[swap('h2 1', 'b', LOST), final([['b']])]],
+    bad: [[swap('h2 1', 'b', LOST), final([])], [swap('h2 3', 'b', 1), final([['b']])]],
+  },
+  'quorum-order': {
+    given: [quorum('h1 1', 'a', 1)],
+    good: [[quorum('h2 2', 'b', 2)], [quorum('h2 1', 'b', 1)], [put('h2 2', 'b', 1)], [quorum('h3 0', 'a', LOST), quorum('h2 2', 'b', 1)]],
+    bad: [[quorum('h2 2', 'b', 1)], [quorum('h2 2', null, 1)]],
+  },
+  'purge-erases': {
+    given: [put('h1 1', 'a', 1), op('h1 2', 'purge', { address }, ok({ version: 2 }))],
+    good: [[content(address, false), content('copy', true)]],
+    bad: [[content(address, true)], [content('copy', false)], [put('h1 3', 'a', 1)]],
+  },
+  'read-valid': {
+    given: [put('h1 2', 'a', LOST)],
+    good: [[read('h1 1', null, 0), read('h1 3', 'a', 1), final([['a']])]],
+    bad: [[read('h1 1', 'a', 1)], [read('h1 3', 'a', 1, { matchesHash: false })], [read('h1 3', 'a', 1), final([])], [final([['b']])]],
+  },
+  'read-monotonic': {
+    given: [read('h1 1', 'b', 2)],
+    good: [[read('h2 2', 'a', 1)], [read('h1 1', 'a', 1)]],
+    bad: [[read('h1 2', 'a', 1)], [put('h1 2', 'c', 3), read('h1 3', 'b', 2)]],
+  },
+  'read-consistent': {
+    given: [quorum('h1 1', 'b', 2)],
+    good: [[read('h2 2', 'b', 2)], [read('h2 1', 'a', 1)], [read('h2 2', 'a', 1, { consistent: false })], [read('h2 2', 'c', 2, { conflicts: 1 })]],
+    bad: [[read('h2 2', 'a', 1)], [read('h2 2', null, 0)], [read('h2 2', 'c', 2)]],
+  },
+  'conflict-reported': {
+    good: [[final([['a', 'b']], { conflicts: 1 })], [final([['a', 'b'], ['c']])]],
+    bad: [[final([['a', 'b']])], [final([['a']], { conflicts: 1 })]],
+  },
+  'files-converge': {
+    given: [final([['a', 'b']], { host: 'h2' })],
+    good: [[final([['a', 'b']])]],
+    bad: [[final([['b', 'a']])], [final([['a']])]],
+  },
+  'history-consecutive': {
+    good: [[final([])], [final([['a', 'b'], [null]])]],
+    bad: [[final([['a'], [], ['c']])], [final([['a']], { version: 2 })]],
+  },
+  'readers-only': {
+    given: [op('h1 1', 'encrypt', { address, value: 'a', reader: 'h1' })],
+    good: [[decrypt('h1 2', 'a')]],
+    bad: [[decrypt('h2 2', 'a')], [decrypt('h1 2', 'b')]],
+  },
+  'watch-complete': {
+    given: [final([['a'], [null]]), op('h1 99', 'watch-end', { connections: 1 })],
+    good: [[watched('a', 1), watched(null, 2, 'rm')]],
+    bad: [[watched('a', 1)], [watched(null, 2, 'rm')]],
+  },
+  'watch-once': {
+    given: [put('h1 1', 'a', 1), watched('a', 1)],
+    good: [[put('h2 1', 'a', 3), watched('b', 2), watched('a', 3)]],
+    bad: [[watched('b', 2), watched('a', 3)], [put('h2 1', 'a', 1), watched('a', 1)], [put('h2 1', 'a', 1), watched('b', 2), watched('a', 1, 'conflict')]],
+  },
+  'watch-order': {
+    given: [watched('b', 2)],
+    good: [[watched('a', 1, 'conflict'), watched('c', 3)]],
+    bad: [[watched('a', 1)]],
+  },
+  'signature-valid': { good: [[sign('h1 1', 'x')]], bad: [[sign('h1 1', 'x', false)]] },
+  'signature-stable': {
+    given: [sign('h1 50', 'x')],
+    good: [[sign('h2 51', 'x')], [sign('h2 50', 'y')], [sign('h2 51', 'y'), op('h3 1', 'sign', request, LOST)], [sign('h2 51', 'y'), partition('40 49', 'h2')]],
+    bad: [[sign('h2 51', 'y')], [sign('h2 51', 'y'), partition('1 9', 'h2')]],
+  },
+  'signatures-converge': {
+    given: [settled('h1 99', 'x')],
+    good: [[settled('h2 99', 'x')]],
+    bad: [[settled('h2 99', 'y')], [settled('h2 99', 'x', false)]],
+  },
+  'signing-available': {
+    given: [op('h1 2', 'sign', request, LOST)],
+    good: [[partition('1 9', 'h1')], [partition('1 9', 'h2', 'h3')]],
+    bad: [[], [partition('1 9', 'h2')]],
+  },
+  'sessions-end': {
+    good: [[session({}), session({ state: 'failed', hasReason: true }), session({ state: 'running', overdueMs: -1 })]],
+    bad: [[session({ state: 'running' })], [session({ state: 'failed' })]],
+  },
+  'no-blame': { good: [[session({})]], bad: [[session({ culprits: ['h2'] })]] },
+  'keys-agree': {
+    given: [create('h1 1', 'x')],
+    good: [[op('h2 99', 'final-keys', { publicKeys: ['x'] }), op('h3 99', 'final-keys', { publicKeys: [] })]],
+    bad: [[create('h2 1', 'y')], [op('h2 99', 'final-keys', { publicKeys: ['y'] })]],
+  },
+  'channel-once': {
+    given: [publish(1, 'a')],
+    good: [[receive(2, 'a')]],
+    bad: [[receive(2, 'a'), receive(3, 'a')], [receive(2, 'b')], [receive(2, 'a', 'h3')]],
+  },
+  'channel-gaps': {
+    given: [publish(0, 'early'), notice(1, 'subscribed'), publish(3, 'a')],
+    good: [[receive(4, 'a')], [notice(4, 'lagged')], [notice(4, 'disconnected')]],
+    bad: [[], [notice(2, 'lagged')], [publish(4, 'b'), receive(5, 'b'), notice(60, 'disconnected')]],
+  },
+  'one-leader': {
+    given: [leader('h1 1', 'h1', 1)],
+    good: [[leader('h2 2', 'h2', 2), program('h1 1', 1)]],
+    bad: [[leader('h2 2', 'h2', 1)], [program('h2 2', 1)]],
+  },
+  'term-monotonic': {
+    given: [leader('h1 1', 'h1', 2)],
+    good: [[leader('h2 2', 'h2', 1)]],
+    bad: [[leader('h1 2', 'h2', 1)]],
+  },
+  'leader-steps-down': {
+    given: [partition('0 15', 'h1')],
+    good: [[leader('h1 1', 'h1', 1), leader('h2 14', 'h2', 2), leader('h1 16', 'h1', 3)]],
+    bad: [[leader('h1 14', 'h1', 1)]],
+  },
+  fencing: {
+    given: [program('h2 10', 2)],
+    good: [[program('h1 9', 1), program('h1 20', 3)]],
+    bad: [[program('h1 20', 1)]],
+  },
+  'roster-linear': {
+    given: [roster('h1 99', 'x')],
+    good: [[roster('h2 99', 'x'), changed('admit')]],
+    bad: [[roster('h2 99', 'y')], [changed('remove')]],
+  },
+  'removed-user-refused': {
+    given: [op('laptop 1', 'remove-user', { user: 'bob' })],
+    good: [[op('h1 1', 'user-request', { user: 'bob' }), op('h1 2', 'user-request', { user: 'eve' })]],
+    bad: [[op('h1 2', 'user-request', { user: 'bob' })]],
+  },
+  'clean-shutdown': { good: [[shutdown('h1 1', '0')]], bad: [[shutdown('h1 1', '1')], [shutdown('h1 1 40', '0')]] },
+  'no-crash': {
+    good: [[put('h1 1', 'a', LOST)]],
+    bad: [[op('h1 1', 'crash', { status: '1' })], [put('h1 1', 'a', { ...LOST, code: 'INTERNAL' })]],
+  },
+  recovers: {
+    good: [[op('all 1', 'recovery', { goal: 'it works' })]],
+    bad: [[op('all 1', 'recovery', { goal: 'it works' }, { result: 'failed', code: 'DEADLINE' })]],
+  },
+};
+
+describe.each(Object.entries(PROPERTIES))('%s', (name, { check }) => {
+  const { given = [], good, bad } = EXAMPLES[name]!;
+  const violates = (rest: Operation[]): boolean => [...check(historyOf([...given, ...rest]))].length > 0;
+
+  it('accepts the good histories', () => expect(good.map(violates)).toEqual(good.map(() => false)));
+  it('rejects the bad histories', () => expect(bad.map(violates)).toEqual(bad.map(() => true)));
+});
+
+describe('the report', () => {
+  const displaced = [swap('h1 1', 'b', LOST), swap('h2 2', 'a', 1), final([['b', 'a']]), sign('h1 3', 'x')];
+
+  it('names every violated property of a saved history, with only the operations involved', () => {
+    const history: History = JSON.parse(JSON.stringify(historyOf(displaced)));
+    const text = formatViolations(history, checkHistory(history));
+    expect(text.match(/(?<=VIOLATED )\S+/g)).toEqual(['conditional-final', 'conditional-linear', 'conflict-reported']);
+    expect(text).toContain('00:00:01.000..00:00:01.500 h1 write');
+    expect(text).not.toContain('h1 sign');
+  });
+
+  it("holds a mixed cluster only to the previous release's promises", () => {
+    const violations = checkHistory(historyOf([...displaced, swap('h3 4', 'b', 1)], true));
+    expect(violations.map(({ property }) => property)).toEqual(['conditional-exclusive']);
+  });
+
+  it('counts results, and names the kinds of operation that never succeeded', () => {
+    const counts = new Counts();
+    counts.add(historyOf([...displaced, put('h1 4', 'c', LOST), partition('1 2', 'h1')]), []);
+    expect(counts.operations['write conditional']).toEqual({ ok: 1, failed: 0, unknown: 1 });
+    expect(counts.faults).toEqual({ partition: 1 });
+    expect(counts.withoutSuccess(['sign', 'write plain', 'purge'])).toEqual(['write plain', 'purge']);
+  });
+});

@@ -1,0 +1,179 @@
+/** The faults. Each repairs its own damage before it returns. */
+import { execFileSync } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Build, Host } from './harness/host.ts';
+import { pollFor } from './harness/poll.ts';
+import type { Random } from './harness/random.ts';
+import { majorityOf, ok, successes } from './history.ts';
+import type { Round } from './round.ts';
+import { crashUnderWriters } from './work/files.ts';
+
+const START_MS = 60_000;
+const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
+
+interface Plan {
+  readonly hosts: readonly Host[];
+  readonly detail?: string;
+  inject(): Promise<void>;
+}
+
+interface Scene {
+  readonly round: Round;
+  readonly random: Random;
+  readonly victim: Host;
+  /** The victim, and in a larger cluster sometimes further hosts. */
+  readonly minority: readonly Host[];
+  readonly others: readonly Host[];
+}
+
+async function start(round: Round, host: Host): Promise<void> {
+  host.start();
+  await round.recorder.record('recovery', host.name, { goal: 'the daemon starts' }, () =>
+    pollFor(START_MS, async () => (await host.get('/v1/roster')).result === 'ok'),
+  );
+}
+
+async function restart(round: Round, host: Host, build: Build = host.build): Promise<void> {
+  await round.recorder.record('shutdown', host.name, {}, async () =>
+    ok({ status: await host.stop('SIGTERM') }),
+  );
+  host.build = build;
+  await start(round, host);
+}
+
+const kill = ({ round, random }: Scene, hosts: readonly Host[]): Plan => ({
+  hosts,
+  async inject() {
+    await Promise.all(hosts.map((host) => host.stop('SIGKILL')));
+    await sleep(random.between(0, 4_000));
+    await Promise.all(hosts.map((host) => start(round, host)));
+  },
+});
+
+type Link = readonly [from: Host, to: Host];
+
+const oneWay = (from: readonly Host[], to: readonly Host[]): Link[] =>
+  from.flatMap((a) => to.map((b): Link => [a, b]));
+
+const bothWays = (a: readonly Host[], b: readonly Host[]): Link[] => [
+  ...oneWay(a, b),
+  ...oneWay(b, a),
+];
+
+const cut = ({ round, random }: Scene, hosts: readonly Host[], links: readonly Link[]): Plan => ({
+  hosts,
+  detail: links.map(([from, to]) => `${from.name}>${to.name}`).join(' '),
+  async inject() {
+    const repairs = links.map(([from, to]) => round.cluster.network.drop(from.place, to.place));
+    await sleep(random.pick([3_000, 7_000, 9_000, 15_000]));
+    for (const repair of repairs) repair();
+  },
+});
+
+export const PARTITIONS: readonly string[] = ['partition', 'one-way', 'link'];
+
+export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan>> = {
+  kill: (scene) => kill(scene, scene.random.chance(0.2) ? scene.round.hosts : scene.minority),
+  burst: ({ round, victim }) => ({
+    hosts: [victim],
+    async inject() {
+      await crashUnderWriters(round, victim);
+      await start(round, victim);
+    },
+  }),
+  restart: ({ round, victim }) => ({ hosts: [victim], inject: () => restart(round, victim) }),
+  pause: ({ random, minority }) => ({
+    hosts: minority,
+    async inject() {
+      for (const host of minority) host.signal('SIGSTOP');
+      await sleep(random.between(2_000, 9_000));
+      for (const host of minority) host.signal('SIGCONT');
+    },
+  }),
+  partition: (scene) => cut(scene, scene.minority, bothWays(scene.minority, scene.others)),
+  'one-way'(scene) {
+    const { random, minority, others } = scene;
+    const links = random.chance(0.5) ? oneWay(minority, others) : oneWay(others, minority);
+    return cut(scene, minority, links);
+  },
+  link(scene) {
+    const peer = scene.others[0]!;
+    return cut(scene, [scene.victim, peer], bothWays([scene.victim], [peer]));
+  },
+  clock({ random, victim }) {
+    const offset = random.pick(CLOCK_JUMPS_MS) * random.pick([-1, 1]);
+    return {
+      hosts: [victim],
+      detail: `${offset / 1_000} s`,
+      async inject() {
+        victim.setClockOffset(offset);
+        await sleep(random.between(3_000, 7_000));
+        victim.setClockOffset(0);
+      },
+    };
+  },
+  disk: ({ random, victim }) => ({
+    hosts: [victim],
+    async inject() {
+      // With a file size limit of 0, every write to a file fails.
+      const limit = (bytes: string): void => {
+        if (victim.pid) execFileSync('prlimit', [`--pid=${victim.pid}`, `--fsize=${bytes}:`]);
+      };
+      limit('0');
+      await sleep(random.between(2_000, 5_000));
+      limit('unlimited');
+    },
+  }),
+  backend({ round, random, victim }) {
+    const [component, backend] = random.pick([
+      ['dht', 'local'],
+      ['dht', 'dht'],
+      ['sync', 'dht'],
+    ] as const);
+    const select = (name: string) =>
+      round.recorder.record('recovery', victim.name, { goal: 'the backend switches' }, () =>
+        pollFor(START_MS, async () => {
+          const { result } = await victim.post(`/v1/backends/${component}`, { backend: name });
+          return result === 'ok';
+        }),
+      );
+    return {
+      hosts: [victim],
+      detail: `${component}=${backend}`,
+      async inject() {
+        await select(backend);
+        await sleep(random.between(2_000, 4_000));
+        await select('hybrid');
+      },
+    };
+  },
+};
+
+async function perform(round: Round, fault: string, { inject, ...plan }: Plan): Promise<void> {
+  const hosts = plan.hosts.map(({ name }) => name);
+  await round.recorder.record('fault', hosts.join(), { fault, ...plan, hosts }, async () => {
+    await inject();
+    return ok({});
+  });
+}
+
+/** Injects a fault into random hosts, with a preference for the leader. */
+export function injectFault(round: Round, fault: string, random: Random): Promise<void> {
+  const hosts = random.shuffle(round.hosts);
+  const leader = successes(round.history, 'leader').at(-1)?.output.leader;
+  if (random.chance(0.3))
+    hosts.sort((a, b) => Number(b.name === leader) - Number(a.name === leader));
+  const count = random.pick([1, hosts.length - majorityOf(hosts)]);
+  const [minority, others] = [hosts.slice(0, count), hosts.slice(count)];
+  const plan = FAULTS[fault]!({ round, random, victim: hosts[0]!, minority, others });
+  return perform(round, fault, plan);
+}
+
+export function install(
+  round: Round,
+  fault: 'upgrade' | 'downgrade',
+  host: Host,
+  build: Build,
+): Promise<void> {
+  return perform(round, fault, { hosts: [host], inject: () => restart(round, host, build) });
+}

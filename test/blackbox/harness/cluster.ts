@@ -1,0 +1,131 @@
+/** Sets up a cluster with the commands of the how-to guides. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { must, Recorder, RequestError } from '../history.ts';
+import { type Build, Host } from './host.ts';
+import { Network } from './network.ts';
+import { waitFor } from './poll.ts';
+
+export interface Roster {
+  readonly head: string;
+  readonly members: readonly { peerId: string; voter: boolean; since: number }[];
+}
+
+interface ClusterOptions {
+  readonly size: number;
+  readonly isHardened: boolean;
+  readonly build: Build;
+  readonly logs: string;
+}
+
+export class Cluster {
+  /** The permanent members, which receive the requests and the faults. */
+  readonly hosts: Host[] = [];
+  readonly network: Network;
+  readonly isHardened: boolean;
+  /** The recorder of the current round. */
+  recorder = new Recorder();
+  /** The build that new machines get. */
+  build: Build;
+  readonly #options: ClusterOptions;
+  readonly #root = mkdtempSync(join(tmpdir(), 'bzzz-bb-'));
+  readonly #machines: Host[] = [];
+  /** The administrator's private SSH key. */
+  readonly adminKey = join(this.#root, 'ada');
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.isHardened = options.isHardened;
+    this.build = options.build;
+    // The two extra machines are the guest and the laptop.
+    this.network = new Network(options.size + 2);
+  }
+
+  async setUp(): Promise<void> {
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', this.adminKey]);
+    for (let i = 0; i < this.#options.size; i++) {
+      const host = await this.#machine(`h${i + 1}`, i);
+      if (i === 0) await this.#initialize(host, 'init', '--cluster', 'lab');
+      else await this.join(host, this.hosts[0]!);
+      await waitFor(`${host.name} to be ready`, async () => {
+        if (this.isHardened && i > 1) await this.approve(host, this.hosts[1]!);
+        return must(await host.get<{ ready: boolean }>('/v1/status')).ready;
+      });
+      this.hosts.push(host);
+    }
+    await waitFor('a leader and all voters', () => this.isHealthy());
+  }
+
+  /** Creates a machine for a temporary member. Only one can run at a time. */
+  guest(name: string): Promise<Host> {
+    return this.#machine(name, this.#options.size);
+  }
+
+  laptop(): Promise<Host> {
+    return this.#machine('laptop', this.#options.size + 1);
+  }
+
+  /** Invites a host and starts its daemon, which then asks for admission. */
+  async join(host: Host, inviter: Host): Promise<void> {
+    const { invitation } = must(await inviter.post<{ invitation: string }>('/v1/invitations', {}));
+    await this.#initialize(host, 'join', invitation);
+  }
+
+  /** Approves an admission. The caller repeats this until the host is a member. */
+  async approve(host: Host, approver: Host): Promise<void> {
+    await approver.post('/v1/roster/approve', { change: 'admit', peer: host.peerId });
+  }
+
+  nameOf(peerId: string): string {
+    return this.#machines.find((host) => host.peerId === peerId)?.name ?? peerId;
+  }
+
+  /** The goal that all hosts are ready, connected and voters, with one roster and one leader. */
+  async isHealthy(): Promise<boolean> {
+    const views = new Set<string>();
+    for (const host of this.hosts) {
+      const { ready, peers } = must(
+        await host.get<{ ready: boolean; peers: number }>('/v1/status'),
+      );
+      const { head, members } = must(await host.get<Roster>('/v1/roster'));
+      const voters = members.filter(({ voter }) => voter).length;
+      if (!ready || peers < this.hosts.length - 1 || voters !== this.hosts.length) {
+        throw new RequestError(`${host.name} has ${JSON.stringify({ ready, peers, voters })}`);
+      }
+      views.add(`${head} ${must(await host.get<{ term: number }>('/v1/leader')).term}`);
+    }
+    return views.size === 1;
+  }
+
+  /** Synchronous, so that it can run when the process exits. */
+  destroy(): void {
+    for (const host of this.#machines) host.destroy();
+    this.network.remove();
+    rmSync(this.#root, { recursive: true, force: true, maxRetries: 10 });
+  }
+
+  async #initialize(host: Host, ...command: string[]): Promise<void> {
+    const takesAdmin = this.isHardened && (command[0] === 'init' || !host.build.isOld);
+    const admin = takesAdmin ? ['--admin', `ada=${this.adminKey}.pub`] : [];
+    host.peerId = JSON.parse(must(await host.command(...command, ...admin, '--json'))).peerId;
+    host.start();
+  }
+
+  async #machine(name: string, index: number): Promise<Host> {
+    const { size, logs } = this.#options;
+    const host = new Host({
+      name,
+      build: this.build,
+      home: join(this.#root, name),
+      log: join(logs, `${name}.log`),
+      place: await this.network.place(index),
+      resolver: index === size - 1 ? 'dht' : 'hybrid',
+      isClient: index > size,
+      onCrash: (status) => this.recorder.observe('crash', name, { status }),
+    });
+    this.#machines.push(host);
+    return host;
+  }
+}

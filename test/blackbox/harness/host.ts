@@ -1,0 +1,157 @@
+/** One machine, with its own home directory, commands and daemon. */
+import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { type Outcome, ok } from '../history.ts';
+import { call, type Query } from './http.ts';
+import type { Place } from './network.ts';
+
+const COMMAND_TIMEOUT_MS = 60_000;
+
+export interface Build {
+  readonly program: string;
+  /** Release 0.5 has neither the `consistent` option nor `join --admin`. */
+  readonly isOld: boolean;
+}
+
+export function buildAt(checkout: string): Build {
+  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
+  return { program: join(checkout, 'bin/bzzz'), isOld: version.startsWith('0.5.') };
+}
+
+interface HostOptions {
+  readonly name: string;
+  readonly home: string;
+  readonly log: string;
+  readonly place: Place;
+  readonly build: Build;
+  readonly resolver: 'hybrid' | 'dht';
+  /** A client machine has no data directory, so its commands use a login. */
+  readonly isClient: boolean;
+  /** Called if the daemon exits although nobody stopped it. */
+  onCrash(status: string): void;
+}
+
+export class Host {
+  readonly name: string;
+  readonly home: string;
+  readonly socket: string;
+  readonly place: Place;
+  readonly resolver: 'hybrid' | 'dht';
+  /** Takes effect at the next start. */
+  build: Build;
+  peerId = '';
+  readonly #options: HostOptions;
+  readonly #children = new Set<Child>();
+  #daemon: Child | undefined;
+
+  constructor(options: HostOptions) {
+    this.#options = options;
+    this.name = options.name;
+    this.home = options.home;
+    this.place = options.place;
+    this.resolver = options.resolver;
+    this.build = options.build;
+    this.socket = join(this.home, 'bzzz/control.sock');
+    mkdirSync(this.home, { mode: 0o700 });
+    this.setClockOffset(0);
+  }
+
+  /** The process ID of the daemon, if it is running. */
+  get pid(): number | undefined {
+    return this.#daemon?.pid;
+  }
+
+  get<T>(route: string, query: Query = {}): Promise<Outcome<T>> {
+    return call(this.socket, route, { query });
+  }
+
+  post<T>(route: string, body: object): Promise<Outcome<T>> {
+    return call(this.socket, route, { body });
+  }
+
+  /** Starts `bzzz`. It inherits no settings, so it cannot find a real daemon or login. */
+  spawn(args: readonly string[], env: Readonly<Record<string, string>> = {}): Child {
+    const [program, ...rest] = [...this.place.prefix, this.build.program, ...args];
+    const child = spawn(program!, rest, {
+      cwd: this.home,
+      env: {
+        PATH: process.env.PATH,
+        HOME: this.home,
+        XDG_DATA_HOME: this.home,
+        XDG_CACHE_HOME: join(this.home, '../cache'),
+        ...(!this.#options.isClient && { BZZZ_DATA_DIR: join(this.home, 'bzzz') }),
+        BZZZ_GROUP_SOCKET: 'off',
+        BZZZ_NODE_NAME: this.name,
+        BZZZ_LISTEN: this.place.listen,
+        BZZZ_MDNS_ENABLED: 'false',
+        BZZZ_RESOLVER_BACKEND: this.resolver,
+        ...env,
+      },
+    });
+    child.stdin.end();
+    child.stderr.on('data', (chunk) => appendFileSync(this.#options.log, chunk));
+    this.#children.add(child);
+    return child.on('exit', () => this.#children.delete(child));
+  }
+
+  /** Runs a command, and returns its standard output. */
+  async command(...args: string[]): Promise<Outcome<string>> {
+    const child = this.spawn(args);
+    const timer = setTimeout(() => child.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
+    const [stdout, stderr, [status]] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ]);
+    clearTimeout(timer);
+    if (status === 0) return ok(stdout);
+    // These exit codes mean invalid usage, not found and permission denied.
+    const result = [2, 4, 7].includes(status) ? 'failed' : 'unknown';
+    return { result, code: `EXIT_${status}`, error: stderr || stdout };
+  }
+
+  /** Starts the daemon, unless it is running. */
+  start(): void {
+    if (this.#daemon) return;
+    const daemon = this.spawn(['daemon'], {
+      NODE_OPTIONS: `--import=${new URL('clock.mjs', import.meta.url)}`,
+      TEST_CLOCK_FILE: join(this.home, 'clock'),
+    });
+    this.#daemon = daemon;
+    daemon.stdout.resume();
+    daemon.on('exit', (code, signal) => {
+      if (this.#daemon !== daemon) return;
+      this.#daemon = undefined;
+      this.#options.onCrash(String(code ?? signal));
+    });
+  }
+
+  /** @returns the daemon's exit code or signal. */
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<string> {
+    const daemon = this.#daemon;
+    if (!daemon) return 'not running';
+    this.#daemon = undefined;
+    daemon.kill(signal);
+    const timer = setTimeout(() => daemon.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
+    const [code, fatalSignal] = await once(daemon, 'exit');
+    clearTimeout(timer);
+    return String(code ?? fatalSignal);
+  }
+
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#daemon?.kill(signal);
+  }
+
+  setClockOffset(ms: number): void {
+    writeFileSync(join(this.home, 'clock'), String(ms));
+  }
+
+  /** Kills every process that was started on this machine. */
+  destroy(): void {
+    this.#daemon = undefined;
+    for (const child of this.#children) child.kill('SIGKILL');
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Usage: npm run blackbox -- [OPTION...]
+ *
+ * Runs clients against real daemons during faults, and checks their history against the manual.
+ * Exits with 1 if a property is violated. See test/blackbox/README.md.
+ *
+ *   --cluster KIND   three (default), five, hardened or upgrade
+ *   --minutes N      Time after which no further fault starts (default: 1)
+ *   --seed S         Seed for the choice of faults and requests (default: random)
+ *   --work A,B       Workloads (default: all)
+ *   --faults A,B     Faults, or none (default: all)
+ *   --rate N         Multiplies the clients' request rate (default: 1)
+ *   --checkout DIR   Built checkout to test (default: this one)
+ *   --old DIR        Built checkout to upgrade from (default: the previous release, from git)
+ *   --out DIR        Empty directory for counts, histories and logs (default: in build/blackbox)
+ *   --check FILE     Check a saved history again, without daemons
+ * @module
+ */
+import { randomInt } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { runMain } from '../../scripts/program.ts';
+import { root } from '../../scripts/root.ts';
+import { openOldRelease } from '../support/old-release.ts';
+import { FAULTS } from './faults.ts';
+import { buildAt } from './harness/host.ts';
+import type { History } from './history.ts';
+import { checkHistory } from './properties.ts';
+import { formatViolations } from './report.ts';
+import { run } from './run.ts';
+import { WORKLOADS } from './workloads.ts';
+
+function oneOf(option: string, name: string, known: readonly string[]): string {
+  if (known.includes(name)) return name;
+  throw new Error(`invalid --${option} "${name}": choose from ${known.join(', ')}`);
+}
+
+const someOf = (option: string, list: string | undefined, known: string[]): string[] =>
+  list?.split(',').map((name) => oneOf(option, name, known)) ?? known;
+
+function positive(option: string, text: string): number {
+  if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text);
+  throw new Error(`invalid --${option} "${text}": specify a positive number`);
+}
+
+function checkFile(path: string): boolean {
+  const history: History = JSON.parse(readFileSync(path, 'utf8'));
+  if (!Array.isArray(history?.operations)) throw new Error(`${path} is not a saved history`);
+  const violations = checkHistory(history);
+  console.log(violations.length > 0 ? formatViolations(history, violations) : 'PASS');
+  return violations.length === 0;
+}
+
+await runMain(import.meta, async () => {
+  const { values } = parseArgs({
+    options: {
+      cluster: { type: 'string', default: 'three' },
+      minutes: { type: 'string', default: '1' },
+      seed: { type: 'string', default: String(randomInt(1e9)) },
+      work: { type: 'string' },
+      faults: { type: 'string' },
+      rate: { type: 'string', default: '1' },
+      checkout: { type: 'string', default: root },
+      old: { type: 'string' },
+      out: { type: 'string' },
+      check: { type: 'string' },
+    },
+  });
+  if (values.check !== undefined) {
+    process.exitCode = checkFile(values.check) ? 0 : 1;
+    return;
+  }
+  const { seed } = values;
+  const kind = oneOf('cluster', values.cluster, ['three', 'five', 'hardened', 'upgrade']);
+  if (values.old !== undefined && kind !== 'upgrade')
+    throw new Error('--old needs --cluster upgrade');
+  const out = resolve(values.out ?? join(root, 'build/blackbox', `${kind}-${Date.now()}`));
+  if (existsSync(out) && readdirSync(out).length > 0) throw new Error(`${out} is not empty`);
+  const oldCheckout = (): string => resolve(values.old ?? join(openOldRelease().program, '../..'));
+  const options = {
+    size: kind === 'five' ? 5 : 3,
+    isHardened: kind === 'hardened',
+    minutes: positive('minutes', values.minutes),
+    rate: positive('rate', values.rate),
+    work: someOf('work', values.work, Object.keys(WORKLOADS)),
+    faults: values.faults === 'none' ? [] : someOf('faults', values.faults, Object.keys(FAULTS)),
+    build: buildAt(resolve(values.checkout)),
+    oldBuild: kind === 'upgrade' ? buildAt(oldCheckout()) : undefined,
+    seed,
+    out,
+  };
+  // bzzz refuses group-writable files.
+  process.umask(0o022);
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130));
+  console.log(`cluster ${kind}, seed ${seed}, results in ${out}`);
+  const hasPassed = await run(options);
+  console.log(hasPassed ? 'PASS' : `FAIL: the histories and logs are in ${out}`);
+  process.exitCode = hasPassed ? 0 : 1;
+});
+// After an error, daemons and clients are still running. Exiting removes them.
+process.stdout.write('', () => process.exit());

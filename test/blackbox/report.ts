@@ -1,0 +1,97 @@
+/** Counts operations, and formats counts and violations. */
+import { all, type History, type Operation } from './history.ts';
+import type { Violation } from './properties.ts';
+
+const EXAMPLES = 2;
+const OPERATIONS = 8;
+
+const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 23);
+
+function formatOperation(op: Operation): string {
+  const outcome =
+    op.result === 'ok'
+      ? op.output && `ok ${JSON.stringify(op.output)}`
+      : `${op.result} ${op.code} ${JSON.stringify(op.error ?? '')}`;
+  const request = `${timeOf(op.begin)}..${timeOf(op.end)} ${op.host} ${op.kind} ${JSON.stringify(op.input)}`;
+  return outcome ? `${request} => ${outcome}` : request;
+}
+
+/** Shows a few examples of each violated property, and the faults of the round. */
+export function formatViolations(history: History, violations: readonly Violation[]): string {
+  const lines: string[] = [];
+  for (const [property, cases] of Map.groupBy(violations, (one) => one.property)) {
+    lines.push(`VIOLATED ${property} (${cases.length})`);
+    for (const { text, operations } of cases.slice(0, EXAMPLES)) {
+      const shown = operations.slice(0, OPERATIONS).sort((a, b) => a.begin - b.begin);
+      lines.push(`  ${text}`, ...shown.map((op) => `    ${formatOperation(op)}`));
+    }
+  }
+  lines.push('faults in this round:');
+  for (const { begin, end, host, input } of all(history, 'fault')) {
+    lines.push(`    ${timeOf(begin)}..${timeOf(end)} ${host} ${input.fault} ${input.detail ?? ''}`);
+  }
+  return lines.join('\n');
+}
+
+function labelOf(op: Operation): string {
+  if (op.kind === 'write') {
+    const { value, ifVersion, ack } = (op as Operation<'write'>).input;
+    const mode = ifVersion !== undefined ? 'conditional' : ack === 'quorum' ? 'quorum' : 'plain';
+    return `${value === null ? 'delete' : 'write'} ${mode}`;
+  }
+  const { input } = op;
+  if ('consistent' in input) return input.consistent ? 'read consistent' : 'read ordinary';
+  if ('event' in input) return `${op.kind} ${input.event}`;
+  if ('change' in input) return `${op.kind} ${input.change}`;
+  return op.kind;
+}
+
+export class Counts {
+  rounds = 0;
+  slowestRecoverySeconds = 0;
+  readonly operations: Record<string, Record<Operation['result'], number>> = {};
+  readonly faults: Record<string, number> = {};
+  readonly violations: Record<string, number> = {};
+
+  add(history: History, violations: readonly Violation[]): void {
+    this.rounds++;
+    for (const op of history.operations) if (op.kind !== 'fault') this.#count(labelOf(op), op);
+    for (const attempts of Map.groupBy(all(history, 'write'), (op) => op.input.key).values()) {
+      const retries = attempts.sort((a, b) => a.begin - b.begin).slice(1);
+      for (const op of retries) this.#count('write retries (also above)', op);
+    }
+    for (const { input } of all(history, 'fault'))
+      this.faults[input.fault] = (this.faults[input.fault] ?? 0) + 1;
+    for (const { property } of violations)
+      this.violations[property] = (this.violations[property] ?? 0) + 1;
+  }
+
+  /** Returns the labels under which no operation succeeded. */
+  withoutSuccess(labels: readonly string[]): string[] {
+    return [...new Set(labels)].filter((label) => !this.operations[label]?.ok);
+  }
+
+  format(): string {
+    const row = (label: string, ...cells: (string | number)[]): string =>
+      label.padEnd(30) + cells.map((cell) => String(cell).padStart(9)).join('');
+    const list = (counts: Record<string, number>): string =>
+      Object.entries(counts)
+        .map((entry) => entry.join(' '))
+        .sort()
+        .join(', ') || 'none';
+    return [
+      row('OPERATION', 'OK', 'FAILED', 'UNKNOWN'),
+      ...Object.entries(this.operations)
+        .map(([label, { ok, failed, unknown }]) => row(label, ok, failed, unknown))
+        .sort(),
+      `rounds: ${this.rounds}; slowest recovery: ${this.slowestRecoverySeconds} s`,
+      `faults: ${list(this.faults)}`,
+      `violations: ${list(this.violations)}`,
+    ].join('\n');
+  }
+
+  #count(label: string, { result }: Operation): void {
+    this.operations[label] ??= { ok: 0, failed: 0, unknown: 0 };
+    this.operations[label][result]++;
+  }
+}

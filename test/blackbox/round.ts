@@ -1,0 +1,116 @@
+/** A round: clients work while faults occur, and then the cluster must recover. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Cluster } from './harness/cluster.ts';
+import type { Host } from './harness/host.ts';
+import { type Goal, poll } from './harness/poll.ts';
+import { Random } from './harness/random.ts';
+import { type History, now, type Recorder } from './history.ts';
+
+/** After the last fault, everything must work again within this time. */
+const RECOVERY_MS = 120_000;
+/** The most actions of one client that wait for responses at once. */
+const MAX_PENDING = 6;
+
+/** Prepares a cluster once, and returns the function that runs the clients of each round. */
+export type Workload = (cluster: Cluster) => Promise<(round: Round) => Promise<Settle>>;
+
+/** Records the final state, once all clients have stopped and the cluster is healthy. */
+export type Settle = () => Promise<void>;
+
+interface RoundOptions {
+  readonly number: number;
+  readonly seed: string;
+  readonly rate: number;
+  readonly isMixed: boolean;
+}
+
+export class Round {
+  readonly cluster: Cluster;
+  readonly hosts: readonly Host[];
+  readonly recorder: Recorder;
+  readonly history: History;
+  readonly name: string;
+  readonly random: Random;
+  readonly #rate: number;
+  readonly #faultsEnded = Promise.withResolvers<void>();
+  readonly #background: Promise<unknown>[] = [];
+  #deadline = Infinity;
+  #counter = 0;
+
+  constructor(cluster: Cluster, { number, seed, rate, isMixed }: RoundOptions) {
+    this.cluster = cluster;
+    this.hosts = cluster.hosts;
+    this.recorder = cluster.recorder;
+    this.name = `r${number}`;
+    this.random = new Random(`${seed}/${number}`);
+    this.#rate = rate;
+    const hosts = this.hosts.map(({ name }) => name);
+    this.history = { hosts, isMixed, operations: this.recorder.operations };
+  }
+
+  /** Returns a name that is unique in the run. */
+  unique(prefix: string): string {
+    return `${prefix}-${this.name}-${++this.#counter}`;
+  }
+
+  anyHost(except?: Host): Host {
+    return this.random.pick(this.hosts.filter((host) => host !== except));
+  }
+
+  /** Starts an action at random intervals with the given mean, until the faults end. */
+  async every(meanMs: number, action: () => Promise<unknown>): Promise<void> {
+    const pending = new Set<Promise<unknown>>();
+    while (this.#deadline === Infinity) {
+      if (pending.size < MAX_PENDING) {
+        const task: Promise<unknown> = action().then(() => pending.delete(task));
+        pending.add(task);
+      }
+      const delay = this.random.between(0, (2 * meanMs) / this.#rate);
+      await Promise.race([sleep(delay), this.#faultsEnded.promise]);
+    }
+    await Promise.all(pending);
+  }
+
+  /** Stops waiting for a slow request, but leaves it running, so that its result is recorded. */
+  waitAtMost<T>(ms: number, request: Promise<T>): Promise<T | undefined> {
+    this.#background.push(request);
+    return Promise.race([request, sleep(ms, undefined)]);
+  }
+
+  /** Waits for the requests that `waitAtMost` left running. */
+  async drain(): Promise<void> {
+    while (this.#background.length > 0) await this.#background.pop();
+  }
+
+  /** Stops the clients, and starts the time for recovery. */
+  endFaults(): void {
+    this.#deadline = now() + RECOVERY_MS;
+    this.#faultsEnded.resolve();
+  }
+
+  /** Records whether a goal is reached before the time for recovery ends. */
+  async eventually(goal: string, isReached: Goal, extraMs = 0): Promise<boolean> {
+    const { result } = await this.recorder.record('recovery', 'all', { goal }, () =>
+      poll(isReached, () => this.#deadline + extraMs),
+    );
+    return result === 'ok';
+  }
+
+  /**
+   * Keeps a stream or process running for each host.
+   * @returns a function that stops them.
+   */
+  keepRunning(run: (host: Host, signal: AbortSignal) => Promise<unknown>): () => Promise<void> {
+    const stop = new AbortController();
+    const loops = this.hosts.map(async (host) => {
+      while (!stop.signal.aborted) {
+        await run(host, stop.signal);
+        await sleep(500);
+      }
+    });
+    return async () => {
+      stop.abort();
+      await Promise.all(loops);
+    };
+  }
+}

@@ -1,0 +1,145 @@
+/** Runs rounds on one cluster, and checks the history of each. */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { injectFault, install, PARTITIONS } from './faults.ts';
+import { Cluster } from './harness/cluster.ts';
+import type { Build } from './harness/host.ts';
+import { Random } from './harness/random.ts';
+import { now, Recorder } from './history.ts';
+import { checkHistory } from './properties.ts';
+import { Counts, formatViolations } from './report.ts';
+import { Round, type Settle } from './round.ts';
+import { revisitFiles, settleFiles } from './work/files.ts';
+import { WORKLOADS } from './workloads.ts';
+
+const ROUND_MS = 60_000;
+/** A round starts without faults, because some promises hold only then. */
+const CALM_MS = 6_000;
+
+interface RunOptions {
+  readonly size: number;
+  readonly isHardened: boolean;
+  readonly build: Build;
+  /** The release from which every other round upgrades. */
+  readonly oldBuild: Build | undefined;
+  readonly minutes: number;
+  readonly seed: string;
+  readonly rate: number;
+  readonly work: readonly string[];
+  readonly faults: readonly string[];
+  readonly out: string;
+}
+
+/** Deals faults like cards, so that every kind occurs before any repeats. */
+function* dealFaults(names: readonly string[], random: Random): Generator<string, undefined> {
+  while (names.length > 0) yield* random.shuffle(names);
+}
+
+/** @returns whether the run passed. The cluster is removed when the process exits. */
+export async function run(options: RunOptions): Promise<boolean> {
+  const { build, oldBuild, seed, rate, out } = options;
+  const logs = join(out, 'logs');
+  mkdirSync(logs, { recursive: true });
+  const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs });
+  process.on('exit', () => cluster.destroy());
+  const { limitation } = cluster.network;
+  if (limitation) console.log(`running on loopback, without partitions: ${limitation}`);
+  const random = new Random(`${seed}/faults`);
+  const faults = dealFaults(
+    options.faults.filter((name) => !(limitation && PARTITIONS.includes(name))),
+    random,
+  );
+
+  await cluster.setUp();
+  const workloads = [];
+  for (const [name, workload] of Object.entries(WORKLOADS)) {
+    if (options.work.includes(name))
+      workloads.push({ ...workload, start: await workload.prepare(cluster) });
+  }
+
+  async function nextFault(round: Round): Promise<void> {
+    const { value: fault } = faults.next();
+    if (fault) await injectFault(round, fault, random);
+    // Without a delay, the next fault hits a cluster that is still recovering.
+    await sleep(random.pick([0, 2_000, 4_000, 6_000]));
+  }
+
+  async function rollingUpgrade(round: Round, from: Build): Promise<void> {
+    for (const host of cluster.hosts) {
+      if (host.build !== from) await install(round, 'downgrade', host, from);
+    }
+    for (const host of random.shuffle(cluster.hosts)) {
+      await nextFault(round);
+      if (cluster.hosts.some((one) => one.build === build)) await nextFault(round);
+      await install(round, 'upgrade', host, build);
+    }
+  }
+
+  const counts = new Counts();
+  const end = now() + options.minutes * 60_000;
+  let previous: Round | undefined;
+  let isHealthy = true;
+  do {
+    const number = counts.rounds + 1;
+    const from = number % 2 === 1 ? oldBuild : undefined;
+    const round = new Round(cluster, { number, seed, rate, isMixed: from !== undefined });
+    cluster.build = from ?? build;
+    const clients: Promise<Settle>[] = [];
+    for (const { start, startsFirst } of workloads) {
+      clients.push(start(round));
+      if (startsFirst) await clients.at(-1);
+    }
+    const faultsEnd = Math.min(end, now() + ROUND_MS);
+    await sleep(CALM_MS);
+    if (from) await rollingUpgrade(round, from);
+    while (now() < faultsEnd) await nextFault(round);
+
+    round.endFaults();
+    const recoveryBegin = now();
+    isHealthy = await recover(round, clients, previous);
+    const seconds = Math.ceil((now() - recoveryBegin) / 1_000);
+    cluster.recorder = new Recorder();
+    previous = round;
+
+    const { history } = round;
+    const violations = checkHistory(history);
+    counts.add(history, violations);
+    counts.slowestRecoverySeconds = Math.max(counts.slowestRecoverySeconds, seconds);
+    writeFileSync(join(out, 'counts.json'), JSON.stringify({ seed, ...counts }, null, 2));
+    console.log(
+      `round ${number}: ${history.operations.length} operations, ${violations.length} violations, recovery took ${seconds} s`,
+    );
+    if (violations.length > 0) {
+      writeFileSync(join(out, `round-${number}.json`), JSON.stringify(history));
+      console.log(formatViolations(history, violations));
+    }
+  } while (isHealthy && now() + CALM_MS < end);
+
+  console.log(counts.format());
+  const idle = counts.withoutSuccess(workloads.flatMap(({ needs }) => needs));
+  if (idle.length > 0) console.log(`never succeeded: ${idle.join(', ')}`);
+  const hasPassed = idle.length === 0 && Object.keys(counts.violations).length === 0;
+  await Promise.all(cluster.hosts.map((host) => host.stop('SIGKILL')));
+  if (hasPassed) process.on('exit', () => rmSync(logs, { recursive: true }));
+  return hasPassed;
+}
+
+/** Waits for the clients, and records the final state. @returns whether the cluster is healthy. */
+async function recover(
+  round: Round,
+  clients: readonly Promise<Settle>[],
+  previous: Round | undefined,
+): Promise<boolean> {
+  // A crash is already in the history. Restarting the daemon lets the other checks proceed.
+  for (const host of round.hosts) host.start();
+  const settles = await Promise.all(clients);
+  await round.drain();
+  const isHealthy = await round.eventually('all hosts are ready voters with one leader', () =>
+    round.cluster.isHealthy(),
+  );
+  await settleFiles(round);
+  if (previous) await revisitFiles(round, previous);
+  await Promise.all(settles.map((settle) => settle()));
+  return isHealthy;
+}

@@ -1,0 +1,149 @@
+/** Requests to the file store, in the terms of the history. */
+import { hash } from 'node:crypto';
+import { base32nopad } from '@scure/base';
+import type { Host } from '../harness/host.ts';
+import { call } from '../harness/http.ts';
+import {
+  all,
+  type Latest,
+  mapOutput,
+  must,
+  type Outcome,
+  type Output,
+  ok,
+  type Value,
+  type Version,
+  type WriteRequest,
+} from '../history.ts';
+import type { Round } from '../round.ts';
+
+/** A client retries a write on another host if it has no response after this time. */
+const PATIENCE_MS = 1_500;
+const PAGE = 100;
+/** CIDv1, the raw codec, and a SHA-256 hash of 32 bytes. */
+const CID_PREFIX = Buffer.from([0x01, 0x55, 0x12, 0x20]);
+
+/** Addresses in a history leave out this common prefix. */
+export const ROOT = 'ucxl://shared:check@lab:files/';
+
+export function pinOf(content: string | Buffer): string {
+  const cid = Buffer.concat([CID_PREFIX, hash('sha256', content, 'buffer')]);
+  return `b${base32nopad.encode(cid).toLowerCase()}`;
+}
+
+const valuesByPin = new Map<string, string>();
+
+/** A hash that no client wrote is returned unchanged, and so matches no write. */
+export const valueOfPin = (pin: string | null): Value => pin && (valuesByPin.get(pin) ?? pin);
+
+export function newWrite(round: Round, address: string, rest: Partial<WriteRequest>): WriteRequest {
+  const key = round.unique('w');
+  valuesByPin.set(pinOf(key), key);
+  return { address, key, value: key, ...rest };
+}
+
+export function write(
+  round: Round,
+  host: Host,
+  request: WriteRequest,
+): Promise<Outcome<Output<'write'>>> {
+  const { key, value, address, ...options } = request;
+  const fields = { address: ROOT + address, ...options };
+  const headers = { 'idempotency-key': `"${key}"` };
+  return round.recorder.record('write', host.name, request, async () => {
+    const outcome: Outcome<Output<'write'>> =
+      value === null
+        ? await call(host.socket, '/v1/records', { method: 'DELETE', headers, query: fields })
+        : await call(host.socket, '/v1/records/put', {
+            headers,
+            body: { ...fields, bytes: value, encoding: 'utf8' },
+          });
+    return mapOutput(outcome, ({ version, ack }) => ({ version, ack }));
+  });
+}
+
+/** Retries on other hosts while the result is unknown, and sometimes as if a response was lost. */
+export async function writeWithRetries(
+  round: Round,
+  first: Host,
+  request: WriteRequest,
+): Promise<void> {
+  let host = first;
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const outcome = await round.waitAtMost(PATIENCE_MS, write(round, host, request));
+    const isFinal = outcome !== undefined && outcome.result !== 'unknown';
+    if (isFinal && round.random.chance(0.8)) return;
+    host = round.anyHost(isFinal ? undefined : host);
+  }
+}
+
+/** Reads the latest version. `NOT_FOUND` and `GONE` are results like any other. */
+export async function fetchLatest(
+  host: Host,
+  address: string,
+  consistent = false,
+): Promise<Outcome<Output<'read'>>> {
+  type File = { version: number; pin: string; bytes: string; conflicts?: number };
+  const outcome = await host.get<File>('/v1/records/get', {
+    address: ROOT + address,
+    consistent: consistent || undefined,
+  });
+  if (outcome.result === 'ok') {
+    const { version, pin, bytes, conflicts = 0 } = outcome.output;
+    const content = Buffer.from(bytes, 'hex');
+    return ok({ version, value: String(content), conflicts, matchesHash: pinOf(content) === pin });
+  }
+  if (outcome.code !== 'NOT_FOUND' && outcome.code !== 'GONE') return outcome;
+  const { version = 0, conflicts = 0 } = (outcome.details ?? {}) as Partial<Latest>;
+  return ok({ version, value: null, conflicts, matchesHash: true });
+}
+
+export function read(
+  round: Round,
+  host: Host,
+  address: string,
+  wantsConsistent: boolean,
+): Promise<Outcome<Output<'read'>>> {
+  const option = wantsConsistent && !host.build.isOld;
+  const input = { address, consistent: option || host.resolver === 'dht' };
+  return round.recorder.record('read', host.name, input, () => fetchLatest(host, address, option));
+}
+
+interface Entry {
+  readonly id: string;
+  readonly version: number;
+  readonly pin: string | null;
+  readonly parents: readonly string[];
+  readonly siblings: readonly Entry[];
+}
+
+const shortId = (id: string): string => id.slice(0, 12);
+
+const versionOf = ({ id, version, pin, parents }: Entry, isSibling: boolean): Version => ({
+  id: shortId(id),
+  version,
+  value: valueOfPin(pin),
+  parents: parents.map(shortId).sort(),
+  isSibling,
+});
+
+export async function fetchVersions(host: Host, address: string): Promise<Version[]> {
+  const entries: Entry[] = [];
+  for (;;) {
+    const query = { address: ROOT + address, limit: PAGE, before: entries[0]?.version };
+    const outcome = await host.get<Entry[]>('/v1/records/history', query);
+    const page = outcome.result !== 'ok' && outcome.code === 'NOT_FOUND' ? [] : must(outcome);
+    entries.unshift(...page);
+    if (page.length < PAGE || page[0]!.version === 1) break;
+  }
+  return entries.flatMap((entry) => [
+    versionOf(entry, false),
+    ...entry.siblings.map((sibling) => versionOf(sibling, true)),
+  ]);
+}
+
+export const writesByAddress = (round: Round): Map<string, WriteRequest[]> =>
+  Map.groupBy(
+    all(round.history, 'write').map(({ input }) => input),
+    ({ address }) => address,
+  );

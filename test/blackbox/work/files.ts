@@ -1,0 +1,269 @@
+/** Workloads that write, read and watch files. Each round has its own addresses. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { watchComplete } from '../checks/watches.ts';
+import type { Host } from '../harness/host.ts';
+import { listen } from '../harness/http.ts';
+import { pollFor } from '../harness/poll.ts';
+import { all, type Input, mapOutput, must, type WriteRequest } from '../history.ts';
+import type { Round, Workload } from '../round.ts';
+import {
+  fetchLatest,
+  fetchVersions,
+  newWrite,
+  pinOf,
+  ROOT,
+  read,
+  valueOfPin,
+  write,
+  writesByAddress,
+  writeWithRetries,
+} from './file-client.ts';
+
+const BURST_WRITERS = 16;
+const WATCH_DELAY_MS = 20_000;
+
+const anyAddress = (round: Round, group: string): string =>
+  `${round.name}/${group}-${round.random.pick([1, 2])}`;
+
+const sometimesDelete = (round: Round): Partial<WriteRequest> =>
+  round.random.chance(0.1) ? { value: null } : {};
+
+/** Reads on one host, and writes on one or, for contention, two at once. */
+async function compareAndSwap(round: Round, address: string): Promise<void> {
+  const { random } = round;
+  const seen = await round.waitAtMost(
+    1_500,
+    read(round, round.anyHost(), address, random.chance(0.5)),
+  );
+  if (seen?.result !== 'ok') return;
+  const ifVersion = seen.output.version;
+  const hosts = random.shuffle(round.hosts).slice(0, random.pick([1, 1, 2]));
+  await Promise.all(
+    hosts.map((host) =>
+      writeWithRetries(
+        round,
+        host,
+        newWrite(round, address, { ifVersion, ...sometimesDelete(round) }),
+      ),
+    ),
+  );
+}
+
+/** Clients that write a group of addresses, and read each right afterward on a random host. */
+function clients(
+  group: string,
+  meanMs: number,
+  act: (round: Round, address: string) => Promise<unknown>,
+): Workload {
+  return async () => async (round) => {
+    await round.every(meanMs, async () => {
+      const address = anyAddress(round, group);
+      await act(round, address);
+      await round.waitAtMost(0, read(round, round.anyHost(), address, round.random.chance(0.6)));
+    });
+    return async () => {};
+  };
+}
+
+export const conditional = clients('conditional', 1_200, compareAndSwap);
+
+export const quorum = clients('quorum', 1_000, (round, address) => {
+  const request = newWrite(round, address, { ack: 'quorum', ...sometimesDelete(round) });
+  return writeWithRetries(round, round.anyHost(), request);
+});
+
+export const plain = clients('plain', 1_200, (round, address) => {
+  const ack = round.random.pick([{}, {}, { ack: 'local' }, { ack: 'one' }] as const);
+  const request = newWrite(round, address, { ...ack, ...sometimesDelete(round) });
+  return writeWithRetries(round, round.anyHost(), request);
+});
+
+export const mixed = clients('mixed', 1_500, (round, address) => {
+  if (round.random.chance(0.6)) return compareAndSwap(round, address);
+  const request = newWrite(round, address, round.random.chance(0.5) ? { ack: 'quorum' } : {});
+  return round.waitAtMost(1_500, write(round, round.anyHost(), request));
+});
+
+/** Two hosts write a new address at once, and nobody resolves the conflict. */
+export const conflicts: Workload = async () => async (round) => {
+  await round.every(10_000, () => {
+    const address = `${round.name}/${round.unique('conflict')}`;
+    const hosts = round.random.shuffle(round.hosts).slice(0, 2);
+    return Promise.all(hosts.map((host) => write(round, host, newWrite(round, address, {}))));
+  });
+  return async () => {};
+};
+
+/** Purges a file with two contents, of which another file also has the second. */
+export const purges: Workload = async () => async (round) => {
+  const contents: { address: string; value: string; isKept: boolean }[] = [];
+  await round.every(12_000, async () => {
+    const host = round.anyHost();
+    const address = `${round.name}/${round.unique('purge')}`;
+    const secret = newWrite(round, address, {});
+    const shared = newWrite(round, address, {});
+    const copy = newWrite(round, `${address}-copy`, { value: shared.value });
+    for (const request of [secret, shared, copy]) {
+      if ((await write(round, host, request)).result !== 'ok') return;
+    }
+    const { result } = await round.recorder.record('purge', host.name, { address }, async () =>
+      mapOutput(
+        await host.post<{ version: number }>('/v1/records/purge', { address: ROOT + address }),
+        ({ version }) => ({ version }),
+      ),
+    );
+    if (result !== 'ok') return;
+    await write(round, host, secret);
+    contents.push(
+      { address, value: secret.key, isKept: false },
+      { address: copy.address, value: shared.key, isKept: true },
+    );
+  });
+  return async () => {
+    for (const { address, value, isKept } of contents) {
+      for (const host of round.hosts) {
+        let isReadable = false;
+        await round.eventually(`${host.name} ${isKept ? 'keeps' : 'erases'} ${value}`, async () => {
+          isReadable =
+            must(await fetchLatest(host, `*=${pinOf(value)}/${address}`)).value === value;
+          return isReadable === isKept;
+        });
+        round.recorder.observe('final-content', host.name, { address, value, isReadable });
+      }
+    }
+  };
+};
+
+/** One watcher per host, which resumes after faults and also disconnects by itself. */
+export const watches: Workload = async () => async (round) => {
+  const cursors = new Map<Host, string>();
+  const connections = new Map<Host, number>();
+  const stop = round.keepRunning(async (host, stopped) => {
+    const cursor = cursors.get(host);
+    const disconnect = new AbortController();
+    const timer = setTimeout(() => disconnect.abort(), round.random.between(5_000, 20_000));
+    connections.set(host, (connections.get(host) ?? 0) + 1);
+    const request = {
+      query: { address: `${ROOT}${round.name}/**` },
+      headers: cursor === undefined ? {} : { 'last-event-id': cursor },
+      signal: AbortSignal.any([stopped, disconnect.signal]),
+    };
+    await listen(host.socket, '/v1/records/watch', request, {
+      onId: (id) => cursors.set(host, id),
+      onEvent({ event = '', data }) {
+        const { address = '', version = 0, pin = null } = JSON.parse(data);
+        const input = {
+          address: address.slice(ROOT.length),
+          event,
+          version,
+          value: valueOfPin(pin),
+        };
+        round.recorder.observe('watch-event', host.name, input);
+      },
+    });
+    clearTimeout(timer);
+  });
+  await round.recorder.record('recovery', 'all', { goal: 'the watches start' }, () =>
+    pollFor(WATCH_DELAY_MS, () => cursors.size === round.hosts.length),
+  );
+  return async () => {
+    for (const [host, count] of connections) {
+      round.recorder.observe('watch-end', host.name, { connections: count });
+    }
+    // The check reports any event that is still missing after this wait.
+    await pollFor(WATCH_DELAY_MS, () => [...watchComplete(round.history)].length === 0);
+    await stop();
+  };
+};
+
+/** Kills a host under many conditional writers. Other hosts then continue at their addresses. */
+export async function crashUnderWriters(round: Round, victim: Host): Promise<void> {
+  const { random } = round;
+  const busy = Promise.withResolvers<void>();
+  let remaining = random.between(1, 2.5) * BURST_WRITERS;
+  const writers = Array.from({ length: BURST_WRITERS }, async (_, i) => {
+    const address = `${round.name}/${round.unique('burst')}`;
+    // Staggered writers are in different phases at the moment of the crash.
+    await sleep(i * 8);
+    for (let ifVersion = 0; ; ifVersion++) {
+      const request = newWrite(round, address, { ifVersion });
+      if ((await write(round, victim, request)).result !== 'ok') return request;
+      if (--remaining <= 0) busy.resolve();
+    }
+  });
+  await Promise.race([busy.promise, sleep(8_000)]);
+  await sleep(random.between(0, 40));
+  await victim.stop('SIGKILL');
+  const successors = writers.map(async (writer) => {
+    const interrupted = await writer;
+    const host = round.anyHost(victim);
+    await sleep(700);
+    if (random.chance(0.15)) await write(round, host, interrupted);
+    for (let attempt = 0; attempt < 5; attempt++) {
+      if ((await advance(round, host, interrupted.address)) === 'ok') break;
+      await sleep(500 * 2 ** attempt);
+    }
+    if (random.chance(0.15)) await write(round, host, interrupted);
+  });
+  await round.waitAtMost(15_000, Promise.all(successors));
+}
+
+/** Replaces the latest version conditionally. @returns `ok` or an error code. */
+async function advance(round: Round, host: Host, address: string): Promise<string> {
+  const seen = await read(round, host, address, true);
+  if (seen.result !== 'ok') return seen.code;
+  const outcome = await write(
+    round,
+    host,
+    newWrite(round, address, { ifVersion: seen.output.version }),
+  );
+  return outcome.result === 'ok' ? 'ok' : outcome.code;
+}
+
+/** Checks that the round's addresses accept writes again, and records every host's final view. */
+export async function settleFiles(round: Round): Promise<void> {
+  for (const [address, requests] of writesByAddress(round)) {
+    if (requests.every(({ ifVersion }) => ifVersion !== undefined)) {
+      // Waiting does not cure a repeated CONFLICT. The checks decide whether it was justified.
+      let refusals = 0;
+      await round.eventually(`${address} accepts a conditional write`, async () => {
+        const code = await advance(round, round.anyHost(), address);
+        return code === 'ok' || (code === 'CONFLICT' && ++refusals === 3);
+      });
+    } else if (requests.some(({ ack }) => ack === 'quorum')) {
+      await round.eventually(`${address} accepts a quorum write`, async () => {
+        const request = newWrite(round, address, { ack: 'quorum' });
+        return must(await write(round, round.anyHost(), request)).ack === 'quorum';
+      });
+    }
+    let views: Input<'final-file'>[] = [];
+    await round.eventually(`all hosts agree on ${address}`, async () => {
+      views = await Promise.all(
+        round.hosts.map(async (host) => ({
+          address,
+          versions: await fetchVersions(host, address),
+          latest: must(await read(round, host, address, false)),
+        })),
+      );
+      return views.every((view) => isDeepStrictEqual(view, views[0]));
+    });
+    for (const [i, view] of views.entries()) {
+      round.recorder.observe('final-file', round.hosts[i]!.name, view);
+    }
+  }
+}
+
+/** Reads some files of the previous round again, which have since been through more faults. */
+export async function revisitFiles(round: Round, previous: Round): Promise<void> {
+  const sample = round.random.shuffle(all(previous.history, 'final-file')).slice(0, 12);
+  for (const { host: name, input } of sample) {
+    const { address, latest: before } = input;
+    const host = round.hosts.find((one) => one.name === name)!;
+    await round.eventually(`${name} reads ${address}`, async () => {
+      const now = must(await fetchLatest(host, address));
+      round.recorder.observe('earlier-file', name, { address, before, now });
+      return true;
+    });
+  }
+}

@@ -1,0 +1,71 @@
+/** In each round, an administrator adds and removes a user, who makes requests before and after. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Host } from '../harness/host.ts';
+import { waitFor } from '../harness/poll.ts';
+import { mapOutput, must } from '../history.ts';
+import type { Workload } from '../round.ts';
+
+export const users: Workload = async (cluster) => {
+  const { hosts, adminKey, isHardened } = cluster;
+  const laptop = await cluster.laptop();
+  for (const host of isHardened ? [] : hosts) {
+    must(await host.command('access', 'init', 'ada', '--ssh-key', `${adminKey}.pub`));
+  }
+  await waitFor('the login', async () => {
+    const links: string[] = [];
+    for (const host of hosts.slice(-2)) {
+      const access = must(await host.get<{ link: string | null; hosts: object[] }>('/v1/access'));
+      if (access.link === null || access.hosts.length < hosts.length) return false;
+      links.push(access.link);
+    }
+    must(await laptop.command('login', ...links, '--ssh-key', adminKey));
+    return true;
+  });
+  must(await laptop.command('key', 'create', 'guarded', '--guard'));
+  const run = async (...args: string[]) => mapOutput(await laptop.command(...args), () => ({}));
+
+  return async (round) => {
+    const { recorder, random } = round;
+    let user = '';
+    const signOn = (host: Host) =>
+      recorder.record('user-request', host.name, { user }, () =>
+        run(
+          '--token-file',
+          user,
+          '--endpoint',
+          host.name,
+          'sign',
+          'guarded',
+          '--message',
+          round.unique('text'),
+        ),
+      );
+    const steps = {
+      'a user is added': () => {
+        user = round.unique('user');
+        return recorder.record('add-user', laptop.name, { user }, () =>
+          run('user', 'add', user, '--may', 'sign:guarded', '--out', user),
+        );
+      },
+      'the user signs': () => signOn(round.anyHost()),
+      'the user is removed': () =>
+        recorder.record('remove-user', laptop.name, { user }, () => run('user', 'remove', user)),
+    };
+    for (const [goal, step] of Object.entries(steps)) {
+      const isDone = await round.eventually(goal, async () => {
+        await sleep(random.between(1_000, 8_000));
+        return Boolean(must(await step()));
+      });
+      if (!isDone) return async () => {};
+    }
+    await signOn(round.anyHost());
+
+    return async () => {
+      const host = round.anyHost();
+      await round.eventually(`${host.name} answers the removed user`, async () => {
+        const outcome = await signOn(host);
+        return (outcome.result !== 'ok' && outcome.code === 'EXIT_7') || Boolean(must(outcome));
+      });
+    };
+  };
+};

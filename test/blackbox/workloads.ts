@@ -1,0 +1,35 @@
+import type { Workload } from './round.ts';
+import { channels } from './work/channels.ts';
+import { encryption } from './work/encryption.ts';
+import * as files from './work/files.ts';
+import { leader } from './work/leader.ts';
+import { members } from './work/members.ts';
+import { keys, signatures } from './work/signatures.ts';
+import { users } from './work/users.ts';
+
+interface Entry {
+  readonly prepare: Workload;
+  /** The rows of the report that need a success, or else the run has tested nothing. */
+  readonly needs: readonly string[];
+  /** It must be listening before the other clients start. */
+  readonly startsFirst?: true;
+}
+
+const READS = ['read ordinary', 'read consistent', 'final-file'];
+
+export const WORKLOADS: Readonly<Record<string, Entry>> = {
+  watches: { prepare: files.watches, needs: ['watch-event put'], startsFirst: true },
+  conditional: { prepare: files.conditional, needs: ['write conditional', ...READS] },
+  quorum: { prepare: files.quorum, needs: ['write quorum', ...READS] },
+  plain: { prepare: files.plain, needs: ['write plain', ...READS] },
+  mixed: { prepare: files.mixed, needs: ['write conditional', ...READS] },
+  conflicts: { prepare: files.conflicts, needs: ['write plain', 'final-file'] },
+  purges: { prepare: files.purges, needs: ['purge', 'final-content'] },
+  encryption: { prepare: encryption, needs: ['encrypt', 'decrypt'] },
+  signatures: { prepare: signatures, needs: ['sign', 'final-signature', 'sessions'] },
+  keys: { prepare: keys, needs: ['create-key'] },
+  channels: { prepare: channels, needs: ['publish', 'channel-event message'] },
+  leader: { prepare: leader, needs: ['leader', 'leader-program'] },
+  members: { prepare: members, needs: ['change-member admit', 'roster'] },
+  users: { prepare: users, needs: ['add-user', 'user-request', 'remove-user'] },
+};
