@@ -151,6 +151,7 @@ export const RELEASE_ONLY: readonly string[] = [
 
 /** Files that compare latencies, count elections or test a daemon's capacity. They run alone. */
 export const ALONE: readonly string[] = [
+  'cluster/blackbox.soak',
   'cluster/failover',
   'cluster/faulty-member',
   'cluster/greedy-writer',

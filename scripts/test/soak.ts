@@ -1,9 +1,10 @@
 /**
  * Usage: npm run test:soak -- [--minutes N] [SIMULATOR...]
  *
- * Runs the files named `*.soak.test.ts`: the simulators' mutants, a year of a CA, and signing during
- * crashes. Then it runs the simulators on fresh random seeds until the time limit (default: 45
- * minutes). With names from `npm run sim -- --help`, it only searches with those simulators.
+ * Runs the files named `*.soak.test.ts`: the simulators' mutants, a year of a CA, signing during
+ * crashes, and the black-box checker. Then it runs the simulators on fresh random seeds until the
+ * time limit (default: 45 minutes). With names from `npm run sim -- --help`, it only searches with
+ * those simulators.
  *
  * Prints the command that repeats each failing seed. Exits with 1 if a seed or a test fails, or if
  * the tests do not finish in time.

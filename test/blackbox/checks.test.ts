@@ -1,16 +1,36 @@
 /** Gives each check small histories that it must accept, and similar ones that it must reject. */
 import { describe, expect, it } from 'vitest';
-import { type History, type Input, type Kind, type Operation, type Outcome, type Output, ok, type Session, type Value, type WriteRequest } from './history.ts';
+import {
+  type History,
+  type Input,
+  type Kind,
+  type Operation,
+  type Outcome,
+  type Output,
+  ok,
+  type Session,
+  type Value,
+  type WriteRequest,
+} from './history.ts';
 import { checkHistory, PROPERTIES } from './properties.ts';
 import { Counts, formatViolations } from './report.ts';
 
 /** @param at a host, the second of the beginning, and optionally that of the end: `h1 3 9`. */
-function op<K extends Kind>(at: string, kind: K, input: Input<K>, outcome: Outcome<Output<K>> = ok(undefined)): Operation {
+function op<K extends Kind>(
+  at: string,
+  kind: K,
+  input: Input<K>,
+  outcome: Outcome<Output<K>> = ok(undefined),
+): Operation {
   const [host = '', begin, end = Number(begin) + 0.5] = at.split(' ');
   return { kind, host, begin: Number(begin) * 1_000, end: Number(end) * 1_000, input, ...outcome };
 }
 
-const historyOf = (operations: readonly Operation[], isMixed = false): History => ({ hosts: ['h1', 'h2', 'h3'], isMixed, operations });
+const historyOf = (operations: readonly Operation[], isMixed = false): History => ({
+  hosts: ['h1', 'h2', 'h3'],
+  isMixed,
+  operations,
+});
 
 const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
 const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
@@ -20,40 +40,78 @@ const address = 'file';
 type Result = number | Outcome<Output<'write'>>;
 
 const put = (at: string, value: Value, result: Result, rest: Partial<WriteRequest> = {}) =>
-  op(at, 'write', { address, key: String(value), value, ...rest }, typeof result === 'number' ? ok({ version: result, ack: 'quorum' }) : result);
+  op(
+    at,
+    'write',
+    { address, key: String(value), value, ...rest },
+    typeof result === 'number' ? ok({ version: result, ack: 'quorum' }) : result,
+  );
 const swap = (at: string, value: Value, result: Result) => put(at, value, result, { ifVersion: 0 });
-const quorum = (at: string, value: Value, result: Result) => put(at, value, result, { ack: 'quorum' });
-const read = (at: string, value: Value, version: number, { consistent = true, conflicts = 0, matchesHash = true } = {}) =>
-  op(at, 'read', { address, consistent }, ok({ value, version, conflicts, matchesHash }));
+const quorum = (at: string, value: Value, result: Result) =>
+  put(at, value, result, { ack: 'quorum' });
+const read = (
+  at: string,
+  value: Value,
+  version: number,
+  { consistent = true, conflicts = 0, matchesHash = true } = {},
+) => op(at, 'read', { address, consistent }, ok({ value, version, conflicts, matchesHash }));
 
 /** @param rows the values at each version number, starting with the winner. */
-function final(rows: Value[][], { host = 'h1', conflicts = 0, version = rows.length } = {}): Operation {
+function final(
+  rows: Value[][],
+  { host = 'h1', conflicts = 0, version = rows.length } = {},
+): Operation {
   const versions = rows.flatMap((row, i) =>
-    row.map((value, j) => ({ id: `${i}${value}`, version: i + 1, value, parents: (rows[i - 1] ?? []).map((parent) => `${i - 1}${parent}`), isSibling: j > 0 })),
+    row.map((value, j) => ({
+      id: `${i}${value}`,
+      version: i + 1,
+      value,
+      parents: (rows[i - 1] ?? []).map((parent) => `${i - 1}${parent}`),
+      isSibling: j > 0,
+    })),
   );
   const latest = { version, value: rows.at(-1)?.[0] ?? null, conflicts };
   return op(`${host} 99`, 'final-file', { address, versions, latest });
 }
 
 const revisit = (value: Value) =>
-  op('h1 99', 'earlier-file', { address, before: { version: 1, value: 'a', conflicts: 0 }, now: { version: 1, value, conflicts: 0 } });
-const content = (path: string, isReadable: boolean) => op('h2 99', 'final-content', { address: path, value: 'a', isReadable });
+  op('h1 99', 'earlier-file', {
+    address,
+    before: { version: 1, value: 'a', conflicts: 0 },
+    now: { version: 1, value, conflicts: 0 },
+  });
+const content = (path: string, isReadable: boolean) =>
+  op('h2 99', 'final-content', { address: path, value: 'a', isReadable });
 const decrypt = (at: string, value: string) => op(at, 'decrypt', { address }, ok({ value }));
-const watched = (value: Value, version: number, event = 'put') => op('h1 9', 'watch-event', { address, event, value, version });
+const watched = (value: Value, version: number, event = 'put') =>
+  op('h1 9', 'watch-event', { address, event, value, version });
 const request = { key: 'frost', message: 'm' };
-const sign = (at: string, signature: string, isValid = true) => op(at, 'sign', request, ok({ signature, isValid }));
-const settled = (at: string, signature: string, isAtAddress = true) => op(at, 'final-signature', { ...request, signature, isAtAddress });
+const sign = (at: string, signature: string, isValid = true) =>
+  op(at, 'sign', request, ok({ signature, isValid }));
+const settled = (at: string, signature: string, isAtAddress = true) =>
+  op(at, 'final-signature', { ...request, signature, isAtAddress });
 const session = (fields: Partial<Session>) =>
-  op('h1 99', 'sessions', { sessions: [{ id: 's', state: 'completed', overdueMs: 60_000, hasReason: false, culprits: [], ...fields }] });
-const create = (at: string, publicKey: string) => op(at, 'create-key', { name: 'k', holders: ['h1', 'h2'] }, ok({ publicKey }));
-const partition = (seconds: string, ...hosts: string[]) => op(`all ${seconds}`, 'fault', { fault: 'partition', hosts });
+  op('h1 99', 'sessions', {
+    sessions: [
+      { id: 's', state: 'completed', overdueMs: 60_000, hasReason: false, culprits: [], ...fields },
+    ],
+  });
+const create = (at: string, publicKey: string) =>
+  op(at, 'create-key', { name: 'k', holders: ['h1', 'h2'] }, ok({ publicKey }));
+const partition = (seconds: string, ...hosts: string[]) =>
+  op(`all ${seconds}`, 'fault', { fault: 'partition', hosts });
 const publish = (second: number, message: string) => op(`h2 ${second}`, 'publish', { message });
-const notice = (second: number, event: string) => op(`h1 ${second}`, 'channel-event', { subscription: 1, event });
-const receive = (second: number, message: string, sender = 'h2') => op(`h1 ${second}`, 'channel-event', { subscription: 1, event: 'message', message, sender });
-const leader = (at: string, name: string, term: number) => op(at, 'leader', {}, ok({ leader: name, term }));
+const notice = (second: number, event: string) =>
+  op(`h1 ${second}`, 'channel-event', { subscription: 1, event });
+const receive = (second: number, message: string, sender = 'h2') =>
+  op(`h1 ${second}`, 'channel-event', { subscription: 1, event: 'message', message, sender });
+const leader = (at: string, name: string, term: number) =>
+  op(at, 'leader', {}, ok({ leader: name, term }));
 const program = (at: string, term: number) => op(at, 'leader-program', { term });
-const roster = (at: string, hash: string) => op(at, 'roster', { entries: [{ epoch: 1, hash, change: 'admit', member: 'guest' }] });
-const changed = (change: string) => op('h1 1', 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
+const roster = (at: string, hash: string) =>
+  op(at, 'roster', { entries: [{ epoch: 1, hash, change: 'admit', member: 'guest' }] });
+const changed = (change: string) =>
+  op('h1 1', 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
 const shutdown = (at: string, status: string) => op(at, 'shutdown', {}, ok({ status }));
 
 interface Examples {
@@ -70,7 +128,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     bad: [[final([['b']])], [put('h1 2', null, 2), final([['a']])], [revisit('b')]],
   },
   'write-once': {
-    given: [put('h1 1', 'a', LOST), put('h2 2', 'a', 1), put('h1 3', null, 2), put('h2 3', null, 2)],
+    given: [
+      put('h1 1', 'a', LOST),
+      put('h2 2', 'a', 1),
+      put('h1 3', null, 2),
+      put('h2 3', null, 2),
+    ],
     good: [[final([['a'], [null]])]],
     bad: [[final([['a', 'a']])], [final([['a'], [null, null]])]],
   },
@@ -91,7 +154,11 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'conditional-final': {
     given: [swap('h2 2', 'a', 1), final([['b', 'a']])],
-    good: [[put('h1 1', 'b', LOST)], [put('h1 2', 'b', 1)], [put('h1 1', 'b', ok({ version: 1, ack: 'local' }))]],
+    good: [
+      [put('h1 1', 'b', LOST)],
+      [put('h1 2', 'b', 1)],
+      [put('h1 1', 'b', ok({ version: 1, ack: 'local' }))],
+    ],
     bad: [[swap('h1 1', 'b', LOST)], [quorum('h1 1', 'b', 1)]],
   },
   'conditional-linear': {
@@ -102,11 +169,19 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'conflict-justified': {
     given: [swap('h1 2', 'a', CONFLICT)],
     good: [[swap('h2 1', 'b', LOST), final([['b']])]],
-    bad: [[swap('h2 1', 'b', LOST), final([])], [swap('h2 3', 'b', 1), final([['b']])]],
+    bad: [
+      [swap('h2 1', 'b', LOST), final([])],
+      [swap('h2 3', 'b', 1), final([['b']])],
+    ],
   },
   'quorum-order': {
     given: [quorum('h1 1', 'a', 1)],
-    good: [[quorum('h2 2', 'b', 2)], [quorum('h2 1', 'b', 1)], [put('h2 2', 'b', 1)], [quorum('h3 0', 'a', LOST), quorum('h2 2', 'b', 1)]],
+    good: [
+      [quorum('h2 2', 'b', 2)],
+      [quorum('h2 1', 'b', 1)],
+      [put('h2 2', 'b', 1)],
+      [quorum('h3 0', 'a', LOST), quorum('h2 2', 'b', 1)],
+    ],
     bad: [[quorum('h2 2', 'b', 1)], [quorum('h2 2', null, 1)]],
   },
   'purge-erases': {
@@ -117,7 +192,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'read-valid': {
     given: [put('h1 2', 'a', LOST)],
     good: [[read('h1 1', null, 0), read('h1 3', 'a', 1), final([['a']])]],
-    bad: [[read('h1 1', 'a', 1)], [read('h1 3', 'a', 1, { matchesHash: false })], [read('h1 3', 'a', 1), final([])], [final([['b']])]],
+    bad: [
+      [read('h1 1', 'a', 1)],
+      [read('h1 3', 'a', 1, { matchesHash: false })],
+      [read('h1 3', 'a', 1), final([])],
+      [final([['b']])],
+    ],
   },
   'read-monotonic': {
     given: [read('h1 1', 'b', 2)],
@@ -126,7 +206,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'read-consistent': {
     given: [quorum('h1 1', 'b', 2)],
-    good: [[read('h2 2', 'b', 2)], [read('h2 1', 'a', 1)], [read('h2 2', 'a', 1, { consistent: false })], [read('h2 2', 'c', 2, { conflicts: 1 })]],
+    good: [
+      [read('h2 2', 'b', 2)],
+      [read('h2 1', 'a', 1)],
+      [read('h2 2', 'a', 1, { consistent: false })],
+      [read('h2 2', 'c', 2, { conflicts: 1 })],
+    ],
     bad: [[read('h2 2', 'a', 1)], [read('h2 2', null, 0)], [read('h2 2', 'c', 2)]],
   },
   'conflict-reported': {
@@ -155,7 +240,11 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'watch-once': {
     given: [put('h1 1', 'a', 1), watched('a', 1)],
     good: [[put('h2 1', 'a', 3), watched('b', 2), watched('a', 3)]],
-    bad: [[watched('b', 2), watched('a', 3)], [put('h2 1', 'a', 1), watched('a', 1)], [put('h2 1', 'a', 1), watched('b', 2), watched('a', 1, 'conflict')]],
+    bad: [
+      [watched('b', 2), watched('a', 3)],
+      [put('h2 1', 'a', 1), watched('a', 1)],
+      [put('h2 1', 'a', 1), watched('b', 2), watched('a', 1, 'conflict')],
+    ],
   },
   'watch-order': {
     given: [watched('b', 2)],
@@ -165,7 +254,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'signature-valid': { good: [[sign('h1 1', 'x')]], bad: [[sign('h1 1', 'x', false)]] },
   'signature-stable': {
     given: [sign('h1 50', 'x')],
-    good: [[sign('h2 51', 'x')], [sign('h2 50', 'y')], [sign('h2 51', 'y'), op('h3 1', 'sign', request, LOST)], [sign('h2 51', 'y'), partition('40 49', 'h2')]],
+    good: [
+      [sign('h2 51', 'x')],
+      [sign('h2 50', 'y')],
+      [sign('h2 51', 'y'), op('h3 1', 'sign', request, LOST)],
+      [sign('h2 51', 'y'), partition('40 49', 'h2')],
+    ],
     bad: [[sign('h2 51', 'y')], [sign('h2 51', 'y'), partition('1 9', 'h2')]],
   },
   'signatures-converge': {
@@ -179,13 +273,24 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     bad: [[], [partition('1 9', 'h2')]],
   },
   'sessions-end': {
-    good: [[session({}), session({ state: 'failed', hasReason: true }), session({ state: 'running', overdueMs: -1 })]],
+    good: [
+      [
+        session({}),
+        session({ state: 'failed', hasReason: true }),
+        session({ state: 'running', overdueMs: -1 }),
+      ],
+    ],
     bad: [[session({ state: 'running' })], [session({ state: 'failed' })]],
   },
   'no-blame': { good: [[session({})]], bad: [[session({ culprits: ['h2'] })]] },
   'keys-agree': {
     given: [create('h1 1', 'x')],
-    good: [[op('h2 99', 'final-keys', { publicKeys: ['x'] }), op('h3 99', 'final-keys', { publicKeys: [] })]],
+    good: [
+      [
+        op('h2 99', 'final-keys', { publicKeys: ['x'] }),
+        op('h3 99', 'final-keys', { publicKeys: [] }),
+      ],
+    ],
     bad: [[create('h2 1', 'y')], [op('h2 99', 'final-keys', { publicKeys: ['y'] })]],
   },
   'channel-once': {
@@ -196,7 +301,7 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'channel-gaps': {
     given: [publish(0, 'early'), notice(1, 'subscribed'), publish(3, 'a')],
     good: [[receive(4, 'a')], [notice(4, 'lagged')], [notice(4, 'disconnected')]],
-    bad: [[], [notice(2, 'lagged')], [publish(4, 'b'), receive(5, 'b'), notice(60, 'disconnected')]],
+    bad: [[], [notice(2, 'lagged')], [publish(4, 'b'), receive(5, 'b'), notice(6, 'lagged')]],
   },
   'one-leader': {
     given: [leader('h1 1', 'h1', 1)],
@@ -225,13 +330,21 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'removed-user-refused': {
     given: [op('laptop 1', 'remove-user', { user: 'bob' })],
-    good: [[op('h1 1', 'user-request', { user: 'bob' }), op('h1 2', 'user-request', { user: 'eve' })]],
+    good: [
+      [op('h1 1', 'user-request', { user: 'bob' }), op('h1 2', 'user-request', { user: 'eve' })],
+    ],
     bad: [[op('h1 2', 'user-request', { user: 'bob' })]],
   },
-  'clean-shutdown': { good: [[shutdown('h1 1', '0')]], bad: [[shutdown('h1 1', '1')], [shutdown('h1 1 40', '0')]] },
+  'clean-shutdown': {
+    good: [[shutdown('h1 1', '0')]],
+    bad: [[shutdown('h1 1', '1')], [shutdown('h1 1 40', '0')]],
+  },
   'no-crash': {
     good: [[put('h1 1', 'a', LOST)]],
-    bad: [[op('h1 1', 'crash', { status: '1' })], [put('h1 1', 'a', { ...LOST, code: 'INTERNAL' })]],
+    bad: [
+      [op('h1 1', 'crash', { status: '1' })],
+      [put('h1 1', 'a', { ...LOST, code: 'INTERNAL' })],
+    ],
   },
   recovers: {
     good: [[op('all 1', 'recovery', { goal: 'it works' })]],
@@ -241,19 +354,29 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
 
 describe.each(Object.entries(PROPERTIES))('%s', (name, { check }) => {
   const { given = [], good, bad } = EXAMPLES[name]!;
-  const violates = (rest: Operation[]): boolean => [...check(historyOf([...given, ...rest]))].length > 0;
+  const violates = (rest: Operation[]): boolean =>
+    [...check(historyOf([...given, ...rest]))].length > 0;
 
   it('accepts the good histories', () => expect(good.map(violates)).toEqual(good.map(() => false)));
   it('rejects the bad histories', () => expect(bad.map(violates)).toEqual(bad.map(() => true)));
 });
 
 describe('the report', () => {
-  const displaced = [swap('h1 1', 'b', LOST), swap('h2 2', 'a', 1), final([['b', 'a']]), sign('h1 3', 'x')];
+  const displaced = [
+    swap('h1 1', 'b', LOST),
+    swap('h2 2', 'a', 1),
+    final([['b', 'a']]),
+    sign('h1 3', 'x'),
+  ];
 
   it('names every violated property of a saved history, with only the operations involved', () => {
     const history: History = JSON.parse(JSON.stringify(historyOf(displaced)));
     const text = formatViolations(history, checkHistory(history));
-    expect(text.match(/(?<=VIOLATED )\S+/g)).toEqual(['conditional-final', 'conditional-linear', 'conflict-reported']);
+    expect(text.match(/(?<=VIOLATED )\S+/g)).toEqual([
+      'conditional-final',
+      'conditional-linear',
+      'conflict-reported',
+    ]);
     expect(text).toContain('00:00:01.000..00:00:01.500 h1 write');
     expect(text).not.toContain('h1 sign');
   });
@@ -268,6 +391,9 @@ describe('the report', () => {
     counts.add(historyOf([...displaced, put('h1 4', 'c', LOST), partition('1 2', 'h1')]), []);
     expect(counts.operations['write conditional']).toEqual({ ok: 1, failed: 0, unknown: 1 });
     expect(counts.faults).toEqual({ partition: 1 });
-    expect(counts.withoutSuccess(['sign', 'write plain', 'purge'])).toEqual(['write plain', 'purge']);
+    expect(counts.withoutSuccess(['sign', 'write plain', 'purge'])).toEqual([
+      'write plain',
+      'purge',
+    ]);
   });
 });

@@ -35,9 +35,13 @@ it('invariants.md lists the properties of each E, S, A and P invariant, or says 
   const ids = page.match(/(?<=^\| )[ESAP]\d+(?= \|)/gm)!;
   const rows = [...page.matchAll(/^\| \*\*(\w+)\*\* \|(.*)\|(.*)\|$/gm)];
   expect(rows.map(([, id]) => id)).toEqual(ids);
-  expect(ids).toEqual(expect.arrayContaining(Object.values(PROPERTIES).flatMap((one) => one.invariants)));
+  expect(ids).toEqual(
+    expect.arrayContaining(Object.values(PROPERTIES).flatMap((one) => one.invariants)),
+  );
   for (const [, id = '', listed = '', reason = ''] of rows) {
-    const names = Object.keys(PROPERTIES).filter((name) => PROPERTIES[name]!.invariants.includes(id));
+    const names = Object.keys(PROPERTIES).filter((name) =>
+      PROPERTIES[name]!.invariants.includes(id),
+    );
     expect(listed.match(/[a-z-]+/g) ?? [], id).toEqual(names);
     if (names.length === 0) expect(reason.trim(), id).not.toBe('');
   }

@@ -2,9 +2,6 @@
 import { all, type History, type Operation, successes } from '../history.ts';
 import { type Check, contradiction, groups } from './check.ts';
 
-/** A subscription that a fault ended must have reported the gaps that it had known for this long. */
-const REPORT_MS = 20_000;
-
 const subscriptionsOf = (history: History): Operation<'channel-event'>[][] =>
   groups(all(history, 'channel-event'), ({ input }) => input.subscription);
 
@@ -23,28 +20,23 @@ export const channelOnce: Check = function* (history) {
   }
 };
 
+/** A loss must be reported before the sender's next message, or else by the end of the round. */
 export const channelGaps: Check = function* (history) {
-  const published = successes(history, 'publish');
+  const published = new Map(successes(history, 'publish').map((op) => [op.input.message, op]));
   for (const events of subscriptionsOf(history)) {
-    const [start, last] = [events[0]!, events.at(-1)!];
-    const received = new Map(events.map((op) => [op.input.message, op.end]));
-    const reported = events.findLast(({ input }) => input.event === 'lagged') ?? start;
-    const isDue = (lost: Operation): boolean =>
-      last.input.event !== 'disconnected' ||
-      published.some(
-        ({ host, begin, input }) =>
-          host === lost.host &&
-          begin > lost.end &&
-          (received.get(input.message) ?? Infinity) < last.end - REPORT_MS,
-      );
-    const lost = published.filter(
-      (op) => op.begin > reported.end && !received.has(op.input.message) && isDue(op),
-    );
-    if (lost.length === 0) continue;
-    yield contradiction(
-      `${start.host} missed ${lost.length} messages without a later "lagged" event`,
-      reported,
-      ...lost.slice(0, 3),
-    );
+    const start = events[0]!;
+    const received = new Set(events.map(({ input }) => input.message));
+    for (const [message, lost] of published) {
+      if (lost.begin < start.end || received.has(message)) continue;
+      const next = events.find(({ end, input }) => {
+        if (input.event === 'disconnected') return true;
+        if (input.event === 'lagged') return end > lost.begin;
+        const source = published.get(input.message ?? '');
+        return source?.host === lost.host && source.begin > lost.end;
+      });
+      if (next && next.input.event !== 'message') continue;
+      const text = `${start.host} missed ${message} without a "lagged" event`;
+      yield contradiction(text, start, lost, ...(next ? [next] : []));
+    }
   }
 };

@@ -49,7 +49,9 @@ export const signaturesConverge: Check = function* (history) {
 
 /** Every host holds a share of the signing keys, whose threshold is a majority. */
 export const signingAvailable: Check = function* (history) {
-  for (const op of all(history, 'sign').filter(({ result }) => result !== 'ok')) {
+  for (const op of all(history, 'sign')) {
+    // An overloaded host may refuse a request before it starts.
+    if (op.result === 'ok' || op.code === 'BUSY') continue;
     const faults = faultsAround(history, op);
     const healthy = history.hosts.filter(
       (host) => !faults.some(({ input }) => input.hosts.includes(host)),

@@ -12,7 +12,7 @@ const COMMAND_TIMEOUT_MS = 60_000;
 
 export interface Build {
   readonly program: string;
-  /** Release 0.5 has neither the `consistent` option nor `join --admin`. */
+  /** Release 0.5 lacks the `consistent` option, `join --admin`, and logins with two links. */
   readonly isOld: boolean;
 }
 
