@@ -39,7 +39,7 @@ export interface RecordLocation {
 }
 
 /** A string that identifies a location, for use as a map key. */
-export const locationKey = (location: RecordLocation): string =>
+export const locationKey = (location: Pick<RecordLocation, 'namespace' | 'suffix'>): string =>
   `${location.namespace}/${location.suffix}`;
 
 /** @param kind the kind that `address` belongs to. */

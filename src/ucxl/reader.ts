@@ -4,6 +4,7 @@
  *
  * Concurrent reads of one key share one request (singleflight). A write invalidates the cached
  * value and keeps reads in flight from refilling the cache, so a node always reads its own writes.
+ * A cached set of signing results is also invalidated when a peer adds to this node's replica.
  * @module
  */
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
@@ -79,13 +80,24 @@ export interface ReadCounters {
  */
 const NEGATIVE_TTL_MS = 5_000;
 
+/**
+ * The maximum TTL for signing results. A host without a replica is not told when another result
+ * takes precedence, so this bounds how long it disagrees with the others (invariant S6).
+ */
+const RESULT_TTL_MS = 30_000;
+
+interface CacheEntry {
+  readonly location: RecordLocation;
+  readonly result: ReadResult;
+}
+
 /** A signature stays valid, so asking the majority again could only add another valid one. */
 const isConfirmedResult = ({ namespace }: RecordLocation, cached: ReadResult): boolean =>
   namespace === NAMESPACES.perAuthor && cached.majority === true && cached.records.length > 0;
 
 export class VerifiedReader {
   readonly #deps: ReaderDependencies;
-  readonly #cache: ByteCache<ReadResult>;
+  readonly #cache: ByteCache<CacheEntry>;
   #ttlMs: number;
   /** Reads in flight, by location and then by their options. */
   readonly #flights = new Map<string, Map<string, Promise<ReadResult>>>();
@@ -95,6 +107,9 @@ export class VerifiedReader {
     this.#deps = dependencies;
     this.#cache = new ByteCache({ maxBytes: options.cacheMaxBytes }, dependencies);
     this.#ttlMs = options.cacheTtlMs;
+    dependencies.store.subscribe((stored) => {
+      if (stored.namespace === NAMESPACES.perAuthor) void this.#revalidate(locationKey(stored));
+    });
   }
 
   get counters(): ReadCounters {
@@ -136,7 +151,8 @@ export class VerifiedReader {
   async read(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
     if (options.localOnly === true) return this.#fetch(location, { localOnly: true });
     if (options.consistent === true) return this.#fetch(location, {});
-    const cached = options.fresh === true ? undefined : this.#cache.get(locationKey(location));
+    const cached =
+      options.fresh === true ? undefined : this.#cache.get(locationKey(location))?.result;
     if (cached !== undefined && (options.strict !== true || isConfirmedResult(location, cached))) {
       this.#counters.hits++;
       return { ...cached, source: 'cache' };
@@ -165,6 +181,23 @@ export class VerifiedReader {
         this.#flights.delete(locationKey(location));
       }
     }
+  }
+
+  /** Drops a cached set that lacks a record of this node's replica. */
+  async #revalidate(key: string): Promise<void> {
+    // A read in flight may be about to cache an older set.
+    const flights = this.#flights.get(key);
+    if (flights !== undefined) await Promise.allSettled(flights.values());
+    const cached = this.#cache.get(key);
+    if (cached === undefined) return;
+    const pins = new Set(cached.result.records.map(({ pin }) => pin));
+    try {
+      const { records } = await this.#fetch(cached.location, { localOnly: true });
+      if (records.every(({ pin }) => pins.has(pin))) return;
+    } catch (err) {
+      this.#deps.log.debug({ err, record: key }, 'failed to compare a cached record with the disk');
+    }
+    this.#cache.delete(key);
   }
 
   async #fetch(location: RecordLocation, options: GetOptions): Promise<ReadResult> {
@@ -200,8 +233,10 @@ export class VerifiedReader {
     // readers may need the full set.
     if (location.changes === 'grows' && !merge) return;
     const bytes = result.records.reduce((sum, copy) => sum + copy.bytes.length, 0);
-    const positiveTtlMs = location.changes === 'grows' ? this.#ttlMs : undefined;
+    const maxTtlMs = location.namespace === NAMESPACES.perAuthor ? RESULT_TTL_MS : Infinity;
+    const positiveTtlMs =
+      location.changes === 'grows' ? Math.min(this.#ttlMs, maxTtlMs) : undefined;
     const ttlMs = result.records.length === 0 ? NEGATIVE_TTL_MS : positiveTtlMs;
-    this.#cache.set(locationKey(location), result, bytes, ttlMs);
+    this.#cache.set(locationKey(location), { location, result }, bytes, ttlMs);
   }
 }

@@ -115,6 +115,21 @@ describe('a put', () => {
     expect(found?.value).toEqual(Uint8Array.of(1, 2, 3, 4, 5));
   });
 
+  it('S6: makes a member replicate its own value if the writer lacked it', async () => {
+    const nodes = await cluster(3, {
+      republishSoonMs: 600_000,
+      repairAfterMs: 600_000,
+      retryMs: 20,
+    });
+    const key = RULES.key('u', 'diverged');
+    await plant(nodes[2]!, key, Uint8Array.of(1));
+    for (const node of nodes) await node.store.start();
+    await nodes[0]!.store.put('u', 'diverged', Uint8Array.of(2));
+    await until(async () => (await holding(nodes, key, Uint8Array.of(1, 2))).length === 3);
+    await until(() => nodes.every(({ store }) => store.backlog === 0));
+    await stopped(nodes);
+  });
+
   it('succeeds under heavy load, with a bounded number of requests in flight', async () => {
     const all = Array.from({ length: 60 }, (_, i) => content(`mass ${i}`));
     const outcomes = await Promise.all(

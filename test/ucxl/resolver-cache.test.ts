@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { nextTurn } from '../../src/system/system.ts';
 import { proposalAddress, resultAddress } from '../../src/ucxl/protocol-addresses.ts';
 import { CLUSTER, errorOf, hashOf, sessionOf, signBody, signers, world } from './support.ts';
 
@@ -54,6 +55,56 @@ describe("the resolver's cache", () => {
     clock.advance(999);
     expect(await resolver.candidates(resultAt)).toHaveLength(1);
     clock.advance(1);
+    expect(await resolver.candidates(resultAt)).toHaveLength(2);
+  });
+
+  test('S6: a host without a replica caches a candidate set for at most 30 s', async () => {
+    const { resolver, store, clock } = world();
+    await resolver.publish(resultAt, signBody(ada, request));
+    await resolver.candidates(resultAt);
+    await world({}, store).resolver.publish(resultAt, signBody(bea, request));
+    clock.advance(30_000);
+    expect(await resolver.candidates(resultAt)).toHaveLength(2);
+  });
+
+  test.each([{}, { merge: true, strict: true }])(
+    'S6: a new candidate in the local replica invalidates the set, and pins keep working: %o',
+    async (options) => {
+      const { resolver, store } = world();
+      store.hasReplica = true;
+      const receive = async (author: typeof ada): Promise<string> => {
+        const { pin } = await world({}, store).resolver.publish(
+          resultAt,
+          signBody(author, request),
+        );
+        await nextTurn();
+        return pin;
+      };
+      expect(await resolver.candidates(resultAt, options)).toHaveLength(0);
+      const first = await receive(ada);
+      expect(await resolver.candidates(resultAt, options)).toHaveLength(1);
+      await receive(ada);
+      expect((await resolver.resolve(resultAt, options)).source).toBe('cache');
+      const second = await receive(bea);
+      expect(await resolver.candidates(resultAt, options)).toHaveLength(2);
+      for (const pin of [first, second]) {
+        const pinned = { ...resultAt, temporal: { form: 'pin', cid: pin } } as const;
+        expect((await resolver.resolve(pinned, options)).pin).toBe(pin);
+      }
+    },
+  );
+
+  test('S6: a read in flight does not cache a set that the local replica has outgrown', async () => {
+    const { resolver, store } = world();
+    store.hasReplica = true;
+    await resolver.publish(resultAt, signBody(ada, request));
+    const network = Promise.withResolvers<void>();
+    store.delay = network.promise;
+    const slow = resolver.candidates(resultAt);
+    await world({}, store).resolver.publish(resultAt, signBody(bea, request));
+    network.resolve();
+    expect(await slow).toHaveLength(1);
+    await nextTurn();
     expect(await resolver.candidates(resultAt)).toHaveLength(2);
   });
 

@@ -14,6 +14,7 @@ import {
   type PutOptions,
   type PutOutcome,
   type RecordStore,
+  type Stored,
   UNCERTAIN,
 } from '../../src/dht/store.ts';
 import type { RecordKind } from '../../src/ucxl/kinds.ts';
@@ -114,6 +115,9 @@ export class MemoryStore implements RecordStore {
   majority = true;
   /** Whether enough replicas respond to conclude that a record does not exist. */
   certain = true;
+  /** Whether writes reach the disks of subscribers. */
+  hasReplica = false;
+  readonly #listeners = new Set<(stored: Stored) => void>();
   readonly #rules: RecordRules;
 
   constructor(ofRules: RecordRules = rules) {
@@ -132,6 +136,7 @@ export class MemoryStore implements RecordStore {
     rule.validate(suffix, value);
     const before = this.values.get(key);
     this.values.set(key, before === undefined ? value : rule.merge(suffix, before, value));
+    if (this.hasReplica) for (const listener of this.#listeners) listener({ namespace, suffix });
     if (this.failure !== undefined) throw this.failure;
     return { ack: 'quorum', holders: [signers[0]!.peerId], pending: 0 };
   }
@@ -156,8 +161,9 @@ export class MemoryStore implements RecordStore {
     throw new Error('no resolver looks for providers');
   }
 
-  subscribe(): () => void {
-    return () => {};
+  subscribe(listener: (stored: Stored) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   async probe(): Promise<never> {

@@ -99,6 +99,7 @@ export class ValidatingDatastore extends LevelDatastore {
   readonly #providers: ProviderLimit;
   readonly #scanned: Promise<void>;
   readonly #listeners: Listeners<Stored>;
+  readonly #divergences: Listeners<Uint8Array>;
   readonly #space: StoreSpace;
   readonly #ledger: ChargeLedger;
   readonly #evictor: Evictor;
@@ -130,6 +131,7 @@ export class ValidatingDatastore extends LevelDatastore {
       remove: (group) => this.#evict(group),
     });
     this.#listeners = new Listeners(deps.log);
+    this.#divergences = new Listeners(deps.log);
     this.#scanned = this.#scan();
     // Every write awaits the scan and reports its error. This avoids an unhandled rejection if
     // there are no writes.
@@ -139,6 +141,14 @@ export class ValidatingDatastore extends LevelDatastore {
   /** Calls `listener` whenever any host changes a record, except for health checks. */
   onStored(listener: (stored: Stored) => void): Cancel {
     return this.#listeners.add(listener);
+  }
+
+  /**
+   * Calls `listener` with a record's key when a merge yields a value that neither this host nor the
+   * writer had. This host may be the only one that has the merged value.
+   */
+  onDiverged(listener: (key: Uint8Array) => void): Cancel {
+    return this.#divergences.add(listener);
   }
 
   /**
@@ -426,6 +436,7 @@ export class ValidatingDatastore extends LevelDatastore {
     this.#index.set(entryOf(key, merged));
     if (raw === undefined) this.#arrivals.set(path, now);
     this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
+    if (current !== undefined && !equalBytes(merged, value)) this.#divergences.emit(key);
     const charge = this.#space.persistentCharge(write);
     if (charge !== undefined) await this.#ledger.add(charge);
     return merged;

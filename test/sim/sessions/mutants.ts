@@ -48,6 +48,18 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 39,
   },
   {
+    name: 'a paused coordinator finishes its old attempt',
+    edits: [
+      {
+        file: 'src/mpc/protocols/sign/machine/machine.ts',
+        snippet: 'wasPaused: false',
+        replacement: 'wasPaused: true',
+      },
+    ],
+    expects: ['S6'],
+    seed: 99999,
+  },
+  {
     name: 'echoes are not compared',
     edits: [
       {

@@ -21,9 +21,11 @@ export class Records {
       await process.passes('write');
       const hex = Buffer.from(bytes).toString('hex');
       this.#keep(host, address, hex);
+      this.#spreadIfDiverged(host, address);
       for (const other of this.#reachable(process)) {
         other.process?.later(this.#world.rng.between(1, 20), () => {
           this.#keep(other, address, hex);
+          this.#spreadIfDiverged(other, address);
         });
       }
     };
@@ -58,6 +60,20 @@ export class Records {
       for (const [address, all] of this.#stores.get(from) ?? []) {
         for (const hex of all) this.#keep(to, address, hex);
       }
+    }
+  }
+
+  /** Returns the records that these hosts have at an address. */
+  of(hosts: readonly Host[], address: string): readonly Uint8Array[] {
+    return hosts.flatMap((host) => [...this.#at(host, address)].map(bytesOf));
+  }
+
+  /** Like the real store, a host that has merged different results replicates their union. */
+  #spreadIfDiverged(host: Host, address: string): void {
+    const all = this.#at(host, address);
+    if (all.size < 2 || host.process === undefined || !address.endsWith('/result')) return;
+    for (const other of this.#reachable(host.process)) {
+      for (const hex of all) this.#keep(other, address, hex);
     }
   }
 

@@ -23,6 +23,8 @@ export interface ClientRequest {
   readonly abort: AbortController;
   /** The result: a signature in hex, or a key id. */
   response: string | undefined;
+  /** The address of a signature. */
+  address?: string | null;
   /** The error code if the request failed. */
   error: string | undefined;
 }
@@ -42,6 +44,7 @@ export function requestSignature(
   const request = { key: key.keyId, message, fresh, timeoutMs: world.plan.ttlMs };
   const work = process.party?.sign(request, signal).then((document) => {
     checkSignature(world, call, document.signature, document.signers);
+    call.address = document.address;
     return document.signature;
   });
   return track(world, call, work);

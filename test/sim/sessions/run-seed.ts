@@ -17,6 +17,7 @@ import type { Stats } from './checker.ts';
 import { asViolation } from './cluster.ts';
 import { scheduleChaos } from './faults.ts';
 import type { Host } from './host.ts';
+import { checkConvergence, checkPausedRequester } from './one-signature.ts';
 import type { Process } from './process.ts';
 import {
   type ClientRequest,
@@ -132,6 +133,12 @@ async function healAndCheck(world: World): Promise<void> {
   for (let i = 0; i < SESSIONS_IN_A_ROW; i++) await world.run(timeLeft(world, alive));
   checkAllEnded(world, alive);
   await checkNoPendingShares(world, alive);
+  for (const key of checker.suspects.size > 0 ? [] : newest(world, alive)) {
+    const holders = holdersOf(world, key, honest(world, alive));
+    if (holders.length < key.threshold) continue;
+    await checkConvergence(world, key, holders);
+    await checkPausedRequester(world, key, holders);
+  }
   checker.checkDisks();
 }
 

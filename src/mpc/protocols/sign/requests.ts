@@ -138,7 +138,10 @@ export class SignRequests {
     throwIfAborted(signal);
     const fromPeer = await this.#awaitPeerSession(request, signal);
     if (fromPeer !== undefined) return fromPeer;
-    return this.#shared(this.#join(request, tag, signal), request, signal);
+    const signed = await this.#shared(this.#join(request, tag, signal), request, signal);
+    // The holder that returned an existing result may have no replica, and so not know the winner.
+    const mayHaveLost = signed.cached && !this.#context.deps.records.reachesAllMembers();
+    return (mayHaveLost ? await this.#known(request) : undefined) ?? signed;
   }
 
   async #shared(
@@ -158,6 +161,9 @@ export class SignRequests {
    * Looks for an existing result, locally and then in the DHT. A holder skips the DHT, because the
    * other holders reply to a new session with any result that they have. If the key may have had
    * other holders, it searches the DHT too, because new holders may lack the earlier results.
+   *
+   * If some members get no replica, a local result is compared with the DHT's. A result that sorts
+   * before it might otherwise never reach this host.
    */
   async #known(request: CheckedRequest): Promise<SignResult | undefined> {
     const { key } = request;
@@ -167,9 +173,9 @@ export class SignRequests {
     const wasOnlyRefreshed =
       entry?.changeCount === 0 && entry.earlierEpochs.every((epoch) => sameHolders(epoch, key));
     const holds = isHolder(key, self) && (key.epoch === 0 || wasOnlyRefreshed);
-    const found =
-      (await results.find(request, 'local')) ??
-      (holds ? undefined : await results.find(request, 'anywhere'));
+    const local = await results.find(request, 'local');
+    const isSettled = local === undefined ? holds : deps.records.reachesAllMembers();
+    const found = isSettled ? local : await results.find(request, 'anywhere');
     if (found === undefined) return undefined;
     return { result: toSignatureResult(found), attempts: 0, cached: true };
   }

@@ -25,7 +25,7 @@ import { Arbitration } from './arbiter.ts';
 import type { SignContext } from './context.ts';
 import { unpackResult } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
-import { openResult, verifyResultOfAny } from './machine/result.ts';
+import { openResult, verifyResult } from './machine/result.ts';
 import type { SigningStart } from './machine/types.ts';
 import type { SigningSessionContext } from './session.ts';
 import { SigningSession } from './session.ts';
@@ -154,7 +154,7 @@ export class SigningSessions {
     const suite = suiteOf(key.suite, deps.suites);
     const request = hashRequest(key, { message, shown, ecdsa: proposal.ecdsa }, clusterId);
     const epochs = deps.keyring.epochsOf(key.keyId);
-    const result = verifyResultOfAny(opened, epochs, { ...request, suite });
+    const result = verifyResult(opened, { ...request, suite, epochs });
     this.learnResult(signed, result, request);
     const parties = key.parties.map(({ peerId }) => peerId);
     const client =

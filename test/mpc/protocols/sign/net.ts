@@ -251,6 +251,7 @@ export class Net extends VirtualTime {
       open: this.#options.open ?? toyOpen,
       suite: this.suite,
       timing: this.timing(peerId),
+      now: () => this.now,
     };
   }
 

@@ -16,7 +16,6 @@ import {
   signResult,
   toSignatureResult,
   verifyResult,
-  verifyResultOfAny,
 } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import type { RequestParts } from '../../../../src/mpc/request-id.ts';
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
@@ -137,7 +136,9 @@ describe('a result', () => {
     const opened = openResult(seal({ signature: new Uint8Array(64) }), CLUSTER, toyOpen);
     const suite = { ...net.suite, verify };
     const request = { requestId: context.requestId, message, messageHash: sha256(message), suite };
-    expect(() => verifyResultOfAny(opened, epochs, request)).toThrowError(badMessage);
+    expect(() => verifyResult(opened, { ...request, key: context.key, epochs })).toThrowError(
+      badMessage,
+    );
     expect(verified).toBe(1);
   });
 

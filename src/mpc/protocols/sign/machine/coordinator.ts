@@ -414,9 +414,10 @@ function sendToSigners(
 function awaitShares(context: StepContext, coordination: Coordination, attempt: Attempt): void {
   const { state, deps } = context;
   adoptAttempt(context, attempt);
-  const { sharesMs, retryMaxMs } = deps.timing;
+  const { sharesMs, takeoverMs, retryMaxMs } = deps.timing;
   const waitMs = Math.min(retryMaxMs, sharesMs * 1.5 ** state.timeouts);
-  state.coordination = { ...coordination, waitMs, attempt: attempt.id };
+  const overdueAt = deps.now() + waitMs + (takeoverMs - sharesMs);
+  state.coordination = { ...coordination, waitMs, overdueAt, attempt: attempt.id };
   setTimer(context, 'coordinator', waitMs);
 }
 

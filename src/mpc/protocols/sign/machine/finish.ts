@@ -14,6 +14,7 @@ import { BzzzError, ERRORS, type ErrorCode, type ErrorShape } from '../../../../
 import { refusalHint } from '../../../request-errors.ts';
 import type { Failure } from '../../../types.ts';
 import { requireVerifiable } from './challenge.ts';
+import { discardIfPaused } from './lease.ts';
 import { packResult } from './messages.ts';
 import {
   compareResults,
@@ -22,7 +23,7 @@ import {
   signResult,
   toSignatureResult,
   type VerifiedResult,
-  verifyResultOfAny,
+  verifyResult,
 } from './result.ts';
 import {
   clearTimer,
@@ -60,8 +61,8 @@ export function acceptResult(context: StepContext, envelope: Uint8Array): void {
   // The key may have been reshared since this session began, and the new holders may have signed
   // the request. A fresh signature always comes from this session's own holders.
   const others = proposal.fresh ? [] : (deps.epochs?.() ?? []);
-  const epochs = [key, ...others.filter(({ epoch }) => epoch !== key.epoch)];
-  const result = verifyResultOfAny(opened, epochs, { ...start, suite: deps.suite });
+  const epochs = others.filter(({ epoch }) => epoch !== key.epoch);
+  const result = verifyResult(opened, { ...start, suite: deps.suite, epochs });
   if (state.result !== undefined && compareResults(result, state.result) >= 0) return;
   const first = state.phase !== 'completed';
   state.result = result;
@@ -123,6 +124,8 @@ export function releaseSignature(
   const { clusterId, signer } = context.deps;
   const made = { sid: session.sid, signature, signers: signersOf(attempt) };
   const record = signResult(resultRecord(session.start, clusterId, made), signer);
+  // Check again, because a pause can begin during the aggregation.
+  if (attempt.slot.coordinator === context.deps.self && discardIfPaused(context)) return;
   acceptResult(context, record);
   sendResult(context, session.members);
 }

@@ -85,6 +85,28 @@ export function yieldToCoordinator(context: StepContext, coordinator: PeerId): v
   send(context, signers, { kind: 'superseded', by: ABANDONED });
 }
 
+/**
+ * Discards this coordinator's attempts if it was paused for so long that the other holders may have
+ * signed without it. The shares that wait in its socket would make a second signature. The overdue
+ * timer starts a new attempt instead, to which a holder that has the result replies with it.
+ *
+ * This happens once per session, or an overloaded host might never finish an attempt.
+ * @returns true if it discarded them.
+ */
+export function discardIfPaused({ state, deps }: StepContext): boolean {
+  const overdueAt = state.coordination?.overdueAt;
+  if (overdueAt === undefined || state.wasPaused || deps.now() < overdueAt) return false;
+  const { holders, start } = state.session;
+  // A coordinator that has signed for another one postpones its timer, which is then not overdue.
+  const isPostponed = state.leasedTo !== undefined && state.leasedTo !== deps.self;
+  if (isPostponed || holders.size === start.key.threshold) return false;
+  state.wasPaused = true;
+  for (const { id, slot } of [...state.attempts.values()]) {
+    if (slot.coordinator === deps.self) state.attempts.delete(id);
+  }
+  return true;
+}
+
 export function endLease(context: StepContext): void {
   context.state.leasedTo = undefined;
   clearTimer(context, LEASE_TIMER);

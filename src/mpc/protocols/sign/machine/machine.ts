@@ -43,7 +43,7 @@ import {
 } from './ecdsa-signer.ts';
 import { onBlame } from './evidence.ts';
 import { acceptResult, expire, fail, failIfTooFew, sendResult } from './finish.ts';
-import { ABANDONED, endLease, LEASE_TIMER } from './lease.ts';
+import { ABANDONED, discardIfPaused, endLease, LEASE_TIMER } from './lease.ts';
 import type { Refusal } from './messages.ts';
 import {
   openMessage,
@@ -115,6 +115,7 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     lostNonces: new Set(),
     yields: 0,
     timeouts: 0,
+    wasPaused: false,
     supersededBy: undefined,
     leased: false,
     leasedTo: undefined,
@@ -155,7 +156,7 @@ function openSession(start: SigningStart, { self }: SigningDeps): Session {
 /**
  * Processes one input. The old state is not modified, with one exception: the nonces and the ECDSA
  * secrets are shared between states, so a used nonce is gone from both the old and the new state.
- * The only other impurities are the injected ports and randomness.
+ * The only other impurities are the injected ports, clock and randomness.
  */
 export function stepSigning(
   state: SigningState,
@@ -177,6 +178,7 @@ export function stepSigning(
 function stepOnce(state: SigningState, input: SigningInput, deps: SigningDeps): SigningStep {
   const context = beginStep(state, deps);
   try {
+    discardIfPaused(context);
     handle(context, input);
     failIfTooFew(context);
     advanceCoordination(context);

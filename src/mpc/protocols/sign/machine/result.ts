@@ -150,6 +150,11 @@ const openedCache = new BoundedMap<string, OpenedResult>(512);
 export interface ResultContext
   extends Pick<SigningRequest, 'key' | 'message' | 'messageHash' | 'ecdsa' | 'requestId'> {
   readonly suite: Suite;
+  /**
+   * The epochs to try after `key`. Each refresh or reshare starts a new epoch, which may have other
+   * holders, but earlier signatures stay valid.
+   */
+  readonly epochs?: readonly KeyInfo[];
 }
 
 /**
@@ -157,24 +162,8 @@ export interface ResultContext
  * @throws BAD_MESSAGE if the author, key, signers, message or signature is wrong.
  */
 export function verifyResult(opened: OpenedResult, context: ResultContext): VerifiedResult {
-  checkHolders(opened, context.key);
-  return verifySignature(opened, context);
-}
-
-/**
- * Verifies a result against several epochs of a key. Each refresh or reshare starts a new epoch,
- * which may have other holders, but earlier signatures stay valid.
- * @param epochs at least one epoch, the most likely first.
- * @throws the error of `verifyResult` for the first epoch whose holders match, or for the first
- * epoch if none does.
- */
-export function verifyResultOfAny(
-  opened: OpenedResult,
-  epochs: readonly KeyInfo[],
-  context: Omit<ResultContext, 'key'>,
-): VerifiedResult {
   let first: unknown;
-  for (const key of epochs) {
+  for (const key of [context.key, ...(context.epochs ?? [])]) {
     try {
       checkHolders(opened, key);
     } catch (error) {
@@ -257,8 +246,9 @@ export function chooseResult(
   let best: VerifiedResult | undefined;
   for (const candidate of candidates) {
     try {
-      const result = verifyResult(openResult(candidate, clusterId, open), context);
-      if (best === undefined || compareResults(result, best) < 0) best = result;
+      const opened = openResult(candidate, clusterId, open);
+      if (best === undefined || compareResults(opened, best) < 0)
+        best = verifyResult(opened, context);
     } catch (error) {
       // Any member can write a record to this address, so skip invalid records.
       if (!isBadMessage(error)) throw error;

@@ -93,6 +93,8 @@ export interface SigningDeps extends MachineDeps {
   readonly ot?: OtPort;
   /** Returns the currently known epochs (generations of shares) of the key, newest first. */
   readonly epochs?: () => readonly KeyInfo[];
+  /** The monotonic clock in ms. It serves only to detect that this host was paused. */
+  readonly now: () => number;
 }
 
 /** A signer of an attempt. */
@@ -174,6 +176,8 @@ export interface Coordination {
   readonly waitMs: number;
   /** The attempt id, set once the package has been sent. */
   readonly attempt: string | undefined;
+  /** If the attempt has not timed out by this time, its timer is overdue: this host was paused. */
+  readonly overdueAt?: number;
 }
 
 /** The parts of the state that are fixed for the whole session. */
@@ -241,6 +245,8 @@ export interface SigningState {
   readonly yields: number;
   /** Number of times that waiting for shares timed out. */
   readonly timeouts: number;
+  /** True once this host has discarded its attempts after a pause. */
+  readonly wasPaused: boolean;
   readonly supersededBy: SessionId | undefined;
   /** True if this session has yielded to another session in which we sent a share. */
   readonly leased: boolean;
