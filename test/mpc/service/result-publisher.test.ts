@@ -1,5 +1,6 @@
 /** Tests the rate and order in which signature results are published to the DHT. */
 import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
 import { compareBytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { BATCH_RECORDS } from '../../../src/dht/kad/replica-batches.ts';
@@ -9,6 +10,8 @@ import {
   URGENT_BACKLOG,
 } from '../../../src/mpc/protocols/sign/result-publisher.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
+
+const AUTHOR = 'author' as PeerId;
 
 /** Creates a publisher whose store takes `takesMs` per record. */
 function setup(takesMs: number, busy: () => boolean) {
@@ -96,7 +99,7 @@ describe('unpublished results', () => {
 
   it('are stored locally by a witness without contacting other hosts', async () => {
     const { publisher, published, kept, result, pass } = setup(20, () => true);
-    for (let i = 0; i < 5; i++) publisher.witness(result(i));
+    for (let i = 0; i < 5; i++) publisher.witness(result(i), AUTHOR);
     await pass(2_900);
     expect(kept).toEqual([]);
     // All five start before the first one is on disk.
@@ -107,12 +110,25 @@ describe('unpublished results', () => {
     publisher.close();
   });
 
+  it('S6: are published once by a witness if their author disconnects', async () => {
+    const { publisher, published, result, pass } = setup(20, () => false);
+    publisher.witness(result(0), AUTHOR);
+    publisher.witness(result(1), 'another author' as PeerId);
+    for (let i = 0; i < 2; i++) {
+      publisher.onDisconnected(AUTHOR);
+      await pass(100);
+      expect(published).toHaveLength(1);
+    }
+    publisher.close();
+  });
+
   it('S6: are published by a witness if they replace the stored result', async () => {
     const cidOf = (i: number) => contentCid(Uint8Array.of(i)).bytes;
     const [small, middle, large] = [0, 1, 2].sort((a, b) => compareBytes(cidOf(a), cidOf(b)));
     const { publisher, spread, result, pass } = setup(20, () => true);
     // All three are in one batch, and the first becomes the stored result.
-    for (const i of [middle, small, large]) publisher.witness({ ...result(i!), address: 'one' });
+    for (const i of [middle, small, large])
+      publisher.witness({ ...result(i!), address: 'one' }, AUTHOR);
     await pass(3_100);
     expect(spread).toEqual([Uint8Array.of(small!)]);
     publisher.close();

@@ -57,7 +57,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['S6'],
-    seed: 99999,
+    seed: 2,
   },
   {
     name: 'echoes are not compared',

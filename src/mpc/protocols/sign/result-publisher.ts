@@ -7,12 +7,13 @@
  * batches, unless its queue is filling up.
  *
  * Every other host that has the result is called a witness. After a few seconds, a witness stores a
- * local replica unless the author's replica has arrived. If the author fails, the DHT's
- * anti-entropy restores the missing replicas. One request can have several results, and readers
- * choose the first in a fixed order. A witness publishes to all replicas only if its result sorts
+ * local replica unless the author's replica has arrived. If the author disconnects, it may have
+ * lost its latest results, so the witness publishes them. One request can have several results, and
+ * readers choose the first in a fixed order. A witness therefore also publishes a result that sorts
  * before those already stored.
  * @module
  */
+import type { PeerId } from '../../../base/brands.ts';
 import { errorText } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import type { Clock, Logger } from '../../../base/ports.ts';
@@ -42,10 +43,18 @@ export const MAX_BACKLOG = 1_024;
  * queue, results would leave the cache of `openResult` and have to be verified again.
  */
 export const URGENT_BACKLOG = 384;
+/** Covers the time that a result waits in its author's queue, and the time to detect a failure. */
+const RECENT_MS = 60_000;
 
 interface Result {
   readonly address: string;
   readonly record: Uint8Array;
+}
+
+interface Witnessed {
+  readonly result: Result;
+  readonly author: PeerId;
+  readonly at: number;
 }
 
 /** `busy` returns true while sessions are running. */
@@ -66,6 +75,8 @@ export class ResultPublisher {
   readonly #deps: PublisherDeps;
   readonly #waiting: Result[] = [];
   readonly #watched: Result[] = [];
+  /** The latest witnessed results, oldest first. An author's queue is normally no longer. */
+  #recent: Witnessed[] = [];
   /** Orders the results at one address, so that each is compared with those before it. */
   readonly #addresses = new KeyQueue();
   #publishing = false;
@@ -84,7 +95,7 @@ export class ResultPublisher {
     return [this.#pause, this.#keepTimer].filter((timer) => timer.isPending).length;
   }
 
-  /** Publishes a result that this host signed. */
+  /** Publishes a result that this host signed, or whose author may have failed. */
   author(result: Result): void {
     if (this.#waiting.length >= MAX_BACKLOG) {
       void this.#publish(result, 'publish');
@@ -97,9 +108,22 @@ export class ResultPublisher {
   }
 
   /** Backs up a result that another host signed and is expected to publish. */
-  witness(result: Result): void {
+  witness(result: Result, author: PeerId): void {
+    this.#recent.push({ result, author, at: this.#deps.clock.now() });
+    if (this.#recent.length > URGENT_BACKLOG) this.#recent.shift();
     this.#watched.push(result);
     if (!this.#keepTimer.isPending) this.#keepTimer.set(WITNESS_MS, () => void this.#keepDue());
+  }
+
+  /**
+   * Publishes a peer's recent results, once. After a power failure on that peer, this host may have
+   * the only copy, and the other holders would sign the request again.
+   */
+  onDisconnected(peer: PeerId): void {
+    const since = this.#deps.clock.now() - RECENT_MS;
+    const orphans = this.#recent.filter(({ author, at }) => author === peer && at > since);
+    this.#recent = this.#recent.filter(({ author }) => author !== peer);
+    for (const { result } of orphans) this.author(result);
   }
 
   /** Stores the queued results locally without waiting for the network. Called at shutdown. */

@@ -207,6 +207,7 @@ export class SigningSessions {
   onPeer(peer: PeerId, connected: boolean): void {
     if (!connected) {
       this.#arbitration.onDisconnected(peer);
+      this.#context.results.onDisconnected(peer);
       for (const session of this.list()) {
         // The peer may have disconnected because it was removed from the cluster. Its requests are
         // then no longer allowed.
