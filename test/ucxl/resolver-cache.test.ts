@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { nextTurn } from '../../src/system/system.ts';
+import { format } from '../../src/ucxl/address.ts';
 import { proposalAddress, resultAddress } from '../../src/ucxl/protocol-addresses.ts';
 import { CLUSTER, errorOf, hashOf, sessionOf, signBody, signers, world } from './support.ts';
 
@@ -88,7 +89,7 @@ describe("the resolver's cache", () => {
       const second = await receive(bea);
       expect(await resolver.candidates(resultAt, options)).toHaveLength(2);
       for (const pin of [first, second]) {
-        const pinned = { ...resultAt, temporal: { form: 'pin', cid: pin } } as const;
+        const pinned = format(resultAt).replace('/result', `/*=${pin}/result`);
         expect((await resolver.resolve(pinned, options)).pin).toBe(pin);
       }
     },
