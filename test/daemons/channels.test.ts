@@ -11,11 +11,12 @@ import { steps } from '../support/pages.ts';
 import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
+const officeEnv = { BZZZ_HTTP_LISTEN: `127.0.0.1:${await freePort()}` };
 const children: ChildProcess[] = [];
 
 beforeAll(async () => {
   cluster = await Cluster.start(1);
-  await cluster.add('persistent', { BZZZ_HTTP_LISTEN: `127.0.0.1:${await freePort()}` });
+  await cluster.add('persistent', officeEnv);
   await cluster.meshed();
 });
 afterAll(async () => {
@@ -71,7 +72,7 @@ it('subscribers get the messages of another host, also after a restart', async (
 
   const before = printed().length;
   await office.kill('SIGKILL');
-  await office.start();
+  await office.start(officeEnv);
   const warning = 'warning: delivery from another host was interrupted';
   await until('a warning of the gap', () => printed().includes(warning, before));
 });
