@@ -153,7 +153,14 @@ export function createVersions(deps: VersionNetworkDeps) {
     peerSpace,
   });
   const connected = () => direct.connected();
-  const eraser = new Eraser({ ...storage, clock, log, copies: deps.copies });
+  const copies: OtherCopies = {
+    delete: (pin) => deps.copies.delete(pin),
+    async sweep(contents) {
+      await exchange.voter.deleteDecided();
+      await deps.copies.sweep(contents);
+    },
+  };
+  const eraser = new Eraser({ ...storage, clock, log, copies });
   const versions = new Versions({
     ...storage,
     eraser,

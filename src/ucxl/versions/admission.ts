@@ -266,7 +266,8 @@ class Insertion {
 
   /**
    * Detects equivocation: another version with the same author and sequence number. An honest host
-   * never equivocates, because it numbers each new version above all versions that it has.
+   * numbers each new version above all versions that it has. It equivocates only if it makes an
+   * unconditional write while the voters are still completing its interrupted conditional one.
    */
   async #findFork(latest: LatestEntry | undefined): Promise<Version | undefined> {
     const { author, seq } = this.#version;

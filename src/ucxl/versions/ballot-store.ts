@@ -21,7 +21,7 @@ export const MAX_BALLOTS = 1_024;
  * A member that has no row left loses its oldest promise that no proposal has followed. The promise
  * must be this old, so that the requests of its round timed out long ago.
  */
-const PROMISE_KEEP_MS = 60_000;
+export const PROMISE_KEEP_MS = 60_000;
 
 const rowSchema = z.strictObject({
   at: z.string(),

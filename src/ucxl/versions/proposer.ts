@@ -6,20 +6,20 @@
  * Otherwise an interrupted write could take effect months later, at the next conditional write.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+import type { PeerId, VersionId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause, unlessAborted } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
 import { Task } from '../../base/task.ts';
 import { parseSeries } from '../parse.ts';
-import type { BallotStore, OpenBallot } from './ballot-store.ts';
+import { type BallotStore, type OpenBallot, PROMISE_KEEP_MS } from './ballot-store.ts';
 import { type Proposal, proposalFor } from './ballots.ts';
 import type { Pusher } from './pusher.ts';
-import type { Granted, ReservationClient, ReserveOptions } from './reservation-client.ts';
+import type { Claim, Granted, ReservationClient, ReserveOptions } from './reservation-client.ts';
 import type { ReservationVoter } from './reservation-voter.ts';
 import { RESERVATION_TTL_MS } from './reservations.ts';
 import type { VersionStore } from './store.ts';
-import type { Version } from './version.ts';
+import type { Rank } from './version.ts';
 
 export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<VersionStore, 'add' | 'has' | 'latest' | 'onAdded'>;
@@ -31,12 +31,18 @@ export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly isEnabled: () => boolean;
 }
 
+export interface ProposeOptions extends Omit<ReserveOptions, 'round'> {
+  /** When the write began to wait, on the monotonic clock. */
+  readonly sinceMs: number;
+}
+
 /** No new round starts after this time. It outlasts a paused writer's reservation. */
 const WRITE_TIMEOUT_MS = 8_000;
 /** The pause between rounds, if the voters promise but do not accept. */
 const ROUND_PAUSE_MS = 100;
 const MAX_ROUNDS = 3;
 const MAX_BACKOFF_MS = 60_000;
+const NO_VERSION = '0'.repeat(64) as VersionId;
 
 export class Proposer {
   readonly #deps: ProposerDeps;
@@ -78,11 +84,7 @@ export class Proposer {
    * changed instead, which includes that another host has published this very version.
    * @throws NO_QUORUM; DISK_FAILED.
    */
-  async propose(
-    own: Proposal,
-    isReplicated: boolean,
-    stop?: AbortSignal,
-  ): Promise<readonly PeerId[] | undefined> {
+  async propose(own: Proposal, options: ProposeOptions): Promise<readonly PeerId[] | undefined> {
     const { store } = this.#deps;
     const { at, seq } = own.version;
     const taken = new AbortController();
@@ -90,9 +92,14 @@ export class Proposer {
       if (other.at === at && other.seq >= seq) taken.abort('taken');
     });
     try {
-      if (((await store.latest(parseSeries(at)))?.seq ?? 0) >= seq) return undefined;
-      const signal = stop ? AbortSignal.any([stop, taken.signal]) : taken.signal;
-      return await this.#runRounds(own, { isReplicated, signal });
+      const latest = await store.latest(parseSeries(at));
+      if ((latest?.seq ?? 0) >= seq) return undefined;
+      // The parent of an abandoned proposal may have been replaced by a duplicate since.
+      const claim = claimAfter(at, latest, own.version.id);
+      const signal = options.signal
+        ? AbortSignal.any([options.signal, taken.signal])
+        : taken.signal;
+      return await this.#runRounds(own, claim, { ...options, signal });
     } finally {
       unsubscribe();
     }
@@ -103,32 +110,46 @@ export class Proposer {
    * @returns the voters, even if they stored a conflicting version first and will not confirm.
    * @throws NO_QUORUM.
    */
-  async reserveStored(version: Version, isReplicated: boolean): Promise<readonly PeerId[]> {
-    const deadline = this.#deps.clock.now() + WRITE_TIMEOUT_MS;
-    return (
-      (await this.#reserve(version, { isReplicated }, deadline))?.voters ?? this.#deps.voters()
-    );
+  async reserveStored(version: Claim, options: ProposeOptions): Promise<readonly PeerId[]> {
+    return (await this.#reserve(version, options))?.voters ?? this.#deps.voters();
   }
 
-  async #runRounds(own: Proposal, options: ReserveOptions): Promise<readonly PeerId[] | undefined> {
+  /**
+   * If the voters may have chosen a successor of `latest`, waits until it is stored here. Voters
+   * refuse a reservation without a round for as long as they hold a proposal.
+   * @throws NO_QUORUM.
+   */
+  async awaitChosen(at: string, latest: Rank | undefined): Promise<void> {
+    const { client, clock } = this.#deps;
+    const probe = claimAfter(at, latest, NO_VERSION);
+    if (await this.#reserve(probe, { isReplicated: true, sinceMs: clock.now() }))
+      client.release(probe, true);
+  }
+
+  async #runRounds(
+    own: Proposal,
+    claim: Claim,
+    options: ProposeOptions,
+  ): Promise<readonly PeerId[] | undefined> {
     const { client, clock, store } = this.#deps;
     const { version } = own;
-    const deadline = clock.now() + WRITE_TIMEOUT_MS;
     /** Whether a voter may hold this version, so that another host can still complete it. */
     let isInDoubt = false;
-    for (let n = 0, round = 1; n < MAX_ROUNDS && clock.now() < deadline; n++) {
+    for (let n = 0, round = 1; n === 0 || (n < MAX_ROUNDS && !this.#isLate(options)); n++) {
       if (n > 0) await pause(clock, ROUND_PAUSE_MS, options.signal);
-      const granted = await this.#reserve(version, { ...options, round }, deadline).catch(
-        (thrown: unknown) => {
-          throw isInDoubt ? undecidedError(version) : thrown;
-        },
-      );
+      const startMs = clock.now();
+      const granted = await this.#reserve(claim, { ...options, round }).catch((thrown: unknown) => {
+        throw isInDoubt ? undecidedError(version) : thrown;
+      });
       if (granted === undefined) {
         if (isInDoubt && !(await store.has(version.id))) break;
         return undefined;
       }
-      const proposal = proposalFor(own, granted.accepted);
-      const isOwn = proposal.version.id === version.id;
+      // This host was paused, and the voters may have evicted the promises that supersede its own.
+      if (clock.now() - startMs > PROMISE_KEEP_MS / 2) break;
+      const required = proposalFor(own, granted.accepted);
+      const isOwn = required.version.id === version.id;
+      const proposal = isOwn ? own : required;
       const outcome = await client.accept(proposal, granted);
       if (outcome === 'chosen') {
         await this.#store(proposal);
@@ -139,25 +160,28 @@ export class Proposer {
       isInDoubt ||= isOwn && outcome === 'unknown';
       round = granted.round + 1;
     }
-    client.release(version, options.isReplicated);
+    client.release(claim, options.isReplicated);
     throw undecidedError(version);
   }
 
   /** Waits for competing writers. @returns undefined if the address has changed. */
   async #reserve(
-    version: Version,
-    options: ReserveOptions,
-    deadline: number,
+    version: Claim,
+    options: ProposeOptions & ReserveOptions,
   ): Promise<Granted | undefined> {
     const { client, clock } = this.#deps;
     while (options.signal?.aborted !== true) {
       const result = await client.reserve(version, options);
       if (result.state !== 'claimed') return result.state === 'granted' ? result : undefined;
-      if (clock.now() >= deadline) throw competitorError(version, result.by);
+      if (this.#isLate(options)) throw competitorError(version, result.by);
       // Asking sooner would take votes from the competitor. Its version ends the wait.
       await pause(clock, RESERVATION_TTL_MS, options.signal);
     }
     return undefined;
+  }
+
+  #isLate({ sinceMs }: ProposeOptions): boolean {
+    return this.#deps.clock.now() >= sinceMs + WRITE_TIMEOUT_MS;
   }
 
   /** Quotas were checked before the vote. A chosen version gets the most lenient one. */
@@ -173,14 +197,15 @@ export class Proposer {
 
   /** Completes the ballots that are still undecided. @returns false if one remains. */
   async #completeAll(ballots: readonly OpenBallot[], signal: AbortSignal): Promise<boolean> {
-    const { voter, isEnabled, log } = this.#deps;
+    const { voter, isEnabled, clock, log } = this.#deps;
     let isDone = true;
     for (const { at, seq } of ballots) {
       if (signal.aborted || !isEnabled()) return false;
       try {
         const proposal = await voter.undecided(at, seq);
         if (proposal === undefined) continue;
-        const voters = await unlessAborted(signal, this.propose(proposal, true, signal));
+        const options = { isReplicated: true, signal, sinceMs: clock.now() };
+        const voters = await unlessAborted(signal, this.propose(proposal, options));
         if (voters !== undefined) this.#push(proposal);
         isDone &&= (await voter.undecided(at, seq)) === undefined;
       } catch (thrown) {
@@ -192,13 +217,20 @@ export class Proposer {
   }
 }
 
-const undecidedError = ({ at }: Version): BzzzError =>
+const claimAfter = (at: string, latest: Rank | undefined, id: VersionId): Claim => ({
+  at,
+  id,
+  seq: 1 + (latest?.seq ?? 0),
+  parents: latest === undefined ? [] : [latest.id],
+});
+
+const undecidedError = ({ at }: Claim): BzzzError =>
   new BzzzError('NO_QUORUM', `the outcome of the write to ${at} is unknown`, {
     why: 'the vote was interrupted, and the voters may still complete the write',
     hint: 'to get the final result, repeat the write with the same --request value or Idempotency-Key header',
   });
 
-const competitorError = ({ at, seq }: Version, writer: PeerId | null): BzzzError =>
+const competitorError = ({ at, seq }: Claim, writer: PeerId | null): BzzzError =>
   new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
     why: `${writer ?? 'another host'} has reserved the next version, and has not finished its write`,
     hint: 'try again in a moment',

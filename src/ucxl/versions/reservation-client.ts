@@ -45,6 +45,9 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly open: (from: PeerId, proposal: WireProposal) => Promise<Proposal>;
 }
 
+/** The new version that a reservation is for. Its first parent is the version to replace. */
+export type Claim = Pick<Version, 'at' | 'seq' | 'id' | 'parents'>;
+
 export interface ReserveOptions {
   /** If false, only this host is asked. */
   readonly isReplicated: boolean;
@@ -73,6 +76,8 @@ type ReserveResult =
 
 interface Vote extends Omit<ReserveResponse, 'accepted'> {
   readonly accepted?: Accepted<Proposal>;
+  /** Why this host could not store its own vote. */
+  readonly diskError?: BzzzError;
 }
 type Votes = ReadonlyMap<PeerId, Vote>;
 
@@ -103,17 +108,26 @@ export class ReservationClient {
 
   /**
    * Reserves the right to publish `version`.
-   * @throws NO_QUORUM.
+   * @throws NO_QUORUM; DISK_FAILED.
    */
-  async reserve(version: Version, options: ReserveOptions): Promise<ReserveResult> {
+  async reserve(version: Claim, options: ReserveOptions): Promise<ReserveResult> {
     const { clock, timeoutMs } = this.#deps;
     const { isReplicated, round, signal } = options;
     const voters = this.#deps.voters();
-    let request = { ...requestFor(version, voters), ...(round !== undefined && { round }) };
+    // A hopeless attempt only finds the reason for its error, and should leave no ballots.
+    const canWin = this.#reachable(voters, isReplicated).length >= majority(voters.length);
+    let request = {
+      ...requestFor(version, voters),
+      ...(canWin && round !== undefined && { round }),
+    };
     // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
     let { votes, responses } = await this.#askAll(voters, request, options, isReserved);
     const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
-    for (let attempt = 0; clock.now() < deadline && shouldRetry(voters, votes); attempt++) {
+    for (
+      let attempt = 0;
+      canWin && clock.now() < deadline && shouldRetry(voters, votes);
+      attempt++
+    ) {
       if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
       if (signal?.aborted === true) break;
       if (request.round !== undefined)
@@ -126,6 +140,8 @@ export class ReservationClient {
       return { state: 'granted', voters, round: request.round ?? 0, accepted, responses };
     }
     this.release(version, isReplicated);
+    const diskError = votes.get(this.#deps.self)?.diskError;
+    if (diskError !== undefined) throw diskError;
     if (signal?.aborted === true) return { state: 'changed' };
     for (const [peer, { answer, versions }] of votes) {
       if (answer !== 'other') continue;
@@ -133,7 +149,7 @@ export class ReservationClient {
       return { state: 'changed' };
     }
     const claimed = [...votes.values()].find(({ answer }) => answer === 'claimed');
-    if (claimed !== undefined) return { state: 'claimed', by: claimed.by };
+    if (claimed !== undefined && canWin) return { state: 'claimed', by: claimed.by };
     if (isReplicated) throw reservationError(version, voters, votes);
     throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
@@ -168,6 +184,7 @@ export class ReservationClient {
       counts[answer ?? 'no']++;
       if (counts.yes >= need) resolve('chosen');
       if (counts.other > voters.length - need) resolve('lost');
+      if (counts.no > voters.length - need) resolve('unknown');
     });
     void Promise.all(requests).then(() => resolve('unknown'));
     return promise;
@@ -184,7 +201,7 @@ export class ReservationClient {
   }
 
   /** Releases the reservation of a version that will not be published. */
-  release(version: Version, isReplicated: boolean): void {
+  release(version: Claim, isReplicated: boolean): void {
     const voters = this.#deps.voters();
     const request = { ...requestFor(version, voters), ends: true };
     for (const voter of this.#reachable(voters, isReplicated)) void this.#ask(voter, request);
@@ -248,6 +265,8 @@ export class ReservationClient {
         throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
       return { ...vote, accepted: { round: accepted.round, proposal } };
     } catch (thrown) {
+      if (peer === self && thrown instanceof BzzzError && thrown.code === 'DISK_FAILED')
+        return { answer: 'silent', by: null, versions: [], diskError: thrown };
       return this.#failed(peer, thrown);
     }
   }
@@ -282,7 +301,7 @@ function nextRound(round: number, votes: Votes): number {
 }
 
 const requestFor = (
-  { at, seq, id, parents }: Version,
+  { at, seq, id, parents }: Claim,
   voters: readonly PeerId[],
 ): ReserveRequest => ({
   at,
@@ -293,7 +312,7 @@ const requestFor = (
   ends: false,
 });
 
-function reservationError({ at }: Version, voters: readonly PeerId[], votes: Votes): BzzzError {
+function reservationError({ at }: Claim, voters: readonly PeerId[], votes: Votes): BzzzError {
   const countOf = (answer: Vote['answer']): number =>
     count(votes, (vote) => vote.answer === answer);
   const [yes, need] = [count(votes, isReserved), majority(voters.length)];

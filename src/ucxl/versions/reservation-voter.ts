@@ -75,9 +75,11 @@ export const hashOfVoters = memoizeWeak((voters: readonly PeerId[]): string =>
 export class ReservationVoter {
   readonly #deps: ReservationVoterDeps;
   readonly #reservations = new BoundedMap<string, Reservation>(MAX_RESERVATIONS);
+  /** Serializes requests per key, so that a release cannot overtake its reservation. */
+  readonly #requests = new KeyQueue();
   /**
-   * Serializes the work on one address. A release must not overtake its reservation, and a ballot
-   * must not be deleted between a vote's check of the heads and its read of that ballot.
+   * Serializes the work on one address. A ballot must not be deleted between a vote's check of the
+   * heads and its read of that ballot. Nothing in this queue waits for another host.
    */
   readonly #queue = new KeyQueue();
 
@@ -107,21 +109,26 @@ export class ReservationVoter {
     const key = keyOf(request.voters, request.at, request.old);
     return {
       promised: 0,
-      ...(await this.#queue.run(request.at, () => this.#vote(key, by, request))),
+      ...(await this.#requests.run(key, () => this.#vote(key, by, request))),
     };
   }
 
-  async #vote(
-    key: string,
-    by: PeerId,
-    { at, seq, id, old, ends, round }: ReserveRequest,
-  ): Promise<ReserveResponse> {
+  async #vote(key: string, by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+    const { at, id, old, ends } = request;
     if (ends) {
       this.#step(key, { type: 'end', by, id });
       return { answer: 'yes', by: null, versions: [] };
     }
     if (!(await this.#ensureLocal(by, at, old)))
       return { answer: 'behind', by: null, versions: [] };
+    return this.#queue.run(at, () => this.#reserve(key, by, request));
+  }
+
+  async #reserve(
+    key: string,
+    by: PeerId,
+    { at, seq, id, old, round }: ReserveRequest,
+  ): Promise<ReserveResponse> {
     // A writer that names a round has not stored its version. If that is here, it gets the heads.
     const first = round === undefined ? await this.#firstArrived(at, seq, id) : undefined;
     const heads = await this.#deps.store.topHeads(at, MAX_HEADS);
@@ -193,6 +200,14 @@ export class ReservationVoter {
       if (await this.#isTaken(at, seq)) await ballots.deleteUpTo(at, seq);
       return this.#proposalIn(await ballots.get(at, seq));
     });
+  }
+
+  /**
+   * Deletes the decided ballots that a crash or a failed write has left, and with them any content.
+   * @throws DISK_FAILED.
+   */
+  async deleteDecided(): Promise<void> {
+    for (const { at, seq } of this.#deps.ballots.all) await this.undecided(at, seq);
   }
 
   async #isTaken(at: string, seq: number): Promise<boolean> {

@@ -33,6 +33,7 @@ import { type Conditions, requireConditions } from './conditions.ts';
 import { type ContentStore, chargeOf } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
 import { descendsFrom } from './mainline.ts';
+import type { ProposeOptions } from './proposer.ts';
 import type { Purges } from './purges.ts';
 import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
@@ -93,8 +94,6 @@ export type View = 'local' | 'current' | 'stale';
 
 export interface WriteResult extends WriteOutcome {
   readonly version: Version;
-  /** The parents other than the previous latest version, highest first. */
-  readonly merged: readonly Version[];
 }
 
 /**
@@ -114,7 +113,7 @@ const needsOf = (content: Uint8Array | undefined): Needs => ({
 });
 
 /** A version that has been stored locally. */
-interface Committed extends Pick<WriteResult, 'version' | 'merged'> {
+interface Committed extends Pick<WriteResult, 'version'> {
   /** For a reserved write, the voters, a majority of which must confirm the version. */
   readonly voters?: readonly PeerId[];
 }
@@ -146,14 +145,15 @@ export class VersionWriter {
     const isReplicated = given.isReplicated ?? this.#deps.exchange.replicates(at);
     const options = { ...given, view: given.view ?? (await this.readMajority(address, given)) };
     const needsReservation = options.ifVersion !== undefined && isShared(address);
+    const vote = { isReplicated, sinceMs: this.#deps.clock.now() };
     const committed = await this.#queue.run(at, async () => {
       if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
       return needsReservation
-        ? this.#voteAndCommit(at, input, options, isReplicated)
+        ? this.#voteAndCommit(at, input, options, vote)
         : this.#commit(at, input, options);
     });
     const outcome = await this.#replicate(committed, input.content, options, isReplicated);
-    return { version: committed.version, merged: committed.merged, ...outcome };
+    return { version: committed.version, ...outcome };
   }
 
   /**
@@ -168,11 +168,15 @@ export class VersionWriter {
     if (!(options.isReplicated ?? exchange.replicates(at))) return 'local';
     const { quorum } = exchange.catchUp;
     if (ifVersion === undefined) return (await quorum.read(at)).ofMembers ? 'current' : 'stale';
-    const latestSeq = async (): Promise<number> => (await store.latest(address))?.seq ?? 0;
-    const seq = await latestSeq();
+    const seq = (await store.latest(address))?.seq ?? 0;
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
     if (seq > ifVersion || (seq === ifVersion && !exchange.hasNonVoters)) return 'local';
-    if ((await quorum.read(at)).ofVoters || (await latestSeq()) >= ifVersion) return 'local';
+    const { ofVoters } = await quorum.read(at);
+    const latest = await store.latest(address);
+    const missing = ifVersion - (latest?.seq ?? 0);
+    // The client may have read a chosen version on the only host that has stored it so far.
+    if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, latest);
+    if (ofVoters || missing <= 0) return 'local';
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `this host does not have version ${ifVersion}, and too few voters responded`,
       hint: 'start more voters, or write through another host',
@@ -190,9 +194,9 @@ export class VersionWriter {
   }
 
   async #commit(at: string, input: VersionInput, options: WriteOptions): Promise<Committed> {
-    const { version, merged, isNew } = await this.#prepare(at, input, options);
+    const { version, isNew } = await this.#prepare(at, input, options);
     await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
-    return { version, merged };
+    return { version };
   }
 
   /** Like `#commit`, but the voters choose the version before it is stored. */
@@ -200,26 +204,22 @@ export class VersionWriter {
     at: string,
     input: VersionInput,
     options: WriteOptions,
-    isReplicated: boolean,
+    vote: ProposeOptions,
   ): Promise<Committed> {
     const { store, exchange } = this.#deps;
     // If the voters have other heads, the proposer stores them here. The next pass then sees those
     // heads, and finds either a conflict or an earlier attempt of this same request.
     for (let attempt = 1; attempt <= 3; attempt++) {
-      const { version, merged, isNew } = await this.#prepare(at, input, options);
+      const { version, isNew } = await this.#prepare(at, input, options);
       if (isNew) {
         await this.#requireStorable(version, input);
         const proposal = { version, content: input.content };
-        const voters = await exchange.proposer.propose(proposal, isReplicated);
-        if (voters !== undefined) return { version, merged, voters };
+        const voters = await exchange.proposer.propose(proposal, vote);
+        if (voters !== undefined) return { version, voters };
         if (!(await store.has(version.id))) continue;
       }
       await this.#restoreContent(version, input);
-      return {
-        version,
-        merged,
-        voters: await exchange.proposer.reserveStored(version, isReplicated),
-      };
+      return { version, voters: await exchange.proposer.reserveStored(version, vote) };
     }
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: 'the voters have versions that this host has not received yet',
@@ -242,25 +242,30 @@ export class VersionWriter {
     // Read the heads first. An earlier attempt that arrives in between must not count as a rival.
     const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
     const before = await this.requireSameWrite(input.request, at, input);
-    if (before !== undefined && !(await this.#mustSignAgain(before, heads, options))) {
-      return { version: before, merged: await this.#mergedBy(before), isNew: false };
-    }
-    requireConditions(at, heads, options);
+    const replaced = await this.headsToReplace(heads, before, options);
+    if (before !== undefined && replaced.length === 0) return { version: before, isNew: false };
+    requireConditions(at, replaced, options);
     this.#countWrite();
-    const parents = await this.#withMarkers(at, heads);
-    const version = this.#sign(at, input, parents, options.view === 'stale');
-    const merged = parents.slice(1).filter((parent) => !areDuplicates(parent, version));
-    return { version, merged, isNew: true };
+    const parents = await this.#withMarkers(at, replaced);
+    return { version: this.#sign(at, input, parents, options.view === 'stale'), isNew: true };
   }
 
-  /** Whether a stale attempt of a quorum write lost to a write that did not know of it. */
-  async #mustSignAgain(
-    before: Version,
-    [latest, other]: readonly Version[],
+  /**
+   * Returns the heads that a write replaces. A retry replaces none, unless its earlier attempt was
+   * stale and lost to a write that did not know of it.
+   * @param before the result of `earlierAttempt`.
+   */
+  async headsToReplace(
+    heads: readonly Version[],
+    before: Version | undefined,
     { view }: WriteOptions,
-  ): Promise<boolean> {
-    if (before.isStale !== true || view !== 'current' || !latest || !other) return false;
-    return !(await descendsFrom(this.#deps.store, latest, before));
+  ): Promise<readonly Version[]> {
+    if (before === undefined) return heads;
+    const [latest, other] = heads;
+    if (before.isStale !== true || view !== 'current' || !latest || !other) return [];
+    if (await descendsFrom(this.#deps.store, latest, before)) return [];
+    // The new version supersedes its duplicates anyway. As their child, it could not be a head.
+    return heads.filter((head) => !areDuplicates(head, before));
   }
 
   /** Adds the purge markers from which the heads do not descend. The latest version stays first. */
@@ -321,11 +326,6 @@ export class VersionWriter {
         details: { at: before.at, version: before.seq, pin: before.pin },
       },
     );
-  }
-
-  async #mergedBy({ parents }: Version): Promise<Version[]> {
-    const merged = await Promise.all(parents.slice(1).map((id) => this.#deps.store.version(id)));
-    return merged.filter((one) => one !== undefined);
   }
 
   #sign(at: string, input: VersionInput, heads: readonly Version[], isStale: boolean): Version {

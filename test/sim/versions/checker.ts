@@ -92,6 +92,9 @@ export class Checker {
   checkFork(one: Version, other: Version): void {
     const host = this.#world.hosts.find(({ id }) => id === one.author);
     if (host?.isIntact === false) return;
+    // The voters can complete a conditional write after its author has used the number again.
+    if (this.#world.writes.some(({ at, ifVersion }) => at === one.at && ifVersion === one.seq - 1))
+      return;
     this.fail(
       'A5',
       `${host?.name} was reported for a fork of ${one.seq} and ${other.seq} at ${one.at}`,

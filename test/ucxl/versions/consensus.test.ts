@@ -1,10 +1,12 @@
 /** Tests what becomes of interrupted conditional writes, and the order of quorum writes. */
 import { describe, expect, it } from 'vitest';
-import type { PeerId } from '../../../src/base/brands.ts';
+import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { BALLOT_PREFIX } from '../../../src/ucxl/versions/ballot-store.ts';
 import { acceptProposal, promiseRound, proposalFor } from '../../../src/ucxl/versions/ballots.ts';
+import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
 import { signVersion } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan } from './support.ts';
@@ -75,6 +77,14 @@ describe('A11: a conditional write that reached only the disk of its host', () =
     expect([version.author, b.store.end]).toEqual([idOf(a), 1]);
   });
 
+  it('can be replaced on another host by a client that has read it', async () => {
+    const { lan, b } = await interrupted();
+    b.exchange.proposer.start();
+    expect((await lan.runUntilSettled(putText(b, 'next', { ifVersion: 1 }))).version.seq).toBe(2);
+    await expect(putText(b, 'x', { ifVersion: 3 })).rejects.toMatchObject({ code: 'CONFLICT' });
+    await b.exchange.proposer.stop();
+  });
+
   it('is completed by the voters alone, which then keep no ballot', async () => {
     const { lan, b, c } = await interrupted();
     for (const { exchange } of [b, c]) exchange.proposer.start();
@@ -118,6 +128,21 @@ describe('A11: a conditional write', () => {
     await putText(d, 'earlier', { require: 'quorum' });
     isolate(c);
     await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('names the disk if its host cannot store a promise', async () => {
+    const { a } = await start(1);
+    a.kv.batch = () => Promise.reject(new BzzzError('DISK_FAILED', 'the disk is full'));
+    await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({ code: 'DISK_FAILED' });
+  });
+
+  it('is not delayed by a member that reserves a version and never delivers it', async () => {
+    const { lan, a, b, c } = await start();
+    lan.override(b, TOPICS.get, () => () => new Promise(() => {}));
+    const [id, voters] = ['ef'.repeat(32) as VersionId, hashOfVoters(lan.voters())];
+    const claim = wire.encodeReserveRequest({ at: PAGE, seq: 2, id, old: id, voters, ends: false });
+    for (const voter of [a, c]) void lan.ask(idOf(b), voter, TOPICS.reserve, claim);
+    expect((await putText(a, 'x', { ifVersion: 0 })).version.seq).toBe(1);
   });
 
   it('sends no proposal to voters that run 0.5', async () => {

@@ -54,7 +54,8 @@ describe('versions of one address', () => {
       expect(await textAt(host, '')).toBe('right 2');
       expect((await host.store.latest(parseSeries(PAGE)))?.open).toBe(2);
     }
-    const { version, merged } = await putText(a, 'both');
+    const { version } = await putText(a, 'both');
+    const merged = await a.store.duplicates.mergedBy(version);
     expect(version.seq).toBe(4);
     expect(merged.map(({ seq }) => seq)).toEqual([2]);
     expect((await c.store.latest(parseSeries(PAGE)))?.open).toBe(1);
