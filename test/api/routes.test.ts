@@ -740,7 +740,7 @@ describe('records', () => {
       const { status } = await h.get(`/v1/records/${way}?address=${ADDRESS}${fast}`);
       expect(status).toBe(fast === '&fast=maybe' ? 400 : 200);
     }
-    expect(h.node.calls.map(([, , how]) => how)).toEqual([
+    expect(h.node.calls.map(([, , how]) => how)).toMatchObject([
       { fast: false },
       { fast: true },
       { fast: true },

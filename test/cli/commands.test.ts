@@ -507,13 +507,19 @@ describe('records', () => {
     expect(await json(['get', 'ucxl://a:b@c:d/x'])).toMatchObject({ bytes: '00ff0a' });
   });
 
+  it.each(['get', 'history'])('%s --consistent requests a consistent read', async (command) => {
+    const address = 'ucxl://a:b@c:d/x';
+    await json([command, address, '--consistent']);
+    expect(h.node.calls).toMatchObject([[command, address, { consistent: true }]]);
+  });
+
   it('get --fast requests the first valid replica', async () => {
     const address = 'ucxl://a:b@c:d/x';
     await run(['get', address]);
     await run(['get', address, '--fast']);
     await json(['get', address]);
     await json(['get', address, '--fast']);
-    expect(h.node.calls).toEqual([
+    expect(h.node.calls).toMatchObject([
       ['read', address, { fast: false }],
       ['read', address, { fast: true }],
       ['get', address, { fast: false }],

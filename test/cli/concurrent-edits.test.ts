@@ -68,6 +68,15 @@ async function conflict(): Promise<void> {
 }
 
 describe('a page with a conflict', () => {
+  it.each(['get', 'get --consistent', 'resolve'])('causes a warning in %s', async (command) => {
+    await conflict();
+    const args = [...command.split(' '), PAGE];
+    const warning = expect.stringContaining('has 1 conflicting version');
+    expect(await run(args)).toMatchObject({ code: 0, stderr: warning });
+    const { stdout } = await run([...args, '--json']);
+    expect(JSON.parse(stdout)).toMatchObject({ conflicts: 1, warnings: [warning] });
+  });
+
   it('keeps a change that resolved the conflict meanwhile', async () => {
     await conflict();
     node.beforePuts.push(() => putText(b, page('mon', 'tue', 'wed')));
