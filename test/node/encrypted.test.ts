@@ -32,7 +32,7 @@ const daemonOf = (opener: KeyUnwrapper, stored: readonly (readonly [string, stri
     resolver: { expand: (address) => address },
     versions: {
       withContent,
-      find: async () => ({ version: versions[0] as Version, siblings: [] }),
+      find: async () => ({ version: versions[0] as Version, siblings: [], conflicts: 0 }),
     },
   });
 };

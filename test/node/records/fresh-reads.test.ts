@@ -1,5 +1,6 @@
 /** Consistent reads, reads after a stall, and conflicts, on three hosts in memory. */
 import { describe, expect, it } from 'vitest';
+import type { Millis } from '../../../src/base/brands.ts';
 import { stallCount, watchStalls } from '../../../src/base/stall-detector.ts';
 import type { Backend } from '../../../src/base/switch.ts';
 import { ResolverBackends } from '../../../src/node/records/resolver-backends.ts';
@@ -45,8 +46,7 @@ async function setup(backend: Backend = 'hybrid') {
   const read = (options = {}, at = PAGE) => lan.runUntilSettled(reads.open(at, options));
   const stall = (): void => {
     watchStalls(clock);
-    const wallMs = clock.wallMs.bind(clock);
-    clock.wallMs = () => wallMs() + 500;
+    clock.skew(500);
   };
   return { lan, a, b, c, store, reads, read, apart, stall };
 }
@@ -164,7 +164,7 @@ describe('an ordinary read', () => {
 it('a stall is counted before the overdue timer runs, and idle time is not', () => {
   const time = testClock();
   let lateMs = 0;
-  const clock = { ...time, now: () => time.now() + lateMs };
+  const clock = { ...time, now: () => (time.now() + lateMs) as Millis };
   watchStalls(clock);
   time.advance(10_000);
   expect(stallCount(clock)).toBe(0);
