@@ -132,9 +132,8 @@ export class Registers {
       const acknowledged = this.#writesAt(at).filter((write) => write.acknowledged !== undefined);
       this.#checkLatest((await service.store.topHeads(at, 1))[0], acknowledged);
     }
-    const history = (await Array.fromAsync(service.store.feed(0))).filter(
-      ({ at }) => at === CONDITIONAL,
-    );
+    const history: Version[] = [];
+    for await (const one of service.store.feed(0)) if (one.at === CONDITIONAL) history.push(one);
     if (history.some(({ seq }, i) => seq !== i + 1))
       this.#fail('A11', `conditional writes created versions ${history.map(({ seq }) => seq)}`);
     for (const { request, acknowledged, isRefused } of this.#writesAt(CONDITIONAL)) {

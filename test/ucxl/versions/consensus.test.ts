@@ -4,7 +4,7 @@ import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/pause.ts';
-import { BALLOT_PREFIX } from '../../../src/ucxl/versions/ballot-store.ts';
+import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
 import { acceptProposal, promiseRound, proposalFor } from '../../../src/ucxl/versions/ballots.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
 import { signVersion } from '../../../src/ucxl/versions/version.ts';
@@ -91,7 +91,7 @@ describe('A11: a conditional write that reached only the disk of its host', () =
     await lan.runUntilSettled(pause(lan.clock, 10_000));
     for (const host of [b, c]) {
       expect(await headsOf(host)).toEqual(['first']);
-      expect(await Array.fromAsync(host.kv.entries(BALLOT_PREFIX))).toEqual([]);
+      expect((await BallotStore.open(host.kv, 0)).all).toEqual([]);
       await host.exchange.proposer.stop();
     }
   });
