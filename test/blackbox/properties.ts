@@ -37,7 +37,7 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   'readers-only': { check: reads.readersOnly, invariants: ['A4'] },
   'watch-complete': { check: watches.watchComplete, invariants: [] },
   'watch-once': { check: watches.watchOnce, invariants: ['A9'], isNew: true },
-  'watch-order': { check: watches.watchOrder, invariants: ['A2'] },
+  'watch-order': { check: watches.watchOrder, invariants: ['A2'], isNew: true },
   'signature-valid': { check: signatures.signatureValid, invariants: ['S2', 'A6'] },
   'signature-stable': { check: signatures.signatureStable, invariants: ['S6'], isNew: true },
   'signatures-converge': { check: signatures.signaturesConverge, invariants: ['S6'], isNew: true },

@@ -9,7 +9,7 @@ import { type History, now, type Recorder } from './history.ts';
 /** After the last fault, everything must work again within this time. */
 const RECOVERY_MS = 120_000;
 /** The most actions of one client that wait for responses at once. */
-const MAX_PENDING = 6;
+const MAX_PENDING = 3;
 
 /** Prepares a cluster once, and returns the function that runs the clients of each round. */
 export type Workload = (cluster: Cluster) => Promise<(round: Round) => Promise<Settle>>;
@@ -54,14 +54,17 @@ export class Round {
   }
 
   anyHost(except?: Host): Host {
-    return this.random.pick(this.hosts.filter((host) => host !== except));
+    const candidates = this.hosts.filter((host) => host !== except);
+    const responsive = candidates.filter((host) => !host.isBacklogged);
+    return this.random.pick(responsive.length > 0 ? responsive : candidates);
   }
 
   /** Starts an action at random intervals with the given mean, until the faults end. */
   async every(meanMs: number, action: () => Promise<unknown>): Promise<void> {
     const pending = new Set<Promise<unknown>>();
     while (this.#deadline === Infinity) {
-      if (pending.size < MAX_PENDING) {
+      // Backpressure. Without it, a slow machine would test little but load shedding.
+      if (pending.size < MAX_PENDING && this.hosts.some((host) => !host.isBacklogged)) {
         const task: Promise<unknown> = action().then(() => pending.delete(task));
         pending.add(task);
       }

@@ -39,11 +39,13 @@ export const watchOnce: Check = function* (history) {
     const puts = events.filter(({ input }) => input.value !== null);
     for (const [first, ...repeats] of groups(puts, ({ input }) => input.value)) {
       for (const repeat of repeats) {
-        const { value, event } = repeat.input;
-        const latest = events
-          .slice(0, events.indexOf(repeat))
-          .findLast(({ input }) => input.event !== 'conflict');
-        const becomesLatest = event === 'put' && latest?.input.value !== value;
+        const { value, version } = repeat.input;
+        const earlier = events.slice(0, events.indexOf(repeat)).map(({ input }) => input);
+        const highest = Math.max(...earlier.map((one) => one.version));
+        // Events do not show which of several versions with the highest number was the latest.
+        const becomesLatest =
+          version >= highest &&
+          earlier.some((one) => one.version === highest && one.value !== value);
         if (copied.has(value) && becomesLatest) continue;
         const attempts = writes.find((one) => one.value === value)?.attempts ?? [];
         yield contradiction(`the watcher saw ${value} twice`, first!, repeat, ...attempts);

@@ -5,10 +5,11 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Outcome, ok } from '../history.ts';
-import { call, type Query } from './http.ts';
+import { call, type Query, type Request } from './http.ts';
 import type { Place } from './network.ts';
 
 const COMMAND_TIMEOUT_MS = 60_000;
+const BACKLOG = 10;
 
 export interface Build {
   readonly program: string;
@@ -46,6 +47,7 @@ export class Host {
   readonly #options: HostOptions;
   readonly #children = new Set<Child>();
   #daemon: Child | undefined;
+  #pending = 0;
 
   constructor(options: HostOptions) {
     this.#options = options;
@@ -64,12 +66,22 @@ export class Host {
     return this.#daemon?.pid;
   }
 
+  /** Whether so many requests await a response that clients should not add to them. */
+  get isBacklogged(): boolean {
+    return this.#pending >= BACKLOG;
+  }
+
+  request<T>(route: string, request: Request): Promise<Outcome<T>> {
+    this.#pending++;
+    return call<T>(this.socket, route, request).finally(() => this.#pending--);
+  }
+
   get<T>(route: string, query: Query = {}): Promise<Outcome<T>> {
-    return call(this.socket, route, { query });
+    return this.request(route, { query });
   }
 
   post<T>(route: string, body: object): Promise<Outcome<T>> {
-    return call(this.socket, route, { body });
+    return this.request(route, { body });
   }
 
   /** Starts `bzzz`. It inherits no settings, so it cannot find a real daemon or login. */

@@ -41,7 +41,7 @@ export const channels: Workload = async (cluster) => async (round) => {
   };
   await round.every(1_200, () => {
     const host = round.anyHost();
-    const length = round.random.chance(0.03) ? 40 : 1;
+    const length = round.random.chance(0.02) ? 40 : 1;
     return Promise.all(Array.from({ length }, () => publish(host)));
   });
 

@@ -2,7 +2,6 @@
 import { hash } from 'node:crypto';
 import { base32nopad } from '@scure/base';
 import type { Host } from '../harness/host.ts';
-import { call } from '../harness/http.ts';
 import {
   all,
   type Latest,
@@ -17,8 +16,8 @@ import {
 } from '../history.ts';
 import type { Round } from '../round.ts';
 
-/** A client retries a write on another host if it has no response after this time. */
-const PATIENCE_MS = 1_500;
+/** A client turns to another host if it has no response after this time. */
+export const PATIENCE_MS = 1_500;
 const PAGE = 100;
 /** CIDv1, the raw codec, and a SHA-256 hash of 32 bytes. */
 const CID_PREFIX = Buffer.from([0x01, 0x55, 0x12, 0x20]);
@@ -53,8 +52,8 @@ export function write(
   return round.recorder.record('write', host.name, request, async () => {
     const outcome: Outcome<Output<'write'>> =
       value === null
-        ? await call(host.socket, '/v1/records', { method: 'DELETE', headers, query: fields })
-        : await call(host.socket, '/v1/records/put', {
+        ? await host.request('/v1/records', { method: 'DELETE', headers, query: fields })
+        : await host.request('/v1/records/put', {
             headers,
             body: { ...fields, bytes: value, encoding: 'utf8' },
           });

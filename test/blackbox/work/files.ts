@@ -11,6 +11,7 @@ import {
   fetchLatest,
   fetchVersions,
   newWrite,
+  PATIENCE_MS,
   pinOf,
   ROOT,
   read,
@@ -32,11 +33,9 @@ const sometimesDelete = (round: Round): Partial<WriteRequest> =>
 /** Reads on one host, and writes on one or, for contention, two at once. */
 async function compareAndSwap(round: Round, address: string): Promise<void> {
   const { random } = round;
-  const seen = await round.waitAtMost(
-    1_500,
-    read(round, round.anyHost(), address, random.chance(0.5)),
-  );
-  if (seen?.result !== 'ok') return;
+  const ask = () => read(round, round.anyHost(), address, random.chance(0.5));
+  const seen = (await round.waitAtMost(PATIENCE_MS, ask())) ?? (await ask());
+  if (seen.result !== 'ok') return;
   const ifVersion = seen.output.version;
   const hosts = random.shuffle(round.hosts).slice(0, random.pick([1, 1, 2]));
   await Promise.all(
@@ -66,28 +65,28 @@ function clients(
   };
 }
 
-export const conditional = clients('conditional', 1_200, compareAndSwap);
+export const conditional = clients('conditional', 1_500, compareAndSwap);
 
-export const quorum = clients('quorum', 1_000, (round, address) => {
+export const quorum = clients('quorum', 1_800, (round, address) => {
   const request = newWrite(round, address, { ack: 'quorum', ...sometimesDelete(round) });
   return writeWithRetries(round, round.anyHost(), request);
 });
 
-export const plain = clients('plain', 1_200, (round, address) => {
+export const plain = clients('plain', 2_500, (round, address) => {
   const ack = round.random.pick([{}, {}, { ack: 'local' }, { ack: 'one' }] as const);
   const request = newWrite(round, address, { ...ack, ...sometimesDelete(round) });
   return writeWithRetries(round, round.anyHost(), request);
 });
 
-export const mixed = clients('mixed', 1_500, (round, address) => {
+export const mixed = clients('mixed', 2_500, (round, address) => {
   if (round.random.chance(0.6)) return compareAndSwap(round, address);
   const request = newWrite(round, address, round.random.chance(0.5) ? { ack: 'quorum' } : {});
-  return round.waitAtMost(1_500, write(round, round.anyHost(), request));
+  return round.waitAtMost(PATIENCE_MS, write(round, round.anyHost(), request));
 });
 
 /** Two hosts write a new address at once, and nobody resolves the conflict. */
 export const conflicts: Workload = async () => async (round) => {
-  await round.every(10_000, () => {
+  await round.every(20_000, () => {
     const address = `${round.name}/${round.unique('conflict')}`;
     const hosts = round.random.shuffle(round.hosts).slice(0, 2);
     return Promise.all(hosts.map((host) => write(round, host, newWrite(round, address, {}))));
@@ -98,14 +97,14 @@ export const conflicts: Workload = async () => async (round) => {
 /** Purges a file with two contents, of which another file also has the second. */
 export const purges: Workload = async () => async (round) => {
   const contents: { address: string; value: string; isKept: boolean }[] = [];
-  await round.every(12_000, async () => {
+  const purge = async (): Promise<boolean> => {
     const host = round.anyHost();
     const address = `${round.name}/${round.unique('purge')}`;
     const secret = newWrite(round, address, {});
     const shared = newWrite(round, address, {});
     const copy = newWrite(round, `${address}-copy`, { value: shared.value });
     for (const request of [secret, shared, copy]) {
-      if ((await write(round, host, request)).result !== 'ok') return;
+      if ((await write(round, host, request)).result !== 'ok') return false;
     }
     const { result } = await round.recorder.record('purge', host.name, { address }, async () =>
       mapOutput(
@@ -113,13 +112,16 @@ export const purges: Workload = async () => async (round) => {
         ({ version }) => ({ version }),
       ),
     );
-    if (result !== 'ok') return;
+    if (result !== 'ok') return false;
     await write(round, host, secret);
     contents.push(
       { address, value: secret.key, isKept: false },
       { address: copy.address, value: shared.key, isKept: true },
     );
-  });
+    return true;
+  };
+  await round.every(25_000, purge);
+  await round.eventually('a file is purged', purge);
   return async () => {
     for (const { address, value, isKept } of contents) {
       for (const host of round.hosts) {

@@ -109,7 +109,7 @@ export const signatures: Workload = async ({ hosts }) => {
       await sleep(random.pick([0, 0, 2_000]));
       await sign(round.anyHost(host), request);
     };
-    await round.every(3_000, async () => {
+    await round.every(4_000, async () => {
       const message = round.unique('message');
       await signAndRepeat({ key: 'frost', message });
       // The same message with another key must not get the cached result.
@@ -162,7 +162,7 @@ export const keys: Workload = async () => async (round) => {
           publicKey,
         })),
     );
-  await round.every(20_000, () => {
+  await round.every(30_000, () => {
     const name = round.unique('key');
     const holders = random.shuffle(hosts).slice(0, 3);
     const creators = holders.slice(0, random.pick([1, 2]));
