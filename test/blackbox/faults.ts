@@ -70,17 +70,38 @@ const cut = ({ round, random }: Scene, hosts: readonly Host[], links: readonly L
   },
 });
 
-export const PARTITIONS: readonly string[] = ['partition', 'one-way', 'link'];
+/**
+ * After a plain SIGKILL, the kernel still delivers what the victim has sent. A lossy crash drops
+ * those packets, so that the last step of every write exists only on the victim's disk.
+ */
+const burst = ({ round, victim }: Scene, isLossy: boolean): Plan => ({
+  hosts: [victim],
+  async inject() {
+    let repairs: (() => void)[] = [];
+    await crashUnderWriters(round, victim, async () => {
+      if (isLossy) {
+        victim.signal('SIGSTOP');
+        await sleep(100);
+        repairs = round.hosts
+          .filter((peer) => peer !== victim)
+          .map((peer) => round.cluster.network.drop(victim.place, peer.place));
+        victim.signal('SIGCONT');
+        await sleep(700);
+      }
+      await victim.stop('SIGKILL');
+    });
+    for (const repair of repairs) repair();
+    await start(round, victim);
+  },
+});
+
+/** The faults that need network namespaces. */
+export const PARTITIONS: readonly string[] = ['lossy-burst', 'partition', 'one-way', 'link'];
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan>> = {
   kill: (scene) => kill(scene, scene.random.chance(0.2) ? scene.round.hosts : scene.minority),
-  burst: ({ round, victim }) => ({
-    hosts: [victim],
-    async inject() {
-      await crashUnderWriters(round, victim);
-      await start(round, victim);
-    },
-  }),
+  burst: (scene) => burst(scene, false),
+  'lossy-burst': (scene) => burst(scene, true),
   restart: ({ round, victim }) => ({ hosts: [victim], inject: () => restart(round, victim) }),
   pause: ({ random, minority }) => ({
     hosts: minority,

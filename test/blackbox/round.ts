@@ -36,6 +36,7 @@ export class Round {
   readonly #background: Promise<unknown>[] = [];
   #deadline = Infinity;
   #counter = 0;
+  #areClientsHeld = false;
 
   constructor(cluster: Cluster, { number, seed, rate, isMixed }: RoundOptions) {
     this.cluster = cluster;
@@ -43,7 +44,8 @@ export class Round {
     this.recorder = cluster.recorder;
     this.name = `r${number}`;
     this.random = new Random(`${seed}/${number}`);
-    this.#rate = rate;
+    // Every host takes part in a write, so a larger cluster gets fewer requests.
+    this.#rate = (rate * 3) / this.hosts.length;
     const hosts = this.hosts.map(({ name }) => name);
     this.history = { hosts, isMixed, operations: this.recorder.operations };
   }
@@ -64,7 +66,8 @@ export class Round {
     const pending = new Set<Promise<unknown>>();
     while (this.#deadline === Infinity) {
       // Backpressure. Without it, a slow machine would test little but load shedding.
-      if (pending.size < MAX_PENDING && this.hosts.some((host) => !host.isBacklogged)) {
+      const hasRoom = pending.size < MAX_PENDING && this.hosts.some((host) => !host.isBacklogged);
+      if (hasRoom && !this.#areClientsHeld) {
         const task: Promise<unknown> = action().then(() => pending.delete(task));
         pending.add(task);
       }
@@ -72,6 +75,13 @@ export class Round {
       await Promise.race([sleep(delay), this.#faultsEnded.promise]);
     }
     await Promise.all(pending);
+  }
+
+  /** Keeps `every` from starting actions during a task. */
+  async withoutClients(task: () => Promise<void>): Promise<void> {
+    this.#areClientsHeld = true;
+    await task();
+    this.#areClientsHeld = false;
   }
 
   /** Stops waiting for a slow request, but leaves it running, so that its result is recorded. */

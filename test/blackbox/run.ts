@@ -13,7 +13,7 @@ import { Round, type Settle } from './round.ts';
 import { revisitFiles, settleFiles } from './work/files.ts';
 import { WORKLOADS } from './workloads.ts';
 
-const ROUND_MS = 60_000;
+const ROUND_MS = 90_000;
 /** A round starts without faults, because some promises hold only then. */
 const CALM_MS = 6_000;
 
@@ -62,7 +62,7 @@ export async function run(options: RunOptions): Promise<boolean> {
     const { value: fault } = faults.next();
     if (fault) await injectFault(round, fault, random);
     // Without a delay, the next fault hits a cluster that is still recovering.
-    await sleep(random.pick([0, 2_000, 4_000, 6_000]));
+    await sleep(random.pick([0, 3_000, 6_000, 10_000]));
   }
 
   async function rollingUpgrade(round: Round, from: Build): Promise<void> {

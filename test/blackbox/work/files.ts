@@ -180,7 +180,11 @@ export const watches: Workload = async () => async (round) => {
 };
 
 /** Kills a host under many conditional writers. Other hosts then continue at their addresses. */
-export async function crashUnderWriters(round: Round, victim: Host): Promise<void> {
+export async function crashUnderWriters(
+  round: Round,
+  victim: Host,
+  crash: () => Promise<unknown>,
+): Promise<void> {
   const { random } = round;
   const busy = Promise.withResolvers<void>();
   let remaining = random.between(1, 2.5) * BURST_WRITERS;
@@ -194,9 +198,12 @@ export async function crashUnderWriters(round: Round, victim: Host): Promise<voi
       if (--remaining <= 0) busy.resolve();
     }
   });
-  await Promise.race([busy.promise, sleep(8_000)]);
-  await sleep(random.between(0, 40));
-  await victim.stop('SIGKILL');
+  // An overloaded host serves the newest requests first, so other clients would starve the writers.
+  await round.withoutClients(async () => {
+    await Promise.race([busy.promise, Promise.all(writers), sleep(25_000)]);
+    await sleep(random.between(0, 40));
+    await crash();
+  });
   const successors = writers.map(async (writer) => {
     const interrupted = await writer;
     const host = round.anyHost(victim);
@@ -208,7 +215,7 @@ export async function crashUnderWriters(round: Round, victim: Host): Promise<voi
     }
     if (random.chance(0.15)) await write(round, host, interrupted);
   });
-  await round.waitAtMost(15_000, Promise.all(successors));
+  await round.waitAtMost(25_000, Promise.all(successors));
 }
 
 /** Replaces the latest version conditionally. @returns `ok` or an error code. */
