@@ -280,9 +280,10 @@ export class Records {
     for await (const { data } of stream.events()) {
       const version = data as SeenVersion & { readonly cursor: string };
       this.#newest.note(version.address, version.version);
-      if (!deduplicator.isNew(version)) continue;
+      const event = deduplicator.accept(version);
+      if (event === undefined) continue;
       await inbox.ready();
-      inbox.put(version);
+      inbox.put(event);
     }
   }
 

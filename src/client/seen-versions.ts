@@ -41,6 +41,26 @@ export class VersionDeduplicator {
   /** The write in the last delivered event of each address, unless that was a conflict. */
   readonly #current = new BoundedMap<string, string>(MAX_ADDRESSES);
   readonly #writes = new BoundedMap<string, true>(MAX_VERSIONS);
+  /** By address, a number for which two hosts reported different versions as the latest. */
+  readonly #disputed = new BoundedMap<string, number>(MAX_ADDRESSES);
+
+  /**
+   * Returns the event to deliver, if any. A second version with the newest number is a conflict,
+   * even if its host does not have the first yet. That host's own `conflict` is delivered too,
+   * because a read before it may have returned the loser.
+   */
+  accept<Event extends SeenVersion>(event: Event): Event | undefined {
+    const { address, version, kind } = event;
+    const isTie = version === this.#newest.get(address);
+    const isNew = this.isNew(event);
+    if (kind === 'conflict')
+      return isNew || (isTie && this.#disputed.get(address) === version) ? event : undefined;
+    if (!isNew) return undefined;
+    if (!isTie) return event;
+    this.#disputed.set(address, version);
+    this.#current.set(address, '');
+    return { ...event, kind: 'conflict' };
+  }
 
   /**
    * Returns true the first time that a write is seen, unless it is already superseded. Hosts can

@@ -130,15 +130,16 @@ export class Duplicates {
     return this.#classify(at, { id, seq, n }, await this.#copiesOf(version));
   }
 
-  /** Returns the feed offset of the last watch event for a version's write. */
-  async lastEventOf(id: VersionId): Promise<number> {
+  /** Whether the write of a latest version has a watch event at feed offset `from` or later. */
+  async hasEventFrom(id: VersionId, from: number): Promise<boolean> {
     const n = await this.#settledOffsetOf(id);
-    const version = this.#isKnownFirst(n) ? undefined : await this.#load(id);
-    if (version === undefined) return n;
+    if (n < from || n >= this.#deps.store.end) return false;
+    const version = await this.#load(id);
+    if (version === undefined) return false;
     const copies = await this.#copiesOf(version);
-    for (const copy of copies.toSorted((a, b) => b.n - a.n))
-      if ((await this.#classify(version.at, copy, copies)) !== 'redundant') return copy.n;
-    return n;
+    for (const copy of copies.filter((one) => one.n >= from))
+      if ((await this.#classify(version.at, copy, copies)) !== 'redundant') return true;
+    return copies.length === 0;
   }
 
   #isKnownFirst(n: number): boolean {

@@ -212,6 +212,13 @@ export class VersionStore {
     return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
 
+  /** Whether the version at feed offset `n` arrived before all others with its address and number. */
+  async isFirstWithNumber({ at, seq }: Version, n: number): Promise<boolean> {
+    for await (const [, row] of this.#deps.kv.entries(rowKeys.ofSeq(seriesId(at), seq)))
+      if (readNumber(row) < n) return false;
+    return true;
+  }
+
   /**
    * Subscribes to new versions. They are reported in feed order, once they are on disk.
    * `hasContent` is true if the version's content came with it and is stored too.

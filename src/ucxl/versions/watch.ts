@@ -11,11 +11,10 @@
  * both cases the client may see versions twice.
  *
  * A write that several hosts accepted has one event, with the exception in duplicates.ts. The last
- * event of an address is always either its latest write or a `conflict`.
+ * event of an address is always either its latest write or a `conflict`. A `put` or `rm` outranks
+ * every earlier event of its address, so a client that applies them in order never goes back.
  * @module
  */
-import { BoundedMap } from '../../base/bounded-map.ts';
-import type { VersionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { BoundedQueue } from '../../base/queue.ts';
@@ -58,6 +57,7 @@ export interface WatchDeps {
     | 'onAdded'
     | 'latest'
     | 'heads'
+    | 'isFirstWithNumber'
     | 'scanAddresses'
     | 'version'
     | 'duplicates'
@@ -89,8 +89,6 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
   readonly #initialCursor: string;
-  /** Caches `Duplicates.lastEventOf` for latest versions. */
-  readonly #lastEvents = new BoundedMap<VersionId, number>(BATCH_SIZE);
 
   /**
    * @param from a cursor. Without one, only future versions are streamed.
@@ -150,7 +148,9 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     do {
       const options = { removed: true, withUsers: true, ...(after === undefined ? {} : { after }) };
       const page = await searchLatest(store, this.#pattern, nextTurn, options);
-      for (const { at, seq, pin, open, by, request } of page.entries) {
+      for (const { id, at, seq, pin, open, by, request } of page.entries) {
+        // A version that arrived during the snapshot must not precede the events of its ancestors.
+        if (await store.duplicates.hasEventFrom(id, end)) continue;
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = {
@@ -207,11 +207,9 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     const latest = await store.latest(parseSeries(version.at));
     if (latest === undefined) return false;
     if (latest.id === version.id) return latest.open > 1;
-    // No event for the latest write will follow, so this version must not look like the latest,
-    // even if it is not a head: its child may be a copy that has no event.
-    const last = this.#lastEvents.get(latest.id) ?? (await store.duplicates.lastEventOf(latest.id));
-    this.#lastEvents.set(latest.id, last);
-    if (last < n) return true;
+    // The heads do not show a conflict that has been merged since, or the start of a losing branch.
+    // Parents arrive before their children, so this also finds earlier arrivals with higher numbers.
+    if (!(await store.isFirstWithNumber(version, n))) return true;
     if (latest.open < 2) return false;
     for await (const head of store.heads(version.at))
       if (head.id === version.id || areDuplicates(head, version)) return true;

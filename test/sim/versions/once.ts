@@ -1,6 +1,6 @@
 /**
  * Checks that a retried write appears once in the history and in a watch, by comparing both with a
- * model that is computed from the host's feed.
+ * model that is computed from the host's feed. Also checks that a watch never goes back.
  */
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { readHistory } from '../../../src/ucxl/versions/history.ts';
@@ -89,6 +89,8 @@ export function checkEvents(
     const event = byOffset.get(n);
     if (isDue !== (event !== undefined))
       fail(`a watch ${isDue ? 'misses' : 'repeats'} version ${seq} of ${at}`);
+    if (event !== undefined && event.kind !== 'conflict' && !isLatest)
+      fail(`a watch goes back from version ${before.seq} to version ${seq} of ${at}`);
     if (event !== undefined && isCopy !== (event.repeated === true))
       fail(`the event for version ${seq} of ${at} has the wrong value of "repeated"`);
   }

@@ -1,6 +1,7 @@
 /** Tests that a watch delivers each new version once, despite reconnects and slow clients. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
+import { VersionDeduplicator } from '../../../src/client/seen-versions.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { parseSearchPattern } from '../../../src/ucxl/versions/search.ts';
 import type { VersionStore } from '../../../src/ucxl/versions/store.ts';
@@ -135,6 +136,36 @@ describe('watch', () => {
     expect(summarize(await take(1))).toEqual(['1 1 conflict']);
     await putText(b, 'both', { at: at(1) });
     expect(summarize(await take(1))).toEqual(['1 2 put']);
+  });
+
+  it('replays a losing branch as conflicts after it was merged', async () => {
+    const lan = new TestLan();
+    const [a, b] = [await lan.add('a'), await lan.add('b')];
+    lan.cut = () => true;
+    for (const text of ['a1', 'a2', 'a3']) await putText(a, text, { at: at(1) });
+    for (const text of ['b1', 'b2']) await putText(b, text, { at: at(1) });
+    lan.cut = () => false;
+    await lan.syncAll();
+    await putText(a, 'merged', { at: at(1) });
+    const events = await watchOn(a.store, `${a.store.incarnation}.2`).take(4);
+    expect(summarize(events)).toEqual(['1 3 put', '1 1 conflict', '1 2 conflict', '1 4 put']);
+  });
+
+  it('does not go back after a snapshot during which versions arrived', async () => {
+    const a = await host();
+    await putText(a, 'one', { at: at(1) });
+    vi.spyOn(a.store, 'latest').mockImplementationOnce(async (address) => {
+      for (const text of ['two', 'three']) await putText(a, text, { at: at(1) });
+      return a.store.latest(address);
+    });
+    expect(summarize(await watchOn(a.store, '0.0', at(1)).take(2))).toEqual(['1 2 put', '1 3 put']);
+  });
+
+  it('does not go back after a failover to a host that has only the losing version', () => {
+    const client = new VersionDeduplicator();
+    const winner = { address: at(1), version: 2, pin: 'winner', kind: 'put' } as const;
+    const events = [winner, { ...winner, pin: 'loser' }, { ...winner, kind: 'conflict' } as const];
+    expect(events.map((one) => client.accept(one)?.kind)).toEqual(['put', 'conflict', 'conflict']);
   });
 
   it('ends when the client disconnects, and rejects a malformed cursor', async () => {
