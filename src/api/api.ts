@@ -22,6 +22,7 @@ import { operationIdOf } from './core/operation-id.ts';
 import { LoadShedder } from './load-shedder.ts';
 import { ownerReason } from './owner-reasons.ts';
 import { ApiRateLimiter, type MeteredRequest } from './rate-limiter.ts';
+import { RunningRequests } from './running-requests.ts';
 
 /** A request body in one of three forms. `value` is structured data that is not validated yet. */
 export interface RequestBody {
@@ -78,6 +79,7 @@ export class Api {
   readonly #deps: ApiDeps;
   readonly #limiter: ApiRateLimiter;
   readonly #shedder: LoadShedder;
+  readonly #running = new RunningRequests();
 
   constructor(deps: ApiDeps) {
     this.#deps = deps;
@@ -132,6 +134,16 @@ export class Api {
     runAs(request.sender, () => this.#audit({ auditRead }, request, { error }));
   }
 
+  /**
+   * Begins a shutdown. Expensive requests that have not started fail with DRAINING from now on.
+   * Resolves when the running reads and writes have finished, or have failed after a grace period.
+   */
+  drain(): Promise<void> {
+    const error = new BzzzError('DRAINING', 'this host is shutting down');
+    this.#shedder.close(error);
+    return this.#running.drain(this.#deps.clock, error);
+  }
+
   async #run<Result>(
     operation: Operation<Result>,
     request: ApiRequest,
@@ -180,7 +192,12 @@ export class Api {
 
     const run = async (): Promise<Result> => {
       try {
-        return await operation.run(context, { ...call, target });
+        const isRepeatable = operation.retry === 'always' || operation.retry === 'with-key';
+        if (!isRepeatable) return await operation.run(context, { ...call, target });
+        // The front end discards the rest of a failed upload, which must not pass for its end.
+        const upload = call.stream && abortable(call.stream, this.#running.signal);
+        const work = operation.run(context, { ...call, target, stream: upload });
+        return await this.#running.track(work);
       } catch (thrown) {
         throw daemon?.node?.isClosed === true ? afterShutdown(thrown) : thrown;
       }

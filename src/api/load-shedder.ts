@@ -40,13 +40,19 @@ interface RunningRequest {
   readonly startedAt: number;
 }
 
+interface QueuedRequest {
+  start(): void;
+  reject(reason: Error): void;
+}
+
 export class LoadShedder {
   readonly #deps: LoadShedderDeps;
-  /** The functions that start the queued requests, oldest first. */
-  readonly #queue = new Set<() => void>();
+  /** Oldest first. */
+  readonly #queue = new Set<QueuedRequest>();
   /** The running requests. Their ages are checked only while the event loop lags. */
   readonly #running = new Set<RunningRequest>();
   #isDraining = false;
+  #closedBy: Error | undefined;
 
   constructor(deps: LoadShedderDeps) {
     this.#deps = deps;
@@ -54,17 +60,25 @@ export class LoadShedder {
 
   /**
    * Runs `work` once it is admitted.
-   * @throws the signal's reason if it aborts first; BUSY.
+   * @throws the signal's reason if it aborts first; BUSY; the reason given to `close`.
    */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const isLagging = await this.#isLagging();
     signal.throwIfAborted();
+    if (this.#closedBy !== undefined) throw this.#closedBy;
     const request = isLagging && this.#isFull() ? await this.#wait(signal) : this.#start();
     try {
       return await work();
     } finally {
       this.#running.delete(request);
     }
+  }
+
+  /** Rejects all queued and future requests. */
+  close(reason: Error): void {
+    this.#closedBy = reason;
+    for (const queued of this.#queue) queued.reject(reason);
+    this.#queue.clear();
   }
 
   #start(): RunningRequest {
@@ -91,18 +105,18 @@ export class LoadShedder {
   /** Resolves when the request has been admitted and counted as running. */
   async #wait(signal: AbortSignal): Promise<RunningRequest> {
     const { promise, resolve, reject } = Promise.withResolvers<RunningRequest>();
-    const start = (): void => resolve(this.#start());
+    const queued: QueuedRequest = { start: () => resolve(this.#start()), reject };
     const onAbort = (): void => reject(signal.reason);
     const cancelTimeout = this.#deps.clock.after(QUEUE_TIMEOUT_MS, () =>
       reject(busy(this.#queue.size)),
     );
     signal.addEventListener('abort', onAbort, { once: true });
-    this.#queue.add(start);
+    this.#queue.add(queued);
     if (!this.#isDraining) void this.#drain();
     try {
       return await promise;
     } finally {
-      this.#queue.delete(start);
+      this.#queue.delete(queued);
       cancelTimeout();
       signal.removeEventListener('abort', onAbort);
     }
@@ -117,7 +131,7 @@ export class LoadShedder {
       if (isFull) await pause(this.#deps.clock, POLL_MS);
       else if (newest !== undefined) {
         this.#queue.delete(newest);
-        newest();
+        newest.start();
       }
     }
     this.#isDraining = false;

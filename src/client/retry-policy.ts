@@ -83,6 +83,7 @@ export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
 
 const INDEFINITE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   ...(['TIMEOUT', 'DAEMON_UNREACHABLE', 'NO_QUORUM', 'DISK_FAILED'] as const),
+  ...(['DRAINING', 'INTERNAL'] as const),
 ]);
 
 /** Whether a write that failed with this error may have been applied, or may still be. */

@@ -215,12 +215,16 @@ async function run(
     }
     log.info({}, 'stopping');
   } finally {
-    const forced = setTimeout(() => process.exit(1), STOP_MS);
+    const forced = setTimeout(() => {
+      const hint = 'check the CPU load and the disk of this host';
+      log.error({ timeoutMs: STOP_MS, hint }, 'the shutdown timed out; exiting now');
+      process.exit(1);
+    }, STOP_MS);
     stopSaving();
     stopWatching();
     stopSampling();
     stopNotifications?.();
-    await node?.stop(end.forced);
+    await node?.stop(end.forced, api.drain());
     await Promise.all([agent.stop(), control.stop()]);
     clearTimeout(forced);
     log.info({}, 'stopped');

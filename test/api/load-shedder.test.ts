@@ -112,3 +112,12 @@ describe('requests', () => {
     expect(started.size).toBe(LAG_CONCURRENCY + 1);
   });
 });
+
+it('rejects the queued requests when it is closed', async () => {
+  const queued = (await askMany(LAG_CONCURRENCY + 2)).slice(LAG_CONCURRENCY);
+  const reason = new Error('closed');
+  shedder.close(reason);
+  const ends = Promise.all(queued.map(({ end }) => end));
+  expect(await Promise.race([ends, setImmediate()])).toEqual([reason, reason]);
+  expect(started.size).toBe(LAG_CONCURRENCY);
+});
