@@ -44,7 +44,7 @@ it('reports an unknown outcome and the key if a retry of a write is refused', as
   for (const host of hosts) {
     host.mode = 'lossy';
     host.injectError = ({ method }) =>
-      method === 'POST' && attempts++ > 0 ? new BzzzError('DRAINING', 'stopping') : undefined;
+      method === 'POST' && attempts++ > 0 ? new BzzzError('BUSY', 'overloaded') : undefined;
   }
   const failed = bzzz.put(address, 'x', { ifVersion: 0 }).catch((thrown: unknown) => thrown);
   const error = (await during(failed)) as BzzzError;
