@@ -25,7 +25,7 @@ import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { SignatureResult } from '../../types.ts';
 import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
-import { toSignatureResult } from './machine/result.ts';
+import { toSignatureResult, type VerifiedResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
 import {
   type CheckedRequest,
@@ -43,6 +43,9 @@ import type { SigningSessions } from './sessions.ts';
  * result.
  */
 const SEARCH_DELAY_MS = 300;
+
+/** How long a request that already has a result waits for the DHT. It covers a slow round trip. */
+const COMPARE_MS = 1_000;
 
 /** If the session expires within this margin after the client's deadline, wait for its outcome. */
 const DEADLINE_MARGIN_MS = 1_000;
@@ -173,11 +176,27 @@ export class SignRequests {
     const wasOnlyRefreshed =
       entry?.changeCount === 0 && entry.earlierEpochs.every((epoch) => sameHolders(epoch, key));
     const holds = isHolder(key, self) && (key.epoch === 0 || wasOnlyRefreshed);
-    const local = await results.find(request, 'local');
-    const isSettled = local === undefined ? holds : deps.records.reachesAllMembers();
-    const found = isSettled ? local : await results.find(request, 'anywhere');
+    let found = await results.find(request, 'local');
+    if (found === undefined) found = holds ? undefined : await results.find(request, 'anywhere');
+    else if (!deps.records.reachesAllMembers()) found = await this.#compareWithDht(request, found);
     if (found === undefined) return undefined;
     return { result: toSignatureResult(found), attempts: 0, cached: true };
+  }
+
+  /**
+   * Returns the canonical result, or `local` if the DHT is slow or fails. A slow lookup continues,
+   * and updates the cache for the next request.
+   */
+  #compareWithDht(request: CheckedRequest, local: VerifiedResult): Promise<VerifiedResult> {
+    const { results, deps, background } = this.#context;
+    const lookup = results.find(request, 'anywhere');
+    background('look up an existing signature', lookup);
+    const waitMs = Math.min(COMPARE_MS, Math.max(0, request.until - deps.clock.now()) / 2);
+    return new Promise((resolve) => {
+      const useLocal = (): void => resolve(local);
+      const cancel = deps.clock.after(waitMs, useLocal);
+      void lookup.then((found) => resolve(found ?? local), useLocal).finally(cancel);
+    });
   }
 
   /**
