@@ -1,5 +1,8 @@
-/** How `put` and `rm` report replication. */
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+/** How `put` and `rm` report replication and unknown outcomes. */
+import { createServer, type Server } from 'node:http';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -100,4 +103,45 @@ it('a write that times out explains how to check and retry it', async () => {
   expect(ran.stderr).toMatch(
     /check `bzzz history 'ucxl:.*c'`; to retry safely, .* --request [0-9a-f]{32}$/m,
   );
+});
+
+describe.each([
+  ['put', 'put', ['-']],
+  ['rm', 'removeVersion', []],
+] as const)('%s', (command, service, input) => {
+  const request = 'ab'.repeat(16);
+  const args = [command, 'ucxl://shared:a@lab:b/c', ...input, '--request', request];
+  const failWith = (code: ErrorCode): Promise<Ran> => {
+    h.node.set(service, () => Promise.reject(new BzzzError(code, 'failed', { hint: 'fix it' })));
+    return run(args, SMALL);
+  };
+
+  it.each(['NO_QUORUM', 'DISK_FAILED'] as const)(
+    'reports %s as an unknown outcome',
+    async (code) => {
+      const ran = await failWith(code);
+      expect(ran.code).toBe(ERRORS[code].exit);
+      expect(ran.stderr).toContain('fix it; the write may have been applied');
+      expect(ran.stderr).toContain(`--request ${request}`);
+    },
+  );
+
+  it('reports a refusal as it is', async () => {
+    expect((await failWith('CONFLICT')).stderr).toMatch(/try: fix it\n$/);
+  });
+
+  it('tells a lost connection from one that was never made', async () => {
+    const socket = join(h.dir, `${command}.sock`);
+    const stderr = async (...flags: string[]) =>
+      (await run(['--socket', socket, ...args, ...flags], SMALL)).stderr;
+    const unsent = await stderr('--timeout', '200ms');
+    expect(unsent).toContain('cannot connect');
+    expect(unsent).not.toContain('may have been applied');
+    const server: Server = createServer((call) =>
+      call.resume().on('end', () => server.close().closeAllConnections()),
+    );
+    onTestFinished(() => void server.close());
+    server.listen(socket);
+    expect(await stderr()).toMatch(/lost the connection.*may have been applied/s);
+  });
 });

@@ -232,6 +232,21 @@ it('text that cannot be merged stays in its file, however many versions arrive m
   expect(await readFile(file, 'latin1')).toBe('mine\0\n');
 });
 
+it.each([
+  ['NO_QUORUM', true],
+  ['DISK_FAILED', true],
+  ['TOO_LARGE', false],
+] as const)('edit says whether the outcome is unknown after %s', async (code, isUnknown) => {
+  heads = [plainVersion('one\n')];
+  await editor(`echo mine > "$1"`);
+  beforePut = () => {
+    throw new BzzzError(code, 'failed');
+  };
+  const { stderr } = await run('edit', PAGE);
+  expect(stderr.includes('the write may have been applied')).toBe(isUnknown);
+  expect(stderr).toContain('your changes are saved in');
+});
+
 it('a copy uses the content as it was read, even if the source is encrypted meanwhile', async () => {
   heads = [plainVersion('for all\n')];
   const { read } = h.node;
