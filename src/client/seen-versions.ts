@@ -14,7 +14,7 @@ export interface SeenVersion {
   readonly version: number;
   readonly pin: string | null;
   readonly kind: 'put' | 'rm' | 'conflict';
-  readonly request?: string;
+  readonly writeId?: string;
   readonly repeated?: true;
 }
 
@@ -66,9 +66,9 @@ export class VersionDeduplicator {
    * Returns true the first time that a write is seen, unless it is already superseded. Hosts can
    * give a retried write different numbers. It is new again only if it may have displaced another.
    */
-  isNew({ address, version, pin, kind, request, repeated }: SeenVersion): boolean {
+  isNew({ address, version, pin, kind, writeId, repeated }: SeenVersion): boolean {
     const id = `${address} ${version} ${pin}`;
-    const write = request === undefined ? id : `${address} ${request} ${pin}`;
+    const write = writeId === undefined ? id : `${address} ${writeId} ${pin}`;
     const newest = this.#newest.get(address) ?? 0;
     if (this.#versions.get(id) === true && repeated !== true) return false;
     // Drop versions older than the newest one. New conflicts are kept, because they are concurrent

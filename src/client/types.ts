@@ -156,8 +156,8 @@ export type WatchEvent =
       readonly pin: string | null;
       /** The user who wrote the version. */
       readonly by?: string;
-      /** The write's idempotency key. */
-      readonly request?: string;
+      /** Identifies a write that has an idempotency key, on every host. */
+      readonly writeId?: string;
       /** The write had an earlier event, and has now displaced another as the latest version. */
       readonly repeated?: true;
       readonly cursor: string;

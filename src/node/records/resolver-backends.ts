@@ -129,7 +129,8 @@ export class ResolverBackends {
       let freshness: Freshness = {};
       try {
         if (backend === 'real' && usesVersions()) {
-          await exchange.catchUp.forRead(at);
+          const isLatest = isLocal !== undefined && target.temporal.form === 'latest';
+          await exchange.catchUp.forRead(at, isLatest ? 'latest' : 'history');
           freshness = { consistent: true };
         } else if (this.#checkForGap() && usesVersions()) {
           freshness = { caughtUp: backend === 'hybrid' && (await this.#tryQuorumRead(at)) };

@@ -43,6 +43,8 @@ export interface AddressView {
   readonly mainline: Mainline;
   /** The feed offset from which versions are ignored. */
   readonly end: number;
+  /** The canonical copies found so far, by `rowKeys.duplicates`. */
+  readonly chosen: Map<string, VersionId | undefined>;
 }
 
 /** A version and its feed offset. */
@@ -50,9 +52,21 @@ interface Copy extends Rank {
   readonly n: number;
 }
 
-/** The copies of each write that has several, by `rowKeys.duplicates`. */
-type CopyIndex = Map<string, Map<VersionId, Copy>>;
+/** The copies of one write. */
+interface Copies {
+  readonly all: Map<VersionId, Copy>;
+  /** The first `MAX_WATCHED_COPIES`, in feed order. */
+  earliest: readonly Copy[];
+}
 
+/** The copies of each write that has several, by `rowKeys.duplicates`. */
+type CopyIndex = Map<string, Copies>;
+
+/**
+ * A watch treats further copies of a write as separate writes. Classifying a copy scans its siblings,
+ * and a faulty member can sign any number of copies.
+ */
+const MAX_WATCHED_COPIES = 64;
 const CACHED_ADDRESSES = 1_024;
 const MAX_TRACKED_OFFSETS = 16_384;
 /** Rows scanned before yielding to the event loop. */
@@ -60,7 +74,7 @@ const YIELD_EVERY = 256;
 
 export class Duplicates {
   readonly #deps: DuplicatesDeps;
-  /** By address. An index is built when a duplicate at its address is first read. */
+  /** By address. An index is built when it is first needed. */
   readonly #indexes = new BoundedMap<string, Promise<CopyIndex>>(CACHED_ADDRESSES);
   /** The offsets of all later copies from `#trackedFrom` on, which saves a live watch a read. */
   readonly #laterCopies = new Set<number>();
@@ -92,7 +106,7 @@ export class Duplicates {
     if (latest === undefined) return undefined;
     const n = await this.#settledOffsetOf(latest.id);
     const end = Math.max(store.end, n + 1);
-    return { latest, end, mainline: new Mainline(store, latest, nextTurn) };
+    return { latest, end, chosen: new Map(), mainline: new Mainline(store, latest, nextTurn) };
   }
 
   /** Returns the copy that the history shows for a version's write. */
@@ -100,15 +114,28 @@ export class Duplicates {
     if (!(await this.#sharesRequest(version))) return version;
     const view = given ?? (await this.viewOf(parseSeries(version.at)));
     if (view === undefined) return version;
-    const all = await this.#copiesOf(version);
+    const key = rowKeys.duplicates(version);
+    if (!view.chosen.has(key)) view.chosen.set(key, await this.#choose(version, view));
+    const id = view.chosen.get(key);
+    return (id && (await this.#load(id))) ?? version;
+  }
+
+  async #choose(version: Version, view: AddressView): Promise<VersionId | undefined> {
+    const all = [...((await this.#copiesOf(version))?.all.values() ?? [])].sort(byRank);
     const copies = all.filter(({ n, seq }) => n < view.end && seq <= view.latest.seq);
-    let [chosen] = copies;
-    for (const copy of copies) {
-      if (!(await view.mainline.includes(copy))) continue;
-      chosen = copy;
-      break;
-    }
-    return (chosen && (await this.#load(chosen.id))) ?? version;
+    for (const copy of copies) if (await view.mainline.includes(copy)) return copy.id;
+    return copies[0]?.id;
+  }
+
+  /**
+   * Returns the last `limit` copies that arrived at an address. At most one copy of a write is a head,
+   * so the ancestors of the others may not be reachable from the heads.
+   */
+  async recentAt(at: string, limit: number): Promise<readonly VersionId[]> {
+    await this.#deps.settled();
+    const copies = [...(await this.#indexOf(at)).values()].flatMap(({ all }) => [...all.values()]);
+    copies.sort((a, b) => b.n - a.n);
+    return copies.slice(0, limit).map(({ id }) => id);
   }
 
   /** Returns the canonical copies of the other writes that a version merged, each once. */
@@ -127,7 +154,8 @@ export class Duplicates {
   async arrivalOf(version: Version, n: number): Promise<Arrival> {
     if (this.#isKnownFirst(n)) return 'first';
     const { at, id, seq } = version;
-    return this.#classify(at, { id, seq, n }, await this.#copiesOf(version));
+    const copies = await this.#copiesOf(version);
+    return this.#classify(at, { id, seq, n }, copies?.earliest ?? []);
   }
 
   /** Whether the write of a latest version has a watch event at feed offset `from` or later. */
@@ -137,9 +165,13 @@ export class Duplicates {
     const version = await this.#load(id);
     if (version === undefined) return false;
     const copies = await this.#copiesOf(version);
-    for (const copy of copies.filter((one) => one.n >= from))
-      if ((await this.#classify(version.at, copy, copies)) !== 'redundant') return true;
-    return copies.length === 0;
+    if (copies === undefined) return true;
+    const { all, earliest } = copies;
+    // The last copy then has an event, and it arrived no earlier than this one.
+    if (all.size > MAX_WATCHED_COPIES) return true;
+    for (const copy of earliest.filter((one) => one.n >= from))
+      if ((await this.#classify(version.at, copy, earliest)) !== 'redundant') return true;
+    return false;
   }
 
   #isKnownFirst(n: number): boolean {
@@ -147,7 +179,8 @@ export class Duplicates {
   }
 
   async #classify(at: string, copy: Copy, copies: readonly Copy[]): Promise<Arrival> {
-    if (!copies.some(({ n }) => n < copy.n)) return 'first';
+    const earlier = copies.filter(({ n }) => n < copy.n).length;
+    if (earlier === 0 || earlier === MAX_WATCHED_COPIES) return 'first';
     // Parents arrive before their children, so the adjacent numbers show what the copy displaced.
     let displaced: VersionId | undefined;
     for await (const other of this.#ranked(at, copy.seq - 1)) {
@@ -159,17 +192,20 @@ export class Duplicates {
     return copies.some(({ id }) => id === displaced) ? 'redundant' : 'reinstated';
   }
 
-  /** Returns all copies of a version's write, highest first, or none if it has no duplicate. */
-  async #copiesOf(version: Version): Promise<readonly Copy[]> {
-    if (!(await this.#sharesRequest(version))) return [];
-    const { at } = version;
-    const index = await (this.#indexes.get(at) ?? this.#cache(at, this.#scan(at)));
-    return [...(index.get(rowKeys.duplicates(version))?.values() ?? [])].sort(byRank);
+  /** Returns the copies of a version's write, or undefined if it has no duplicate. */
+  async #copiesOf(version: Version): Promise<Copies | undefined> {
+    if (!(await this.#sharesRequest(version))) return undefined;
+    return (await this.#indexOf(version.at)).get(rowKeys.duplicates(version));
+  }
+
+  #indexOf(at: string): Promise<CopyIndex> {
+    return this.#indexes.get(at) ?? this.#cache(at, this.#scan(at));
   }
 
   /** Whether another version has the same request id. */
-  async #sharesRequest({ at, request }: Version): Promise<boolean> {
-    if (request === undefined) return false;
+  async #sharesRequest({ at, request, isPurge }: Version): Promise<boolean> {
+    // An honest purge marker has no request id. With that of a deletion, it could hide as its copy.
+    if (request === undefined || isPurge === true) return false;
     return (await this.#deps.kv.get(rowKeys.sharedRequest(request, at))) !== undefined;
   }
 
@@ -208,9 +244,14 @@ export class Duplicates {
 
   async #link(index: CopyIndex, version: Version, other: Rank): Promise<void> {
     const key = rowKeys.duplicates(version);
-    const copies = index.get(key) ?? new Map<VersionId, Copy>();
-    for (const { id, seq } of [version, other])
-      copies.set(id, { id, seq, n: await this.#offsetOf(id) });
+    const copies: Copies = index.get(key) ?? { all: new Map(), earliest: [] };
+    for (const { id, seq } of [version, other]) {
+      if (copies.all.has(id)) continue;
+      const copy = { id, seq, n: await this.#offsetOf(id) };
+      const inOrder = [...copies.earliest, copy].sort((a, b) => a.n - b.n);
+      copies.all.set(id, copy);
+      copies.earliest = inOrder.slice(0, MAX_WATCHED_COPIES);
+    }
     index.set(key, copies);
   }
 

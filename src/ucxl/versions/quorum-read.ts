@@ -15,7 +15,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { majority } from '../../roster/entry.ts';
 import type { VersionStore } from './store.ts';
 import type { SyncDeps } from './sync-client.ts';
-import { decodeListResponse, encodeListRequest, MAX_HEADS, TOPICS } from './wire.ts';
+import { decodeListResponse, encodeListRequest, MAX_COPIES, MAX_HEADS, TOPICS } from './wire.ts';
 
 export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct'> {
   readonly self: PeerId;
@@ -36,6 +36,12 @@ export interface Majorities {
   readonly ofVoters: boolean;
 }
 
+/**
+ * The heads are enough to find the `latest` version. The `history` also has branches that end in a
+ * copy of a retried write, and a peer must scan the address to list those.
+ */
+export type ReadScope = 'latest' | 'history';
+
 const TIMEOUT_MS = LIMITS.directRequestMs;
 const HEDGE_MS = 100;
 /**
@@ -54,7 +60,7 @@ export class QuorumReader {
   }
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
-  async read(at: string): Promise<Majorities> {
+  async read(at: string, scope: ReadScope = 'latest'): Promise<Majorities> {
     const { self, clock, direct, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
     const synced = new Set([self]);
@@ -65,7 +71,7 @@ export class QuorumReader {
       if (asked.has(peer)) return;
       asked.add(peer);
       pending++;
-      if (await this.#fetch(peer, at)) synced.add(peer);
+      if (await this.#fetch(peer, at, scope)) synced.add(peer);
       pending--;
       wake();
     };
@@ -101,12 +107,13 @@ export class QuorumReader {
   }
 
   /** @returns whether all of the peer's heads are stored here. */
-  async #fetch(peer: PeerId, at: string): Promise<boolean> {
+  async #fetch(peer: PeerId, at: string, scope: ReadScope): Promise<boolean> {
     const { direct, backfill, log } = this.#deps;
     try {
-      const body = encodeListRequest({ bytes: [], after: null, at });
+      const copies = scope === 'history';
+      const body = encodeListRequest({ bytes: [], after: null, at, ...(copies && { copies }) });
       const response = await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS);
-      const ids = decodeListResponse(response).ids.slice(0, MAX_HEADS);
+      const ids = decodeListResponse(response).ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
       if (await hasAll(this.#deps.store, ids)) return true;
       await backfill(peer, ids, TIMEOUT_MS);
       return await hasAll(this.#deps.store, ids);

@@ -34,6 +34,7 @@ import {
   type GetResponse,
   type ListRequest,
   type ListResponse,
+  MAX_COPIES,
   MAX_HEADS,
   MAX_IDS,
   MAX_RESPONSE_BYTES,
@@ -140,11 +141,12 @@ async function provesRollback(
 
 async function handleList(
   { store }: HandlerDeps,
-  { bytes, after, at }: ListRequest,
+  { bytes, after, at, copies }: ListRequest,
 ): Promise<ListResponse> {
   if (at !== undefined) {
     const heads = await store.topHeads(at, MAX_HEADS);
-    return { sums: new Map(), ids: heads.map(({ id }) => id) };
+    const more = copies && heads.length > 0 ? await store.duplicates.recentAt(at, MAX_COPIES) : [];
+    return { sums: new Map(), ids: [...heads.map(({ id }) => id), ...more] };
   }
   if (bytes.length === 0) return { sums: store.digests, ids: [] };
   const last = after === null ? '' : toHex(after);

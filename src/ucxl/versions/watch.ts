@@ -15,6 +15,7 @@
  * every earlier event of its address, so a client that applies them in order never goes back.
  * @module
  */
+import { taggedHashHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { BoundedQueue } from '../../base/queue.ts';
@@ -39,8 +40,8 @@ export interface WatchedVersion {
   readonly kind: 'put' | 'rm' | 'conflict';
   /** The user who wrote the version. */
   readonly by?: string;
-  /** The write's idempotency key, which identifies it on every host. */
-  readonly request?: string;
+  /** Identifies a write that has an idempotency key, on every host. */
+  readonly writeId?: string;
   /** Set if the write had an earlier event, and has now displaced another as the latest version. */
   readonly repeated?: true;
   /** The cursor for resuming after this event. */
@@ -81,6 +82,10 @@ function parseCursor(text: string): Cursor {
 
 const kindOf = (pin: string | null, isConflict: boolean): WatchedVersion['kind'] =>
   isConflict ? 'conflict' : pin === null ? 'rm' : 'put';
+
+/** Hashes the idempotency key. A watcher that knew it could reuse it, and make a retry fail. */
+const writeIdOf = (at: string, request: string): string =>
+  taggedHashHex('ucxl/version/write', at, request).slice(0, 32);
 
 /** One client's stream. It can be iterated only once. */
 export class Watch implements AsyncIterable<WatchedVersion> {
@@ -159,7 +164,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           pin,
           kind: kindOf(pin, open > 1),
           ...(by && { by }),
-          ...(request && { request }),
+          ...(request && { writeId: writeIdOf(at, request) }),
           cursor: this.#initialCursor,
         };
       }
@@ -193,7 +198,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
         pin,
         kind,
         ...(by && { by }),
-        ...(request && { request }),
+        ...(request && { writeId: writeIdOf(at, request) }),
         ...(arrival === 'reinstated' && { repeated: true }),
         cursor: this.#cursorAt(n + 1),
       };

@@ -144,6 +144,7 @@ const listRequestSchema = wireObject({
   bytes: z.array(firstByte).max(256),
   after: idBytes.nullable(),
   at: field.text(LIMITS.addressBytes).exactOptional(),
+  copies: z.boolean().exactOptional(),
 });
 export interface ListRequest {
   /**
@@ -154,6 +155,8 @@ export interface ListRequest {
   readonly after: Uint8Array | null;
   /** If set, list the heads of this address instead. */
   readonly at?: string;
+  /** With `at`, also list the copies of retried writes. Release 0.5 ignores it. */
+  readonly copies?: boolean;
 }
 export const encodeListRequest = (request: ListRequest): Uint8Array => encode(request);
 export const decodeListRequest = (bytes: Uint8Array): ListRequest =>
@@ -255,6 +258,8 @@ export const acceptedSchema = wireObject(acceptedFields);
 
 /** Maximum heads per response. */
 export const MAX_HEADS = 16;
+/** The most copies of retried writes that are listed with the heads. */
+export const MAX_COPIES = 256;
 const reserveResponseSchema = wireObject({
   answer: z.enum(['yes', 'other', 'claimed', 'voters', 'behind', 'silent', 'outdated']),
   by: field.peerId.nullable(),

@@ -103,6 +103,11 @@ export const topics: Record<string, Samples> = {
       wire.encodeListRequest,
       wire.decodeListRequest,
     ),
+    'request for copies': sample<wire.ListRequest>(
+      { bytes: [], after: null, at, copies: true },
+      wire.encodeListRequest,
+      wire.decodeListRequest,
+    ),
     response: sample(
       { sums: new Map([['12', { count: 2, total: 300n }]]), ids: [id] },
       wire.encodeListResponse,

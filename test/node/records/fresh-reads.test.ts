@@ -63,6 +63,19 @@ describe('a consistent read', () => {
     expect(await lan.runUntilSettled(reads.history(PAGE, 9, undefined, true))).toHaveLength(2);
   });
 
+  it('lists a write whose only child is the lower copy of a retried write', async () => {
+    const { lan, a, b, c, reads, apart } = await setup();
+    const request = 'ab'.repeat(16);
+    await apart(async () => {
+      await putText(b, 'retried', { request });
+      for (const text of ['x', 'y']) await putText(a, text);
+      await putText(a, 'retried', { request });
+    });
+    for (const host of [b, c]) await host.exchange.antiEntropy.sync(a.signer.peerId);
+    const history = await lan.runUntilSettled(reads.history(PAGE, 9, undefined, true));
+    expect(history.flatMap(({ siblings }) => siblings)).toMatchObject([{ seq: 2 }]);
+  });
+
   it('waits for neither a paused host nor the DHT', async () => {
     const { lan, c, store, read } = await setup();
     lan.latency = async (to) => (to === c.signer.peerId ? never() : undefined);
@@ -128,6 +141,22 @@ describe('an ordinary read', () => {
     await putText(b, 'newer', { require: 'quorum' });
     await new Promise(setImmediate);
     expect(await read()).toMatchObject({ version: 3, stale: false });
+  });
+
+  it("does not turn one member's sync requests into as many syncs with the others", async () => {
+    const { lan, a, b, c, read } = await setup();
+    let syncs = 0;
+    await lan.syncAll();
+    lan.override(c, TOPICS.feed, (honest) => (...args) => {
+      syncs++;
+      return honest(...args);
+    });
+    for (let i = 0; i < 30; i++) {
+      a.exchange.antiEntropy.requestSync(b.signer.peerId);
+      expect(await read()).toMatchObject({ version: 2, stale: false });
+      await lan.runUntilSettled(new Promise<void>((done) => lan.clock.after(10, done)));
+    }
+    expect(syncs).toBe(1);
   });
 
   it('is current after a peer has reconnected', async () => {

@@ -1,10 +1,11 @@
 /** Tests that a write that several hosts accepted appears once in every view. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { VersionDeduplicator } from '../../../src/client/seen-versions.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
+import { Mainline } from '../../../src/ucxl/versions/mainline.ts';
+import { byRank, signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
 import type { WatchedVersion } from '../../../src/ucxl/versions/watch.ts';
 import { checkAppearsOnce, checkEvents } from '../../sim/versions/once.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
@@ -138,12 +139,74 @@ describe('a write that several hosts accepted', () => {
     expect([client.isNew(first!), client.isNew(second!)]).toEqual([true, false]);
   });
 
+  it('does not reveal its idempotency key to watchers', async () => {
+    const [lan, a] = await twoHosts();
+    const live = follow(lan, a);
+    await accept(a, 1);
+    const events = [...(await live()), ...(await follow(lan, a, '0.0')())];
+    expect(events).toHaveLength(2);
+    expect(JSON.stringify(events)).not.toContain(requestOf(1));
+  });
+
   it('reaches a client again if it displaces another write with the same number', () => {
     const client = new VersionDeduplicator();
-    const event = { address: PAGE, version: 1, pin: 'w', request: 'r', kind: 'conflict' } as const;
+    const event = { address: PAGE, version: 1, pin: 'w', writeId: 'r', kind: 'conflict' } as const;
     client.isNew({ ...event, kind: 'put' });
-    client.isNew({ ...event, pin: 'x', request: 's' });
+    client.isNew({ ...event, pin: 'x', writeId: 's' });
     expect(client.isNew(event)).toBe(false);
     expect(client.isNew({ ...event, repeated: true })).toBe(true);
+  });
+});
+
+describe('copies that a faulty member signs', () => {
+  const COPIES = 200;
+
+  /** Stores copies of one write with the same number, highest first, and counts scanned rows. */
+  async function flood() {
+    const disk = memoryKeyValue();
+    const scanned = { rows: 0 };
+    const entries: typeof disk.entries = async function* (...args) {
+      for await (const row of disk.entries(...args)) {
+        scanned.rows++;
+        yield row;
+      }
+    };
+    const lan = new TestLan();
+    const [a, b] = [await lan.add('a', { kv: { ...disk, entries } }), await lan.add('b')];
+    const first = await accept(b, 1);
+    const copies = Array.from({ length: COPIES }, (_, timeMs) =>
+      signVersion(b.signer, CLUSTER, { ...first, timeMs }),
+    );
+    await a.store.add(copies.sort(byRank));
+    scanned.rows = 0;
+    return { lan, a, scanned };
+  }
+
+  it('are compared once for a whole history', async () => {
+    const { lan, a } = await flood();
+    const includes = vi.spyOn(Mainline.prototype, 'includes');
+    onTestFinished(() => includes.mockRestore());
+    const history = await versionsOf(lan, a).history(parseConcrete(PAGE), 1);
+    expect(history).toMatchObject([{ siblings: [] }]);
+    expect(includes).toHaveBeenCalledTimes(1);
+  });
+
+  it('cost a watch linear time', async () => {
+    const { lan, a, scanned } = await flood();
+    await follow(lan, a, `${a.store.incarnation}.0`)();
+    // One scan builds the index, and one classifies each of the first 64 copies.
+    expect(scanned.rows).toBeLessThan(65 * COPIES);
+  });
+
+  it('cannot hide a purge behind a deletion', async () => {
+    const [lan, a, b] = await twoHosts();
+    const events = follow(lan, a);
+    await accept(a, 1);
+    const deletion = await accept(a, 5);
+    await accept(a, 2);
+    await a.store.add([signVersion(b.signer, CLUSTER, { ...deletion, isPurge: true })]);
+    const history = await versionsOf(lan, a).history(parseConcrete(PAGE), 9);
+    expect(history[1]?.siblings).toMatchObject([{ isPurge: true }]);
+    expect(await events()).toHaveLength(4);
   });
 });
