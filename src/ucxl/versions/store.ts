@@ -104,6 +104,8 @@ export class VersionStore {
   #counters: Counters;
   #duplicates: Duplicates;
   #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
+  /** An offset that `isFirstWithNumber` found, by `rowKeys.ofSeq`. It saves later siblings a scan. */
+  readonly #earlierSiblings = new BoundedMap<string, number>(RECENT_CACHE_SIZE);
   readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
   #pending: PendingWrite[] = [];
   #isWriting = false;
@@ -214,8 +216,14 @@ export class VersionStore {
 
   /** Whether the version at feed offset `n` arrived before all others with its address and number. */
   async isFirstWithNumber({ at, seq }: Version, n: number): Promise<boolean> {
-    for await (const [, row] of this.#deps.kv.entries(rowKeys.ofSeq(seriesId(at), seq)))
-      if (readNumber(row) < n) return false;
+    const prefix = rowKeys.ofSeq(seriesId(at), seq);
+    if ((this.#earlierSiblings.get(prefix) ?? n) < n) return false;
+    for await (const [, row] of this.#deps.kv.entries(prefix)) {
+      const offset = readNumber(row);
+      if (offset >= n) continue;
+      this.#earlierSiblings.set(prefix, offset);
+      return false;
+    }
     return true;
   }
 

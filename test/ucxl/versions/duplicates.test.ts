@@ -194,7 +194,7 @@ describe('copies that a faulty member signs', () => {
   it('cost a watch linear time', async () => {
     const { lan, a, scanned } = await flood();
     await follow(lan, a, `${a.store.incarnation}.0`)();
-    // One scan builds the index, and one classifies each of the first 64 copies.
+    // Each of the first 64 copies takes one scan, and the others take none.
     expect(scanned.rows).toBeLessThan(65 * COPIES);
   });
 
