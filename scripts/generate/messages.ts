@@ -10,6 +10,7 @@ const HEAD = `# Error codes
 Every error has one of these codes. The command line prints it at the end of the \`why:\` line; JSON
 output, the HTTP API and the daemon log have it in the \`code\` field. Codes are stable, but messages
 can change between releases. If an error's own \`try:\` line differs from this page, follow that line.
+[Guarantees](guarantees.md) says after which errors a request may still take effect, and how to retry it.
 `;
 
 const EXIT_CODES: Readonly<Record<number, string>> = {

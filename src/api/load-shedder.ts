@@ -51,7 +51,7 @@ export class LoadShedder {
   readonly #queue = new Set<QueuedRequest>();
   /** The running requests. Their ages are checked only while the event loop lags. */
   readonly #running = new Set<RunningRequest>();
-  #isDraining = false;
+  #isStartingQueued = false;
   #closedBy: Error | undefined;
 
   constructor(deps: LoadShedderDeps) {
@@ -112,7 +112,7 @@ export class LoadShedder {
     );
     signal.addEventListener('abort', onAbort, { once: true });
     this.#queue.add(queued);
-    if (!this.#isDraining) void this.#drain();
+    if (!this.#isStartingQueued) void this.#startQueued();
     try {
       return await promise;
     } finally {
@@ -123,8 +123,8 @@ export class LoadShedder {
   }
 
   /** Starts queued requests one after another until the queue is empty. */
-  async #drain(): Promise<void> {
-    this.#isDraining = true;
+  async #startQueued(): Promise<void> {
+    this.#isStartingQueued = true;
     while (this.#queue.size > 0) {
       const isFull = (await this.#isLagging()) && this.#isFull();
       const newest = [...this.#queue].at(-1);
@@ -134,7 +134,7 @@ export class LoadShedder {
         newest.start();
       }
     }
-    this.#isDraining = false;
+    this.#isStartingQueued = false;
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Timer coalescing. Waking up costs an idle process more than the checks that it then runs, so
  * periodic background work shares one wake-up, the *tick*, on each whole second of the monotonic
- * clock. A second in which nothing is due has no tick.
+ * clock. A second in which nothing is due has no tick. Only stall-detector.ts wakes up more often.
  *
  * @example
  * const stop = every(coarseClock(clock), 10_000, () => sweep());

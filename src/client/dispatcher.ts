@@ -25,7 +25,7 @@ import {
   isLagging,
   isUnavailable,
   shouldFailOver,
-  writeError,
+  chooseWriteError,
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 
@@ -217,7 +217,7 @@ export class Dispatcher {
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
     if (isUnavailable(error)) report('failed');
-    throw call.kind === 'write' ? writeError(error, failures) : error;
+    throw call.kind === 'write' ? chooseWriteError(error, failures) : error;
   }
 
   /**

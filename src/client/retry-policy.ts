@@ -94,7 +94,7 @@ export const isOutcomeUnknown = ({ code, details }: BzzzError): boolean =>
  * Chooses the error to report for a write. A host that could not serve a retry knows nothing about
  * an earlier attempt, so its error must not hide that the outcome is unknown.
  */
-export const writeError = (last: BzzzError, attempts: readonly BzzzError[]): BzzzError =>
+export const chooseWriteError = (last: BzzzError, attempts: readonly BzzzError[]): BzzzError =>
   isTransient(last) && !isOutcomeUnknown(last)
     ? (attempts.findLast(isOutcomeUnknown) ?? last)
     : last;

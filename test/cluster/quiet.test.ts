@@ -10,10 +10,11 @@ import { framesReceived } from '../support/metrics/frames.ts';
 /** Longer than the 10 s at which hosts would repeat their announcements. */
 const WINDOW_MS = 12_000;
 /**
- * Per second. A host has one shared tick, a leader also its heartbeat, and a few rare timers. It
- * receives at most a heartbeat or reply from each of two hosts, and a few pings.
+ * Per second. A host has one shared tick, three samples of the stall detector and a few rare timers,
+ * and a leader also its heartbeat. It receives at most a heartbeat or reply from each of two hosts,
+ * and a few pings.
  */
-const MAX_TIMERS = 2.5;
+const MAX_TIMERS = 5.5;
 const MAX_DIRECT_FRAMES = 3;
 
 let cluster: Cluster;

@@ -128,7 +128,7 @@ it('writes are queued while no daemon runs, and delivered in order when one retu
   await end();
 });
 
-it('the example program in docs/reference/client-library.md works', async () => {
+it('the example programs in docs/reference/client-library.md work', async () => {
   await startBoth();
   const home = mkdtempSync(join(tmpdir(), 'bzzz-program-'));
   try {
@@ -142,6 +142,12 @@ it('the example program in docs/reference/client-library.md works', async () => 
     expect(ran.stderr.replaceAll(/.*ExperimentalWarning.*\n.*\n/g, '')).toBe('');
     expect(ran.stdout).toMatch(/^[0-9a-f]{128}\n# Notes\nput .*notes@lab:page\/a\.md\n/);
     expect(ran.code).toBe(0);
+    writeFileSync(join(home, 'counter.js'), steps('client:counter'));
+    const counts = [first, second, first].map((node) =>
+      run(process.execPath, ['counter.js'], { env: { ...env, ...node.env }, cwd: home }),
+    );
+    for (const { code, stderr } of await Promise.all(counts)) expect(code, stderr).toBe(0);
+    expect((await first.cli(['get', 'counter', '--consistent'])).stdout).toBe('3');
   } finally {
     rmSync(home, { recursive: true, force: true });
   }

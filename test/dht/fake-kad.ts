@@ -203,6 +203,7 @@ export function memoryDatastore(
     verify: async (key: Uint8Array) => held.has(nameAt(key)),
     isAboutToBeEvicted: async () => false,
     onStored: () => () => {},
+    onDiverged: () => () => {},
     beforeEviction: () => {},
     sentBy: (_peer: PeerId, work: () => unknown) => work(),
   };

@@ -49,17 +49,29 @@ function requireVersion(at: string, heads: readonly Version[], wanted: number | 
   const [latest, other] = heads;
   const now = latest?.seq ?? 0;
   if (now === wanted && other === undefined) return;
-  const conflict = `the address has ${heads.length} conflicting versions`;
+  const details = conflictDetails(heads);
+  if (other !== undefined) {
+    const what = now === wanted ? `version ${now} of ${at} has a conflict` : notLatest(at, wanted);
+    throw new BzzzError('CONFLICT', what, {
+      why: `the address has ${heads.length} conflicting versions, including the latest`,
+      hint: `merge them with \`bzzz edit ${at}\`, or replace them with a write without --if-version`,
+      details,
+    });
+  }
+  if (wanted === 0 && latest?.pin === null) {
+    throw new BzzzError('CONFLICT', `${at} was deleted in version ${now}`, {
+      why: 'version 0 matches only an address that has never been written',
+      hint: `to create it again, use --if-version ${now}`,
+      details,
+    });
+  }
   throw new BzzzError('CONFLICT', notLatest(at, wanted), {
-    why: other === undefined ? `the latest version is ${now}` : conflict,
-    hint:
-      other === undefined
-        ? 'read the latest version and try again'
-        : `merge them with \`bzzz edit ${at}\`, or replace them with a write without --if-version`,
-    details: conflictDetails(heads),
+    why: `the latest version is ${now}`,
+    hint: 'read the latest version and try again',
+    details,
   });
 }
 
 /** Version 0 means that the address was expected to be empty. */
-const notLatest = (at: string, wanted: number | undefined): string =>
+const notLatest = (at: string, wanted: number): string =>
   wanted === 0 ? `${at} already exists` : `version ${wanted} is not the latest version of ${at}`;

@@ -19,7 +19,6 @@ import type { Claim, Granted, ReservationClient, ReserveOptions } from './reserv
 import type { ReservationVoter } from './reservation-voter.ts';
 import { RESERVATION_TTL_MS } from './reservations.ts';
 import type { VersionStore } from './store.ts';
-import type { Rank } from './version.ts';
 
 export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<VersionStore, 'add' | 'has' | 'latest' | 'onAdded'>;
@@ -84,25 +83,11 @@ export class Proposer {
    * changed instead, which includes that another host has published this very version.
    * @throws NO_QUORUM; DISK_FAILED.
    */
-  async propose(own: Proposal, options: ProposeOptions): Promise<readonly PeerId[] | undefined> {
-    const { store } = this.#deps;
-    const { at, seq } = own.version;
-    const taken = new AbortController();
-    const unsubscribe = store.onAdded((other) => {
-      if (other.at === at && other.seq >= seq) taken.abort('taken');
+  propose(own: Proposal, options: ProposeOptions): Promise<readonly PeerId[] | undefined> {
+    return this.#untilTaken(own.version, (claim, taken) => {
+      const signal = options.signal ? AbortSignal.any([options.signal, taken]) : taken;
+      return this.#runRounds(own, claim, { ...options, signal });
     });
-    try {
-      const latest = await store.latest(parseSeries(at));
-      if ((latest?.seq ?? 0) >= seq) return undefined;
-      // The parent of an abandoned proposal may have been replaced by a duplicate since.
-      const claim = claimAfter(at, latest, own.version.id);
-      const signal = options.signal
-        ? AbortSignal.any([options.signal, taken.signal])
-        : taken.signal;
-      return await this.#runRounds(own, claim, { ...options, signal });
-    } finally {
-      unsubscribe();
-    }
   }
 
   /**
@@ -115,15 +100,36 @@ export class Proposer {
   }
 
   /**
-   * If the voters may have chosen a successor of `latest`, waits until it is stored here. Voters
+   * If the voters may have chosen the next version, `seq`, waits until it is stored here. Voters
    * refuse a reservation without a round for as long as they hold a proposal.
    * @throws NO_QUORUM.
    */
-  async awaitChosen(at: string, latest: Rank | undefined): Promise<void> {
+  async awaitChosen(at: string, seq: number): Promise<void> {
     const { client, clock } = this.#deps;
-    const probe = claimAfter(at, latest, NO_VERSION);
-    if (await this.#reserve(probe, { isReplicated: true, sinceMs: clock.now() }))
-      client.release(probe, true);
+    await this.#untilTaken({ at, seq, id: NO_VERSION }, async (probe, signal) => {
+      if (await this.#reserve(probe, { isReplicated: true, signal, sinceMs: clock.now() }))
+        client.release(probe, true);
+    });
+  }
+
+  /** Runs `work` unless a version with this number is stored, and aborts it when one arrives. */
+  async #untilTaken<T>(
+    { at, seq, id }: Omit<Claim, 'parents'>,
+    work: (claim: Claim, taken: AbortSignal) => Promise<T>,
+  ): Promise<T | undefined> {
+    const { store } = this.#deps;
+    const taken = new AbortController();
+    const unsubscribe = store.onAdded((other) => {
+      if (other.at === at && other.seq >= seq) taken.abort('taken');
+    });
+    try {
+      const latest = await store.latest(parseSeries(at));
+      if ((latest?.seq ?? 0) >= seq) return undefined;
+      // Claim the latest version, because a duplicate may have replaced an abandoned proposal's parent.
+      return await work({ at, seq, id, parents: latest ? [latest.id] : [] }, taken.signal);
+    } finally {
+      unsubscribe();
+    }
   }
 
   async #runRounds(
@@ -184,7 +190,7 @@ export class Proposer {
     return this.#deps.clock.now() >= sinceMs + WRITE_TIMEOUT_MS;
   }
 
-  /** Quotas were checked before the vote. A chosen version gets the most lenient one. */
+  /** The quota was checked before the vote, so this applies the higher limit of relayed versions. */
   async #store({ version, content }: Proposal): Promise<void> {
     const contents = new Map(version.pin !== null && content ? [[version.pin, content]] : []);
     const [admission] = await this.#deps.store.add([version], () => 'others', contents);
@@ -216,13 +222,6 @@ export class Proposer {
     return isDone;
   }
 }
-
-const claimAfter = (at: string, latest: Rank | undefined, id: VersionId): Claim => ({
-  at,
-  id,
-  seq: 1 + (latest?.seq ?? 0),
-  parents: latest === undefined ? [] : [latest.id],
-});
 
 const undecidedError = ({ at }: Claim): BzzzError =>
   new BzzzError('NO_QUORUM', `the outcome of the write to ${at} is unknown`, {

@@ -114,7 +114,7 @@ export class ReservationClient {
     const { clock, timeoutMs } = this.#deps;
     const { isReplicated, round, signal } = options;
     const voters = this.#deps.voters();
-    // A hopeless attempt only finds the reason for its error, and should leave no ballots.
+    // Without a reachable majority, the votes only explain the error, and should leave no ballots.
     const canWin = this.#reachable(voters, isReplicated).length >= majority(voters.length);
     let request = {
       ...requestFor(version, voters),
@@ -123,15 +123,12 @@ export class ReservationClient {
     // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
     let { votes, responses } = await this.#askAll(voters, request, options, isReserved);
     const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
-    for (
-      let attempt = 0;
-      canWin && clock.now() < deadline && shouldRetry(voters, votes);
-      attempt++
-    ) {
+    for (let attempt = 0; clock.now() < deadline && shouldRetry(voters, votes); attempt++) {
+      // A request without a round yields to writers, one of which may be completing a proposal.
+      if (request.round === undefined) break;
       if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
       if (signal?.aborted === true) break;
-      if (request.round !== undefined)
-        request = { ...request, round: nextRound(request.round, votes) };
+      request = { ...request, round: nextRound(request.round, votes) };
       ({ votes, responses } = await this.#askAll(voters, request, options, isYes));
     }
     const granting = [...votes.values()].filter(isYes);
@@ -331,12 +328,12 @@ function reservationError({ at }: Claim, voters: readonly PeerId[], votes: Votes
       details,
     });
   }
-  const agreement = `${yes} of ${voters.length} voters accepted the write, but --if-version requires ${need}`;
+  const agreement = `${yes} of ${voters.length} voters accepted the write, but a conditional write needs ${need} of them`;
   const [behind, silent] = [countOf('behind'), countOf('silent')];
   if (behind > 0) {
     return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `${agreement} (${behind} still syncing this address)`,
-      hint: 'try again in a moment, or write without --if-version',
+      hint: 'try again in a moment',
       details,
     });
   }
@@ -349,7 +346,7 @@ function reservationError({ at }: Claim, voters: readonly PeerId[], votes: Votes
   }
   return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
     why: agreement,
-    hint: 'start more voters, or write without --if-version',
+    hint: 'start more voters',
     details,
   });
 }

@@ -175,7 +175,7 @@ export class VersionWriter {
     const latest = await store.latest(address);
     const missing = ifVersion - (latest?.seq ?? 0);
     // The client may have read a chosen version on the only host that has stored it so far.
-    if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, latest);
+    if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, ifVersion);
     if (ofVoters || missing <= 0) return 'local';
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `this host does not have version ${ifVersion}, and too few voters responded`,

@@ -4,6 +4,7 @@ import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/pause.ts';
+import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
 import { acceptProposal, promiseRound, proposalFor } from '../../../src/ucxl/versions/ballots.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
@@ -128,6 +129,15 @@ describe('A11: a conditional write', () => {
     await putText(d, 'earlier', { require: 'quorum' });
     isolate(c);
     await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('on version 0 of a deleted address names the version to use', async () => {
+    const { a } = await start(1);
+    await a.writer.write(parseSeries(PAGE), { pin: null, size: 0, type: '' });
+    await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({
+      code: 'CONFLICT',
+      hint: expect.stringContaining('--if-version 1'),
+    });
   });
 
   it('names the disk if its host cannot store a promise', async () => {

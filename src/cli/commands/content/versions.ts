@@ -37,7 +37,7 @@ export const ACK = [
 ] as const;
 export const IF_VERSION = [
   '--if-version <n>',
-  'Write only if n is the latest version (0: only if the record does not exist)',
+  'Write only if n is the latest version (0: only if it has never been written)',
 ] as const;
 
 export const REQUEST = [
@@ -78,8 +78,9 @@ export function withRetryHint(
   if (!isOutcomeUnknown(error)) return thrown;
   const { code, message, reason: why, details } = error;
   const again = `to retry safely, repeat the command with --request ${request}`;
-  const check = `the write may have been applied, so check \`bzzz history ${shellQuote(address)}\`; ${again}`;
-  const hint = code === 'TIMEOUT' ? check : `${error.hint}; ${check}`;
+  const check = `the write may have been applied, or may appear later in \`bzzz history ${shellQuote(address)}\`; ${again}`;
+  const advice = details.version === undefined ? check : again;
+  const hint = code === 'TIMEOUT' ? advice : `${error.hint}; ${advice}`;
   return new BzzzError(code, message, { why, hint, details });
 }
 
