@@ -2,6 +2,7 @@
 import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Outcome, ok } from '../history.ts';
@@ -20,6 +21,15 @@ export interface Build {
 export function buildAt(checkout: string): Build {
   const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
   return { program: join(checkout, 'bin/bzzz'), isOld: version.startsWith('0.5.') };
+}
+
+/** Does nothing without the privilege. */
+function raisePriority({ pid }: Child): void {
+  try {
+    setPriority(pid!, constants.priority.PRIORITY_HIGHEST);
+  } catch (thrown) {
+    if ((thrown as { info?: { code: string } }).info?.code !== 'EACCES') throw thrown;
+  }
 }
 
 interface HostOptions {
@@ -146,6 +156,8 @@ export class Host {
     const daemon = this.#daemon;
     if (!daemon) return 'not running';
     this.#daemon = undefined;
+    // A shutdown has a fixed timeout, which it cannot meet while the other hosts use up the CPU.
+    if (signal === 'SIGTERM') raisePriority(daemon);
     daemon.kill(signal);
     const timer = setTimeout(() => daemon.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
     const [code, fatalSignal] = await once(daemon, 'exit');
