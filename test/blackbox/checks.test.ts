@@ -1,6 +1,8 @@
 /** Gives each check small histories that it must accept, and similar ones that it must reject. */
 import { describe, expect, it } from 'vitest';
+import { withoutPartitions } from './faults.ts';
 import {
+  busyAsRefusal,
   type History,
   type Input,
   type Kind,
@@ -34,6 +36,7 @@ const historyOf = (operations: readonly Operation[], isMixed = false): History =
 
 const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
 const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
+const BUSY = busyAsRefusal<never>({ result: 'unknown', code: 'BUSY' });
 const address = 'file';
 
 /** A number is the version that a quorum acknowledged. */
@@ -54,7 +57,20 @@ const read = (
   value: Value,
   version: number,
   { consistent = true, conflicts = 0, matchesHash = true } = {},
-) => op(at, 'read', { address, consistent }, ok({ value, version, conflicts, matchesHash }));
+) =>
+  op(
+    at,
+    'read',
+    { address, consistent },
+    ok({ value, version, conflicts, matchesHash, stale: false }),
+  );
+const pausedRead = (at: string, version: number, stale = false) =>
+  op(
+    at,
+    'read',
+    { address, consistent: false, isHostPaused: true },
+    ok({ value: 'a', version, conflicts: 0, matchesHash: true, stale }),
+  );
 
 /** @param rows the values at each version number, starting with the winner. */
 function final(
@@ -85,6 +101,8 @@ const content = (path: string, isReadable: boolean) =>
 const decrypt = (at: string, value: string) => op(at, 'decrypt', { address }, ok({ value }));
 const watched = (value: Value, version: number, event = 'put') =>
   op('h1 9', 'watch-event', { address, event, value, version });
+const deleted = (writeId: string, version: number) =>
+  op('h1 9', 'watch-event', { address, event: 'rm', value: null, version, writeId });
 const request = { key: 'frost', message: 'm' };
 const sign = (at: string, signature: string, isValid = true) =>
   op(at, 'sign', request, ok({ signature, isValid }));
@@ -110,9 +128,12 @@ const leader = (at: string, name: string, term: number) =>
 const program = (at: string, term: number) => op(at, 'leader-program', { term });
 const roster = (at: string, hash: string) =>
   op(at, 'roster', { entries: [{ epoch: 1, hash, change: 'admit', member: 'guest' }] });
-const changed = (change: string) =>
-  op('h1 1', 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
-const shutdown = (at: string, status: string) => op(at, 'shutdown', {}, ok({ status }));
+const changed = (change: string, second = 1) =>
+  op(`h1 ${second}`, 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
+const shutdown = (at: string, status: string, loadPerCore = 1) =>
+  op(at, 'shutdown', {}, ok({ status, loadPerCore }));
+const recovered = (overdueMs: number) =>
+  op('all 1', 'recovery', { goal: 'it works' }, ok({ overdueMs }));
 
 interface Examples {
   /** The operations with which each of the histories starts. */
@@ -144,8 +165,18 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'refusal-final': {
     given: [swap('h1 1', 'a', LOST), swap('h2 2', 'a', CONFLICT)],
-    good: [[final([['b']])]],
-    bad: [[final([['b', 'a']])], [swap('h3 3', 'a', 1)]],
+    good: [
+      [final([['b']])],
+      [put('h3 1', 'b', 1), final([['b', 'a']])],
+      [put('h1 3', 'c', BUSY), put('h2 4', 'c', 1), final([['c']])],
+    ],
+    bad: [
+      [put('h1 3', 'c', BUSY), final([['c']])],
+      [put('h3 1', 'b', 1), swap('h1 3', 'c', CONFLICT), final([['b', 'c']])],
+      [quorum('h3 9', 'c', 2), final([['b', 'a'], ['c']])],
+      [final([['b', 'a']])],
+      [swap('h3 3', 'a', 1)],
+    ],
   },
   'conditional-exclusive': {
     given: [swap('h1 1', 'a', 1)],
@@ -153,13 +184,19 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     bad: [[swap('h2 1', 'b', 1)], [swap('h2 2', 'a', 2)]],
   },
   'conditional-final': {
-    given: [swap('h2 2', 'a', 1), final([['b', 'a']])],
+    // The unconditional ancestor and descendant of `a` excuse nothing.
+    given: [
+      put('h1 0', 'first', LOST),
+      put('h2 2', 'a', 2, { ifVersion: 1 }),
+      quorum('h1 9', 'last', 3),
+      final([['first'], ['b', 'a'], ['last']]),
+    ],
     good: [
       [put('h1 1', 'b', LOST)],
-      [put('h1 2', 'b', 1)],
-      [put('h1 1', 'b', ok({ version: 1, ack: 'local' }))],
+      [put('h1 2', 'b', 2)],
+      [put('h1 1', 'b', ok({ version: 2, ack: 'local' }))],
     ],
-    bad: [[swap('h1 1', 'b', LOST)], [quorum('h1 1', 'b', 1)]],
+    bad: [[put('h1 1', 'b', LOST, { ifVersion: 1 })], [quorum('h1 1', 'b', 2)]],
   },
   'conditional-linear': {
     given: [swap('h1 1', 'a', 1), read('h1 2', 'a', 1)],
@@ -214,6 +251,16 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     ],
     bad: [[read('h2 2', 'a', 1)], [read('h2 2', null, 0)], [read('h2 2', 'c', 2)]],
   },
+  'stale-reported': {
+    given: [quorum('h1 1', 'b', 2)],
+    good: [
+      [pausedRead('h2 2', 2)],
+      [pausedRead('h2 2', 1, true)],
+      [pausedRead('h2 1', 1)],
+      [read('h2 2', 'a', 1, { consistent: false })],
+    ],
+    bad: [[pausedRead('h2 2', 1)]],
+  },
   'conflict-reported': {
     good: [[final([['a', 'b']], { conflicts: 1 })], [final([['a', 'b'], ['c']])]],
     bad: [[final([['a', 'b']])], [final([['a']], { conflicts: 1 })]],
@@ -239,8 +286,20 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'watch-once': {
     given: [put('h1 1', 'a', 1), watched('a', 1)],
-    good: [[put('h2 1', 'a', 3), watched('b', 2), watched('a', 3)]],
+    good: [
+      [put('h2 1', 'a', 3), watched('b', 2), watched('a', 3)],
+      [deleted('x', 2), deleted('y', 2)],
+      [
+        put('h1 2', null, 2),
+        put('h2 2', null, 4),
+        deleted('x', 2),
+        watched('b', 3),
+        deleted('x', 4),
+      ],
+    ],
     bad: [
+      [deleted('x', 2), deleted('x', 2)],
+      [put('h1 2', null, 2), deleted('x', 2), watched('b', 3), deleted('x', 4)],
       [watched('b', 2), watched('a', 3)],
       [put('h2 1', 'a', 1), watched('a', 1)],
       [put('h2 1', 'a', 1), watched('b', 2), watched('a', 1, 'conflict')],
@@ -296,7 +355,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   'channel-once': {
     given: [publish(1, 'a')],
     good: [[receive(2, 'a')]],
-    bad: [[receive(2, 'a'), receive(3, 'a')], [receive(2, 'b')], [receive(2, 'a', 'h3')]],
+    bad: [
+      [receive(2, 'a'), receive(3, 'a')],
+      [receive(2, 'b')],
+      [op('h2 1', 'publish', { message: 'b' }, BUSY), receive(2, 'b')],
+      [receive(2, 'a', 'h3')],
+    ],
   },
   'channel-gaps': {
     given: [publish(0, 'early'), notice(1, 'subscribed'), publish(3, 'a')],
@@ -315,8 +379,15 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'leader-steps-down': {
     given: [partition('0 15', 'h1')],
-    good: [[leader('h1 1', 'h1', 1), leader('h2 14', 'h2', 2), leader('h1 16', 'h1', 3)]],
-    bad: [[leader('h1 14', 'h1', 1)]],
+    good: [
+      [leader('h1 1', 'h1', 1), leader('h2 14', 'h2', 2), leader('h1 16', 'h1', 3)],
+      [changed('demote'), changed('remove', 9), leader('h1 14', 'h1', 1)],
+    ],
+    bad: [
+      [leader('h1 14', 'h1', 1), changed('demote', 20)],
+      [changed('demote'), changed('remove', 9), partition('20 35', 'h1'), leader('h1 34', 'h1', 1)],
+      [leader('h1 14', 'h1', 1)],
+    ],
   },
   fencing: {
     given: [program('h2 10', 2)],
@@ -333,11 +404,17 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     good: [
       [op('h1 1', 'user-request', { user: 'bob' }), op('h1 2', 'user-request', { user: 'eve' })],
     ],
-    bad: [[op('h1 2', 'user-request', { user: 'bob' })]],
+    bad: [
+      [op('h1 2', 'user-request', { user: 'bob' })],
+      [
+        op('h1 2', 'user-request', { user: 'bob' }, { result: 'failed', code: 'EXIT_7' }),
+        op('h3 2', 'user-request', { user: 'bob' }),
+      ],
+    ],
   },
   'clean-shutdown': {
-    good: [[shutdown('h1 1', '0')]],
-    bad: [[shutdown('h1 1', '1')], [shutdown('h1 1 40', '0')]],
+    good: [[shutdown('h1 1', '0')], [shutdown('h1 1 8', '1', 10)]],
+    bad: [[shutdown('h1 1', '1', 10)], [shutdown('h1 1 8', '1')], [shutdown('h1 1 40', '0')]],
   },
   'no-crash': {
     good: [[put('h1 1', 'a', LOST)]],
@@ -347,8 +424,11 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     ],
   },
   recovers: {
-    good: [[op('all 1', 'recovery', { goal: 'it works' })]],
-    bad: [[op('all 1', 'recovery', { goal: 'it works' }, { result: 'failed', code: 'DEADLINE' })]],
+    good: [[recovered(0)], [recovered(29_000)]],
+    bad: [
+      [recovered(31_000)],
+      [op('all 1', 'recovery', { goal: 'it works' }, { result: 'failed', code: 'DEADLINE' })],
+    ],
   },
 };
 
@@ -359,6 +439,10 @@ describe.each(Object.entries(PROPERTIES))('%s', (name, { check }) => {
 
   it('accepts the good histories', () => expect(good.map(violates)).toEqual(good.map(() => false)));
   it('rejects the bad histories', () => expect(bad.map(violates)).toEqual(bad.map(() => true)));
+});
+
+it('keeps a burst where partitions are unavailable', () => {
+  expect(withoutPartitions(['lossy-burst', 'partition', 'kill'])).toEqual(['burst', 'kill']);
 });
 
 describe('the report', () => {

@@ -1,12 +1,13 @@
 /** The faults. Each repairs its own damage before it returns. */
 import { execFileSync } from 'node:child_process';
+import { availableParallelism, loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Build, Host } from './harness/host.ts';
 import { pollFor } from './harness/poll.ts';
 import type { Random } from './harness/random.ts';
 import { majorityOf, ok, successes } from './history.ts';
 import type { Round } from './round.ts';
-import { crashUnderWriters } from './work/files.ts';
+import { crashUnderWriters, preparePauseProbe } from './work/files.ts';
 
 const START_MS = 60_000;
 const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
@@ -35,7 +36,7 @@ async function start(round: Round, host: Host): Promise<void> {
 
 async function restart(round: Round, host: Host, build: Build = host.build): Promise<void> {
   await round.recorder.record('shutdown', host.name, {}, async () =>
-    ok({ status: await host.stop('SIGTERM') }),
+    ok({ status: await host.stop('SIGTERM'), loadPerCore: loadavg()[0]! / availableParallelism() }),
   );
   host.build = build;
   await start(round, host);
@@ -95,19 +96,23 @@ const burst = ({ round, victim }: Scene, isLossy: boolean): Plan => ({
   },
 });
 
-/** The faults that need network namespaces. */
-export const PARTITIONS: readonly string[] = ['lossy-burst', 'partition', 'one-way', 'link'];
+/** Replaces or omits the faults that need network namespaces. */
+export function withoutPartitions(faults: readonly string[]): string[] {
+  const lossless = new Set(faults.map((name) => (name === 'lossy-burst' ? 'burst' : name)));
+  return [...lossless].filter((name) => !['partition', 'one-way', 'link'].includes(name));
+}
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan>> = {
   kill: (scene) => kill(scene, scene.random.chance(0.2) ? scene.round.hosts : scene.minority),
   burst: (scene) => burst(scene, false),
   'lossy-burst': (scene) => burst(scene, true),
   restart: ({ round, victim }) => ({ hosts: [victim], inject: () => restart(round, victim) }),
-  pause: ({ random, minority }) => ({
+  pause: ({ round, random, minority, others }) => ({
     hosts: minority,
     async inject() {
+      const probe = await preparePauseProbe(round, minority, others[0]!);
       for (const host of minority) host.signal('SIGSTOP');
-      await sleep(random.between(2_000, 9_000));
+      await Promise.all([sleep(random.between(2_000, 9_000)), probe()]);
       for (const host of minority) host.signal('SIGCONT');
     },
   }),

@@ -39,12 +39,17 @@ export interface Session {
 /** The input of each kind of operation, and its output on success. Observations have no output. */
 interface Kinds {
   write: [WriteRequest, { version: number; ack: string }];
-  read: [{ address: string; consistent: boolean }, Latest & { matchesHash: boolean }];
+  read: [
+    { address: string; consistent: boolean; isHostPaused?: true },
+    Latest & { matchesHash: boolean; stale: boolean },
+  ];
   purge: [{ address: string }, { version: number }];
   'final-file': [{ address: string; latest: Latest; versions: readonly Version[] }];
   'final-content': [{ address: string; value: string; isReadable: boolean }];
   'earlier-file': [{ address: string; before: Latest; now: Latest }];
-  'watch-event': [{ address: string; event: string; version: number; value: Value }];
+  'watch-event': [
+    { address: string; event: string; version: number; value: Value; writeId?: string | undefined },
+  ];
   'watch-end': [{ connections: number }];
   encrypt: [{ address: string; value: string; reader: string }, object];
   decrypt: [{ address: string }, { value: string }];
@@ -64,9 +69,9 @@ interface Kinds {
   'remove-user': [{ user: string }, object];
   'user-request': [{ user: string }, object];
   fault: [{ fault: string; hosts: readonly string[]; detail?: string }, object];
-  shutdown: [object, { status: string }];
+  shutdown: [object, { status: string; loadPerCore: number }];
   crash: [{ status: string }];
-  recovery: [{ goal: string }, object];
+  recovery: [{ goal: string }, { overdueMs: number }];
 }
 
 export type Kind = keyof Kinds;
@@ -116,6 +121,12 @@ export const ok = <T>(output: T): Outcome<T> => ({ result: 'ok', output });
 
 export const mapOutput = <A, B>(outcome: Outcome<A>, map: (output: A) => B): Outcome<B> =>
   outcome.result === 'ok' ? ok(map(outcome.output)) : outcome;
+
+/** `BUSY` has status 503, but the manual makes it a refusal of a write or a publish. */
+export const busyAsRefusal = <T>(outcome: Outcome<T>): Outcome<T> =>
+  outcome.result === 'unknown' && outcome.code === 'BUSY'
+    ? { ...outcome, result: 'failed' }
+    : outcome;
 
 /** A request that did not succeed, as opposed to a bug in the checker. */
 export class RequestError extends Error {}

@@ -31,6 +31,7 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   'read-valid': { check: reads.readValid, invariants: ['A3', 'P5'] },
   'read-monotonic': { check: reads.readMonotonic, invariants: ['A2'] },
   'read-consistent': { check: reads.readConsistent, invariants: ['A12'], isNew: true },
+  'stale-reported': { check: reads.staleReported, invariants: [], isNew: true },
   'conflict-reported': { check: reads.conflictReported, invariants: ['A1'], isNew: true },
   'files-converge': { check: reads.filesConverge, invariants: ['A5'] },
   'history-consecutive': { check: reads.historyConsecutive, invariants: ['A8'] },

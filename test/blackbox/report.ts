@@ -40,6 +40,7 @@ function labelOf(op: Operation): string {
     return `${value === null ? 'delete' : 'write'} ${mode}`;
   }
   const { input } = op;
+  if ('isHostPaused' in input) return 'read paused';
   if ('consistent' in input) return input.consistent ? 'read consistent' : 'read ordinary';
   if ('event' in input) return `${op.kind} ${input.event}`;
   if ('change' in input) return `${op.kind} ${input.change}`;

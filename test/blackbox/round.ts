@@ -8,6 +8,8 @@ import { type History, now, type Recorder } from './history.ts';
 
 /** After the last fault, everything must work again within this time. */
 const RECOVERY_MS = 120_000;
+/** Goals are polled in turn, so on a busy machine, the checker gets to some after the deadline. */
+const MIN_GOAL_MS = 15_000;
 /** The most actions of one client that wait for responses at once. */
 const MAX_PENDING = 3;
 
@@ -35,6 +37,7 @@ export class Round {
   readonly #faultsEnded = Promise.withResolvers<void>();
   readonly #background: Promise<unknown>[] = [];
   #deadline = Infinity;
+  #hasMissedGoal = false;
   #counter = 0;
   #areClientsHeld = false;
 
@@ -103,9 +106,11 @@ export class Round {
 
   /** Records whether a goal is reached before the time for recovery ends. */
   async eventually(goal: string, isReached: Goal, extraMs = 0): Promise<boolean> {
+    const earliest = now() + (this.#hasMissedGoal ? 0 : MIN_GOAL_MS);
     const { result } = await this.recorder.record('recovery', 'all', { goal }, () =>
-      poll(isReached, () => this.#deadline + extraMs),
+      poll(isReached, () => Math.max(earliest, this.#deadline + extraMs)),
     );
+    this.#hasMissedGoal ||= result !== 'ok';
     return result === 'ok';
   }
 

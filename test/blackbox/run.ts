@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { injectFault, install, PARTITIONS } from './faults.ts';
+import { injectFault, install, withoutPartitions } from './faults.ts';
 import { Cluster } from './harness/cluster.ts';
 import type { Build } from './harness/host.ts';
 import { Random } from './harness/random.ts';
@@ -47,7 +47,7 @@ export async function run(options: RunOptions): Promise<boolean> {
   if (limitation) console.log(`running on loopback, without partitions: ${limitation}`);
   const random = new Random(`${seed}/faults`);
   const faults = dealFaults(
-    options.faults.filter((name) => !(limitation && PARTITIONS.includes(name))),
+    limitation ? withoutPartitions(options.faults) : options.faults,
     random,
   );
 

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { runChecker } from '../support/blackbox.ts';
 
 it("three hosts keep the manual's promises during a round of faults", async ({ signal }) => {
-  const faults = 'lossy-burst,pause,partition,kill';
-  expect(await runChecker(signal, '--minutes', '0.7', '--seed', '3', '--faults', faults)).toBe(0);
+  // The seed puts the restart, the pause and the burst first, with or without partitions.
+  const faults = 'lossy-burst,restart,pause,partition,kill';
+  expect(await runChecker(signal, '--minutes', '0.7', '--seed', '594', '--faults', faults)).toBe(0);
 });

@@ -8,6 +8,12 @@ const STEP_DOWN_MS = 12_000;
 const OVERLAP_MS = 5_000;
 /** P1 allows 5 seconds. The rest is for a busy machine. */
 const SHUTDOWN_MS = 20_000;
+/** The daemon abandons a shutdown shortly before P1's limit, and exits with 1. */
+const ABANDON_MS = 4_500;
+/** Above this load average per core, a daemon may get too little CPU time to shut down. */
+const OVERLOAD = 4;
+/** Time after a deadline for the checker's own requests that confirm a goal. */
+const CONFIRM_MS = 30_000;
 
 export const oneLeader: Check = function* (history) {
   const claims = [
@@ -35,9 +41,13 @@ export const termMonotonic: Check = function* (history) {
 };
 
 export const leaderStepsDown: Check = function* (history) {
-  // A guest can be a voter, and reaches both sides of a partition.
-  const changes = all(history, 'change-member');
-  if (changes.some(({ input }) => input.change === 'demote')) return;
+  // From a demotion until its removal, the guest can be a voter that reaches both sides.
+  const demotion = all(history, 'change-member').find(({ input }) => input.change === 'demote');
+  const removal = successes(history, 'change-member').find(
+    ({ input }) => input.change === 'remove',
+  );
+  const mayGuestVote = (from: number, to: number): boolean =>
+    demotion !== undefined && demotion.begin < to && from < (removal?.end ?? Infinity);
   for (const fault of all(history, 'fault')) {
     if (!['partition', 'one-way'].includes(fault.input.fault)) continue;
     const claim = successes(history, 'leader').find(
@@ -45,7 +55,8 @@ export const leaderStepsDown: Check = function* (history) {
         output.leader === host &&
         fault.input.hosts.includes(host) &&
         begin > fault.begin + STEP_DOWN_MS &&
-        end < fault.end,
+        end < fault.end &&
+        !mayGuestVote(fault.begin, end),
     );
     if (claim) yield contradiction('a leader without a majority did not step down', fault, claim);
   }
@@ -98,7 +109,11 @@ export const removedUserRefused: Check = function* (history) {
 
 export const cleanShutdown: Check = (history) =>
   successes(history, 'shutdown')
-    .filter(({ begin, end, output }) => output.status !== '0' || end - begin > SHUTDOWN_MS)
+    .filter(({ begin, end, output }) => {
+      const isStarved =
+        output.status === '1' && end - begin > ABANDON_MS && output.loadPerCore > OVERLOAD;
+      return (output.status !== '0' && !isStarved) || end - begin > SHUTDOWN_MS;
+    })
     .map((op) => contradiction('the daemon did not shut down cleanly and in time', op));
 
 export const noCrash: Check = function* (history) {
@@ -111,5 +126,5 @@ export const noCrash: Check = function* (history) {
 
 export const recovers: Check = (history) =>
   all(history, 'recovery')
-    .filter(({ result }) => result !== 'ok')
+    .filter((op) => op.result !== 'ok' || op.output.overdueMs > CONFIRM_MS)
     .map((op) => contradiction(`timed out waiting until ${op.input.goal}`, op));

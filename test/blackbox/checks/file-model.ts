@@ -65,6 +65,22 @@ export function filesOf(history: History): File[] {
   });
 }
 
+/** The versions of the winning branch that are neither ancestors nor descendants of `loser`. */
+export function displacingBranch(versions: readonly Version[], loser: Version): Version[] {
+  const ancestors = new Set(loser.parents);
+  const descendants = new Set([loser.id]);
+  const ascending = versions.toSorted((a, b) => a.version - b.version);
+  for (const { id, parents } of ascending) {
+    if (parents.some((parent) => descendants.has(parent))) descendants.add(id);
+  }
+  for (const { id, parents } of ascending.toReversed()) {
+    if (ancestors.has(id)) for (const parent of parents) ancestors.add(parent);
+  }
+  return versions.filter(
+    ({ id, isSibling }) => !isSibling && !ancestors.has(id) && !descendants.has(id),
+  );
+}
+
 /** Reduces a final view to the versions that a contradiction is about. */
 export const excerpt = (
   final: Operation<'final-file'>,

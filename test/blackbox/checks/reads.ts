@@ -60,6 +60,24 @@ export const readConsistent: Check = function* (history) {
   }
 };
 
+export const staleReported: Check = function* (history) {
+  for (const { writes, reads } of filesOf(history)) {
+    for (const read of reads.filter(({ input }) => input.isHostPaused)) {
+      const { version, stale } = read.output;
+      // NOT_FOUND has no `stale` field.
+      if (stale || version === 0) continue;
+      const missed = writes
+        .flatMap(({ acks }) => acks)
+        .find(
+          ({ end, output }) =>
+            end < read.begin && output.ack === 'quorum' && output.version > version,
+        );
+      if (missed)
+        yield contradiction('an outdated read after a pause was not marked stale', missed, read);
+    }
+  }
+};
+
 export const conflictReported: Check = function* (history) {
   for (const { writes, finals } of filesOf(history)) {
     // The history hides the second copy of a retried write, so its graph would be incomplete.

@@ -1,5 +1,5 @@
 /** Checks of the events that each host's watcher received, across all its connections. */
-import { all, type History, type Operation } from '../history.ts';
+import { all, type History, type Input, type Operation } from '../history.ts';
 import { type Check, contradiction, groups } from './check.ts';
 import { excerpt, filesOf } from './file-model.ts';
 
@@ -32,23 +32,32 @@ export const watchComplete: Check = function* (history) {
   }
 };
 
+/** Identifies an event's write. A deletion has no value, and a purge marker may have neither. */
+const writeOf = ({ value, writeId }: Input<'watch-event'>): string | undefined => value ?? writeId;
+
 export const watchOnce: Check = function* (history) {
   const writes = filesOf(history).flatMap((file) => file.writes);
-  const copied = new Set(writes.filter((one) => one.mayHaveCopies).map(({ value }) => value));
   for (const events of streamsOf(history).values()) {
-    const puts = events.filter(({ input }) => input.value !== null);
-    for (const [first, ...repeats] of groups(puts, ({ input }) => input.value)) {
+    const identified = events.filter(({ input }) => writeOf(input) !== undefined);
+    for (const [first, ...repeats] of groups(identified, ({ input }) => writeOf(input))) {
       for (const repeat of repeats) {
-        const { value, version } = repeat.input;
+        const { address, value, version } = repeat.input;
         const earlier = events.slice(0, events.indexOf(repeat)).map(({ input }) => input);
         const highest = Math.max(...earlier.map((one) => one.version));
         // Events do not show which of several versions with the highest number was the latest.
         const becomesLatest =
           version >= highest &&
-          earlier.some((one) => one.version === highest && one.value !== value);
-        if (copied.has(value) && becomesLatest) continue;
-        const attempts = writes.find((one) => one.value === value)?.attempts ?? [];
-        yield contradiction(`the watcher saw ${value} twice`, first!, repeat, ...attempts);
+          earlier.some((one) => one.version === highest && writeOf(one) !== writeOf(repeat.input));
+        // A `writeId` is opaque, so it could belong to any deletion at the address.
+        const sources = writes.filter((one) => one.address === address && one.value === value);
+        if (sources.some((one) => one.mayHaveCopies) && becomesLatest) continue;
+        const attempts = sources.flatMap((one) => one.attempts);
+        yield contradiction(
+          `the watcher saw ${value ?? 'a deletion'} twice`,
+          first!,
+          repeat,
+          ...attempts,
+        );
       }
     }
   }

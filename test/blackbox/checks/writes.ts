@@ -1,7 +1,7 @@
 /** Checks of what the response to a write promises. */
 import { all, type Operation, successes, type Version } from '../history.ts';
 import { type Check, contradiction, disagreements, groups } from './check.ts';
-import { excerpt, filesOf, type Write } from './file-model.ts';
+import { displacingBranch, excerpt, filesOf, type Write } from './file-model.ts';
 
 const isConflict = (op: Operation): boolean => op.result === 'failed' && op.code === 'CONFLICT';
 
@@ -67,9 +67,12 @@ export const retryResult: Check = function* (history) {
 
 export const refusalFinal: Check = function* (history) {
   for (const { writes, finals } of filesOf(history)) {
+    // A CONFLICT that an unconditional write may have caused says nothing about other attempts.
+    const decidesAllAttempts = (op: Operation): boolean =>
+      isConflict(op) && writes.every((other) => other.isConditional || other.begin > op.end);
     for (const { key, value, attempts, acks, isConditional } of writes) {
       const isRefused =
-        (isConditional && attempts.some(isConflict)) ||
+        (isConditional && attempts.some(decidesAllAttempts)) ||
         attempts.every((op) => op.result === 'failed');
       if (!isRefused) continue;
       const stored = finals
@@ -114,11 +117,19 @@ export const conditionalFinal: Check = function* (history) {
       const precedes = (other: Write): boolean =>
         other.end < begin &&
         other.attempts.every((op) => op.result === 'ok' && op.output.ack === 'quorum');
-      if (writes.some((other) => !other.isConditional && !precedes(other))) continue;
-      const final = finals
-        .map((op) => excerpt(op, ({ version }) => version === ack.output.version))
-        .find(({ input }) => !input.versions.some((one) => !one.isSibling && one.value === value));
-      if (!final) continue;
+      const mayDisplace = (one: Version): boolean =>
+        writes.some(
+          (other) => other.value === one.value && !other.isConditional && !precedes(other),
+        );
+      const hasNumber = ({ version }: Version): boolean => version === ack.output.version;
+      const view = finals.find(
+        ({ input: { versions } }) =>
+          !versions
+            .filter((one) => hasNumber(one) && one.value === value)
+            .some((own) => !own.isSibling || displacingBranch(versions, own).some(mayDisplace)),
+      );
+      if (!view) continue;
+      const final = excerpt(view, hasNumber);
       const rivals = writes.filter(
         (other) =>
           other.key !== key &&

@@ -1,16 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { now, type Outcome, ok, RequestError } from '../history.ts';
+import { now, type Outcome, type Output, ok, RequestError } from '../history.ts';
 
 /** Returns true once a goal is reached. Until then, returns false or throws a `RequestError`. */
 export type Goal = () => boolean | Promise<boolean>;
 
 /** Polls with backoff until the goal is reached, or an attempt that began after the deadline fails. */
-export async function poll(goal: Goal, deadline: () => number): Promise<Outcome<object>> {
+export async function poll(
+  goal: Goal,
+  deadline: () => number,
+): Promise<Outcome<Output<'recovery'>>> {
   for (let delay = 200; ; delay = Math.min(delay * 1.5, 3_000)) {
     const isLast = now() > deadline();
     let error = 'not reached';
     try {
-      if (await goal()) return ok({});
+      if (await goal()) return ok({ overdueMs: Math.max(0, now() - deadline()) });
     } catch (thrown) {
       if (!(thrown instanceof RequestError)) throw thrown;
       error = thrown.message;
@@ -20,7 +23,7 @@ export async function poll(goal: Goal, deadline: () => number): Promise<Outcome<
   }
 }
 
-export function pollFor(ms: number, goal: Goal): Promise<Outcome<object>> {
+export function pollFor(ms: number, goal: Goal): Promise<Outcome<Output<'recovery'>>> {
   const deadline = now() + ms;
   return poll(goal, () => deadline);
 }

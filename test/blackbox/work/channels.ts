@@ -3,7 +3,7 @@ import { channelGaps } from '../checks/channels.ts';
 import type { Host } from '../harness/host.ts';
 import { listen } from '../harness/http.ts';
 import { pollFor } from '../harness/poll.ts';
-import { all, mapOutput } from '../history.ts';
+import { all, busyAsRefusal, mapOutput } from '../history.ts';
 import type { Workload } from '../round.ts';
 
 const REPORT_DELAY_MS = 30_000;
@@ -35,7 +35,10 @@ export const channels: Workload = async (cluster) => async (round) => {
   const publish = async (host: Host): Promise<string> => {
     const message = round.unique('note');
     await recorder.record('publish', host.name, { message }, async () =>
-      mapOutput(await host.post('/v1/channels/publish', { channel, message }), () => ({})),
+      mapOutput(
+        busyAsRefusal(await host.post('/v1/channels/publish', { channel, message })),
+        () => ({}),
+      ),
     );
     return message;
   };

@@ -4,7 +4,7 @@ import { base32nopad } from '@scure/base';
 import type { Host } from '../harness/host.ts';
 import {
   all,
-  type Latest,
+  busyAsRefusal,
   mapOutput,
   must,
   type Outcome,
@@ -57,11 +57,11 @@ export function write(
             headers,
             body: { ...fields, bytes: value, encoding: 'utf8' },
           });
-    return mapOutput(outcome, ({ version, ack }) => ({ version, ack }));
+    return mapOutput(busyAsRefusal(outcome), ({ version, ack }) => ({ version, ack }));
   });
 }
 
-/** Retries on other hosts while the result is unknown, and sometimes as if a response was lost. */
+/** Retries elsewhere after `BUSY` or an unknown result, and sometimes as if a response was lost. */
 export async function writeWithRetries(
   round: Round,
   first: Host,
@@ -70,7 +70,8 @@ export async function writeWithRetries(
   let host = first;
   for (let attempt = 0; attempt < 3; attempt++) {
     const outcome = await round.waitAtMost(PATIENCE_MS, write(round, host, request));
-    const isFinal = outcome !== undefined && outcome.result !== 'unknown';
+    const isFinal =
+      outcome?.result === 'ok' || (outcome?.result === 'failed' && outcome.code !== 'BUSY');
     if (isFinal && round.random.chance(0.8)) return;
     host = round.anyHost(isFinal ? undefined : host);
   }
@@ -82,19 +83,25 @@ export async function fetchLatest(
   address: string,
   consistent = false,
 ): Promise<Outcome<Output<'read'>>> {
-  type File = { version: number; pin: string; bytes: string; conflicts?: number };
+  type File = { version: number; pin: string; bytes: string; conflicts?: number; stale: boolean };
   const outcome = await host.get<File>('/v1/records/get', {
     address: ROOT + address,
     consistent: consistent || undefined,
   });
   if (outcome.result === 'ok') {
-    const { version, pin, bytes, conflicts = 0 } = outcome.output;
+    const { version, pin, bytes, conflicts = 0, stale } = outcome.output;
     const content = Buffer.from(bytes, 'hex');
-    return ok({ version, value: String(content), conflicts, matchesHash: pinOf(content) === pin });
+    return ok({
+      version,
+      value: String(content),
+      conflicts,
+      stale,
+      matchesHash: pinOf(content) === pin,
+    });
   }
   if (outcome.code !== 'NOT_FOUND' && outcome.code !== 'GONE') return outcome;
-  const { version = 0, conflicts = 0 } = (outcome.details ?? {}) as Partial<Latest>;
-  return ok({ version, value: null, conflicts, matchesHash: true });
+  const { version = 0, conflicts = 0, stale = false } = (outcome.details ?? {}) as Partial<File>;
+  return ok({ version, value: null, conflicts, stale, matchesHash: true });
 }
 
 export function read(

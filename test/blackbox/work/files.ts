@@ -22,6 +22,7 @@ import {
 } from './file-client.ts';
 
 const BURST_WRITERS = 16;
+const PROBE_WRITE_MS = 8_000;
 const WATCH_DELAY_MS = 20_000;
 
 const anyAddress = (round: Round, group: string): string =>
@@ -154,12 +155,13 @@ export const watches: Workload = async () => async (round) => {
     await listen(host.socket, '/v1/records/watch', request, {
       onId: (id) => cursors.set(host, id),
       onEvent({ event = '', data }) {
-        const { address = '', version = 0, pin = null } = JSON.parse(data);
+        const { address = '', version = 0, pin = null, writeId } = JSON.parse(data);
         const input = {
           address: address.slice(ROOT.length),
           event,
           version,
           value: valueOfPin(pin),
+          writeId,
         };
         round.recorder.observe('watch-event', host.name, input);
       },
@@ -218,6 +220,35 @@ export async function crashUnderWriters(
   await round.waitAtMost(25_000, Promise.all(successors));
 }
 
+/**
+ * Creates a file before a pause.
+ * @returns a function to call during the pause. It replaces the file through `writer`, and then
+ * sends reads that wait in the sockets of the paused hosts.
+ */
+export async function preparePauseProbe(
+  round: Round,
+  paused: readonly Host[],
+  writer: Host,
+): Promise<() => Promise<void>> {
+  const address = `${round.name}/${round.unique('pause')}`;
+  const writeOn = (host: Host) =>
+    round.waitAtMost(
+      PROBE_WRITE_MS,
+      write(round, host, newWrite(round, address, { ack: 'quorum' })),
+    );
+  await writeOn(paused[0]!);
+  return async () => {
+    if ((await writeOn(writer))?.result !== 'ok') return;
+    for (const host of paused) {
+      const input = { address, consistent: host.resolver === 'dht', isHostPaused: true } as const;
+      await round.waitAtMost(
+        100,
+        round.recorder.record('read', host.name, input, () => fetchLatest(host, address)),
+      );
+    }
+  };
+}
+
 /** Replaces the latest version conditionally. @returns `ok` or an error code. */
 async function advance(round: Round, host: Host, address: string): Promise<string> {
   const seen = await read(round, host, address, true);
@@ -249,11 +280,11 @@ export async function settleFiles(round: Round): Promise<void> {
     let views: Input<'final-file'>[] = [];
     await round.eventually(`all hosts agree on ${address}`, async () => {
       views = await Promise.all(
-        round.hosts.map(async (host) => ({
-          address,
-          versions: await fetchVersions(host, address),
-          latest: must(await read(round, host, address, false)),
-        })),
+        round.hosts.map(async (host) => {
+          const versions = await fetchVersions(host, address);
+          const { version, value, conflicts } = must(await read(round, host, address, false));
+          return { address, versions, latest: { version, value, conflicts } };
+        }),
       );
       return views.every((view) => isDeepStrictEqual(view, views[0]));
     });

@@ -2,8 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host } from '../harness/host.ts';
 import { waitFor } from '../harness/poll.ts';
-import { mapOutput, must } from '../history.ts';
+import { mapOutput, must, type Outcome } from '../history.ts';
 import type { Workload } from '../round.ts';
+
+const isDenied = (outcome: Outcome<object>): boolean =>
+  outcome.result !== 'ok' && outcome.code === 'EXIT_7';
 
 export const users: Workload = async (cluster) => {
   const { hosts, adminKey, isHardened } = cluster;
@@ -58,14 +61,16 @@ export const users: Workload = async (cluster) => {
       });
       if (!isDone) return async () => {};
     }
-    await signOn(round.anyHost());
+    const outcomes = await Promise.all(hosts.map(signOn));
+    const unanswered = hosts.filter((_, i) => !isDenied(outcomes[i]!));
 
     return async () => {
-      const host = round.anyHost();
-      await round.eventually(`${host.name} answers the removed user`, async () => {
-        const outcome = await signOn(host);
-        return (outcome.result !== 'ok' && outcome.code === 'EXIT_7') || Boolean(must(outcome));
-      });
+      for (const host of new Set([...unanswered, round.anyHost()])) {
+        await round.eventually(`${host.name} answers the removed user`, async () => {
+          const outcome = await signOn(host);
+          return isDenied(outcome) || Boolean(must(outcome));
+        });
+      }
     };
   };
 };
