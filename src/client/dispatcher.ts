@@ -21,11 +21,11 @@ import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
   cannotReadConsistently,
+  chooseWriteError,
   isHostError,
   isLagging,
   isUnavailable,
   shouldFailOver,
-  chooseWriteError,
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 

@@ -570,11 +570,9 @@ export const resolved = z.strictObject({
   time: time.nullable(),
   source: z.enum(['cache', 'local', 'dht', 'sync']),
   stale: z.boolean(),
-  conflicts: count
-    .optional()
-    .meta({
-      description: 'Number of other versions that conflict with the latest version, if any',
-    }),
+  conflicts: count.optional().meta({
+    description: 'Number of other versions that conflict with the latest version, if any',
+  }),
   holders: z.array(peerId),
   siblings: z.array(version).optional().meta({
     description: 'Conflicting versions, included if the address has the `?siblings` parameter',

@@ -52,6 +52,7 @@ import {
 import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
   addressDeleted,
+  contentMissing,
   contentUnreachable,
   erasedByPurge,
   expired,
@@ -415,9 +416,8 @@ export class Resolver {
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
       const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
-      throw code === 'GONE' || (isNowhere && queriedAll)
-        ? prunedByRetention(target, version)
-        : thrown;
+      if (code === 'GONE' || (isNowhere && queriedAll)) throw prunedByRetention(target, version);
+      throw code === 'NOT_FOUND' ? contentMissing(target, version) : thrown;
     });
     const meta: ResolvedMeta = {
       ...found.meta,

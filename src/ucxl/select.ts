@@ -147,6 +147,15 @@ export function contentUnreachable(address: ConcreteAddress): BzzzError {
   });
 }
 
+/** The same for an ordinary read. `details.version` tells it from a file that does not exist. */
+export function contentMissing(address: ConcreteAddress, { seq }: VersionMetadata): BzzzError {
+  return new BzzzError('NOT_FOUND', `the content of ${format(address)} was not found`, {
+    why: `version ${seq} exists, but no reachable host has its content`,
+    hint: 'check the connections with `bzzz peers`, then try again',
+    details: { version: seq, certain: false },
+  });
+}
+
 /**
  * GONE for a deleted address.
  * @param conflicting the versions that conflict with the deletion, for an address with `?siblings`.

@@ -130,8 +130,7 @@ const roster = (at: string, hash: string) =>
   op(at, 'roster', { entries: [{ epoch: 1, hash, change: 'admit', member: 'guest' }] });
 const changed = (change: string, second = 1) =>
   op(`h1 ${second}`, 'change-member', { change, member: 'guest' }, ok({ epoch: 1 }));
-const shutdown = (at: string, status: string, loadPerCore = 1) =>
-  op(at, 'shutdown', {}, ok({ status, loadPerCore }));
+const shutdown = (at: string, status: string) => op(at, 'shutdown', {}, ok({ status }));
 const recovered = (overdueMs: number) =>
   op('all 1', 'recovery', { goal: 'it works' }, ok({ overdueMs }));
 
@@ -413,8 +412,8 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     ],
   },
   'clean-shutdown': {
-    good: [[shutdown('h1 1', '0')], [shutdown('h1 1 8', '1', 10)]],
-    bad: [[shutdown('h1 1', '1', 10)], [shutdown('h1 1 8', '1')], [shutdown('h1 1 40', '0')]],
+    good: [[shutdown('h1 1', '0')]],
+    bad: [[shutdown('h1 1 8', '1')], [shutdown('h1 1 40', '0')]],
   },
   'no-crash': {
     good: [[put('h1 1', 'a', LOST)]],

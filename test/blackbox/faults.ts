@@ -1,6 +1,5 @@
 /** The faults. Each repairs its own damage before it returns. */
 import { execFileSync } from 'node:child_process';
-import { availableParallelism, loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Build, Host } from './harness/host.ts';
 import { pollFor } from './harness/poll.ts';
@@ -36,7 +35,7 @@ async function start(round: Round, host: Host): Promise<void> {
 
 async function restart(round: Round, host: Host, build: Build = host.build): Promise<void> {
   await round.recorder.record('shutdown', host.name, {}, async () =>
-    ok({ status: await host.stop('SIGTERM'), loadPerCore: loadavg()[0]! / availableParallelism() }),
+    ok({ status: await host.stop('SIGTERM') }),
   );
   host.build = build;
   await start(round, host);

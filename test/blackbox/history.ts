@@ -69,7 +69,7 @@ interface Kinds {
   'remove-user': [{ user: string }, object];
   'user-request': [{ user: string }, object];
   fault: [{ fault: string; hosts: readonly string[]; detail?: string }, object];
-  shutdown: [object, { status: string; loadPerCore: number }];
+  shutdown: [object, { status: string }];
   crash: [{ status: string }];
   recovery: [{ goal: string }, { overdueMs: number }];
 }

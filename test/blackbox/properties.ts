@@ -54,7 +54,7 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   fencing: { check: cluster.fencing, invariants: ['E5'] },
   'roster-linear': { check: cluster.rosterLinear, invariants: ['E5', 'E8'] },
   'removed-user-refused': { check: cluster.removedUserRefused, invariants: [] },
-  'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'] },
+  'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'], isNew: true },
   'no-crash': { check: cluster.noCrash, invariants: ['P4'] },
   recovers: { check: cluster.recovers, invariants: ['E6', 'P2', 'P5'] },
 };

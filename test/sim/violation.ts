@@ -33,7 +33,9 @@ export const INVARIANTS = [
   'A5',
   'A8',
   'A9',
-  'A10', 'A11', 'A12',
+  'A10',
+  'A11',
+  'A12',
   /** Properties of a key's history, which the simulator in keys/ defines. */
   'ROLLBACK',
   'EPOCH',

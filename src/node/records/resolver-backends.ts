@@ -137,11 +137,12 @@ export class ResolverBackends {
         }
         return await work(target, backend, freshness);
       } catch (thrown) {
-        const { code } = toBzzzError(thrown);
+        const { code, details } = toBzzzError(thrown);
+        const isAbsent = code === 'NOT_FOUND' && details.version === undefined;
         // The majority has confirmed the absence, even if this host is behind on other addresses.
-        if (freshness.consistent) throw code === 'NOT_FOUND' ? notFound(target) : thrown;
+        if (freshness.consistent) throw isAbsent ? notFound(target) : thrown;
         if (consistent && code === 'NO_QUORUM') throw this.#noQuorum(target);
-        const isUncertain = code === 'NOT_FOUND' && freshness.caughtUp === false;
+        const isUncertain = isAbsent && freshness.caughtUp === false;
         throw withBackendHint(isUncertain ? notFoundUncertain(target) : thrown, target, backend);
       }
     };

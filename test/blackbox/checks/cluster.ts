@@ -8,10 +8,6 @@ const STEP_DOWN_MS = 12_000;
 const OVERLAP_MS = 5_000;
 /** P1 allows 5 seconds. The rest is for a busy machine. */
 const SHUTDOWN_MS = 20_000;
-/** The daemon abandons a shutdown shortly before P1's limit, and exits with 1. */
-const ABANDON_MS = 4_500;
-/** Above this load average per core, a daemon may get too little CPU time to shut down. */
-const OVERLOAD = 4;
 /** Time after a deadline for the checker's own requests that confirm a goal. */
 const CONFIRM_MS = 30_000;
 
@@ -109,11 +105,7 @@ export const removedUserRefused: Check = function* (history) {
 
 export const cleanShutdown: Check = (history) =>
   successes(history, 'shutdown')
-    .filter(({ begin, end, output }) => {
-      const isStarved =
-        output.status === '1' && end - begin > ABANDON_MS && output.loadPerCore > OVERLOAD;
-      return (output.status !== '0' && !isStarved) || end - begin > SHUTDOWN_MS;
-    })
+    .filter(({ begin, end, output }) => output.status !== '0' || end - begin > SHUTDOWN_MS)
     .map((op) => contradiction('the daemon did not shut down cleanly and in time', op));
 
 export const noCrash: Check = function* (history) {

@@ -101,6 +101,9 @@ export async function fetchLatest(
   }
   if (outcome.code !== 'NOT_FOUND' && outcome.code !== 'GONE') return outcome;
   const { version = 0, conflicts = 0, stale = false } = (outcome.details ?? {}) as Partial<File>;
+  // The file exists, but its content is unreachable. Release 0.5 only names the content's hash.
+  const isUnreachable = version > 0 || (host.build.isOld && /bafk/.test(outcome.error ?? ''));
+  if (outcome.code === 'NOT_FOUND' && isUnreachable) return outcome;
   return ok({ version, value: null, conflicts, stale, matchesHash: true });
 }
 

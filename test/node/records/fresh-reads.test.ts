@@ -98,7 +98,10 @@ describe('a consistent read', () => {
     await lan.runUntilSettled(a.exchange.catchUp.forRead(PAGE));
     lan.cut = (_from, _to, topic) => topic === TOPICS.get;
     await expect(read(CONSISTENT)).rejects.toMatchObject({ code: 'NO_QUORUM' });
-    await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND', details: { certain: false } });
+    await expect(read()).rejects.toMatchObject({
+      code: 'NOT_FOUND',
+      details: { certain: false, version: 2 },
+    });
   });
 
   it('refuses a built-in record', async () => {

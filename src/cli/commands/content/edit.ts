@@ -197,7 +197,7 @@ class EditSession {
       return [{ version: version ?? 0, pin, type, author: writer, by }, ...siblings];
     } catch (thrown) {
       const { code, details } = toBzzzError(thrown);
-      if (code === 'NOT_FOUND') return [];
+      if (code === 'NOT_FOUND' && details.version === undefined) return [];
       if (code !== 'GONE') throw thrown;
       const siblings = (details.siblings ?? []) as readonly VersionRef[];
       return [...(await this.#history(1)), ...siblings];

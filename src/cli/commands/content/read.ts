@@ -60,7 +60,9 @@ export function reportConflicts(
   conflicts: number | undefined,
 ): { readonly conflicts?: number; readonly warnings?: readonly string[] } {
   if (conflicts === undefined) return {};
-  const warnings = [`${conflictWarning(address, conflicts)}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`];
+  const warnings = [
+    `${conflictWarning(address, conflicts)}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`,
+  ];
   context.warn(warnings);
   return { conflicts, warnings };
 }
