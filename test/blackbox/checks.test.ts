@@ -389,9 +389,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     ],
   },
   fencing: {
-    given: [program('h2 10', 2)],
-    good: [[program('h1 9', 1), program('h1 20', 3)]],
-    bad: [[program('h1 20', 1)]],
+    given: [program('h2 10', 2), op('h2 30 39', 'fault', { fault: 'pause', hosts: ['h2'] })],
+    good: [
+      [program('h1 9', 1), program('h1 20', 3)],
+      [program('h2 36', 2), program('h1 38', 3), program('h2 45', 4)],
+    ],
+    bad: [[program('h1 20', 1)], [program('h2 38', 2)]],
   },
   'roster-linear': {
     given: [roster('h1 99', 'x')],

@@ -6,6 +6,8 @@ import { type Check, contradiction, disagreements } from './check.ts';
 const STEP_DOWN_MS = 12_000;
 /** The manual allows no overlap, but a busy machine delays signals and output. */
 const OVERLAP_MS = 5_000;
+/** The lease of `leader run` lasts two election timeouts. */
+const LEASE_MS = 2_000;
 /** P1 allows 5 seconds. The rest is for a busy machine. */
 const SHUTDOWN_MS = 20_000;
 /** Time after a deadline for the checker's own requests that confirm a goal. */
@@ -60,11 +62,18 @@ export const leaderStepsDown: Check = function* (history) {
 
 export const fencing: Check = function* (history) {
   const lines = all(history, 'leader-program');
+  const pauses = all(history, 'fault').filter(({ input }) => input.fault === 'pause');
   for (const op of lines) {
     const newer = lines.find(
       ({ input, end }) => input.term > op.input.term && end + OVERLAP_MS < op.begin,
     );
     if (newer) yield contradiction('a program ran with an outdated term', newer, op);
+    // A pause ends before the successor has run for OVERLAP_MS, so check the lease itself.
+    const pause = pauses.find(
+      ({ input, begin, end }) =>
+        input.hosts.includes(op.host) && op.begin > begin + LEASE_MS + OVERLAP_MS && op.end < end,
+    );
+    if (pause) yield contradiction('a program outlived the lease of its paused daemon', pause, op);
   }
 };
 
