@@ -1,10 +1,11 @@
 /**
- * The simulators' mutants quote the source, and run only in `npm run test:soak`. This test notices
+ * Mutants quote the source, and run only in `npm run test:soak`. This test notices
  * at once if a change to the source leaves a mutant without its snippet.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
+import { BLACKBOX_MUTANTS } from '../support/blackbox-mutants.ts';
 import { ACCESS_MUTANTS } from './access/mutants.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
 import { LIFECYCLE_MUTANTS } from './lifecycle/mutants.ts';
@@ -22,7 +23,7 @@ const EDITS: readonly Edit[] = [
   ...MESSAGE_MUTANTS,
   ...PROBE_EDITS,
   ...ACCESS_MUTANTS.map(({ edit }) => edit),
-  ...[MUTANTS, LIFECYCLE_MUTANTS, SESSION_MUTANTS, ECDSA_MUTANTS, VERSION_MUTANTS]
+  ...[MUTANTS, LIFECYCLE_MUTANTS, SESSION_MUTANTS, ECDSA_MUTANTS, VERSION_MUTANTS, BLACKBOX_MUTANTS]
     .flat()
     .flatMap(({ edits }) => edits),
 ];

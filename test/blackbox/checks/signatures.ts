@@ -47,7 +47,7 @@ export const signaturesConverge: Check = function* (history) {
   }
 };
 
-/** Every host holds a share of the signing keys, whose threshold is a majority. */
+/** Every host holds a share of the signing keys, whose threshold is at most a majority. */
 export const signingAvailable: Check = function* (history) {
   for (const op of all(history, 'sign')) {
     // An overloaded host may refuse a request before it starts.

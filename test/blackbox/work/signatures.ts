@@ -29,7 +29,8 @@ const createKey = (
   host.post('/v1/keys', {
     name,
     suite,
-    threshold: majorityOf(holders),
+    // With 2 of 5, both sides of a partition can sign, and must later agree on one signature.
+    threshold: suite === 'ed25519' ? 2 : majorityOf(holders),
     participants: holders.map(({ peerId }) => peerId),
     timeoutMs,
   });
