@@ -101,20 +101,23 @@ export function withoutPartitions(faults: readonly string[]): string[] {
   return [...lossless].filter((name) => !['partition', 'one-way', 'link'].includes(name));
 }
 
-export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan>> = {
+export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>> = {
   kill: (scene) => kill(scene, scene.random.chance(0.2) ? scene.round.hosts : scene.minority),
   burst: (scene) => burst(scene, false),
   'lossy-burst': (scene) => burst(scene, true),
   restart: ({ round, victim }) => ({ hosts: [victim], inject: () => restart(round, victim) }),
-  pause: ({ round, random, minority, others }) => ({
-    hosts: minority,
-    async inject() {
-      const probe = await preparePauseProbe(round, minority, others[0]!);
-      for (const host of minority) host.signal('SIGSTOP');
-      await Promise.all([sleep(random.between(2_000, 9_000)), probe()]);
-      for (const host of minority) host.signal('SIGCONT');
-    },
-  }),
+  async pause({ round, random, minority, others }) {
+    // Prepare first, because `fencing` counts from the recorded beginning of the fault.
+    const probe = await preparePauseProbe(round, minority, others[0]!);
+    return {
+      hosts: minority,
+      async inject() {
+        for (const host of minority) host.signal('SIGSTOP');
+        await Promise.all([sleep(random.between(2_000, 9_000)), probe()]);
+        for (const host of minority) host.signal('SIGCONT');
+      },
+    };
+  },
   partition: (scene) => cut(scene, scene.minority, bothWays(scene.minority, scene.others)),
   'one-way'(scene) {
     const { random, minority, others } = scene;
@@ -183,14 +186,14 @@ async function perform(round: Round, fault: string, { inject, ...plan }: Plan): 
 }
 
 /** Injects a fault into random hosts, with a preference for the leader. */
-export function injectFault(round: Round, fault: string, random: Random): Promise<void> {
+export async function injectFault(round: Round, fault: string, random: Random): Promise<void> {
   const hosts = random.shuffle(round.hosts);
   const leader = successes(round.history, 'leader').at(-1)?.output.leader;
   if (random.chance(0.3))
     hosts.sort((a, b) => Number(b.name === leader) - Number(a.name === leader));
   const count = random.pick([1, hosts.length - majorityOf(hosts)]);
   const [minority, others] = [hosts.slice(0, count), hosts.slice(count)];
-  const plan = FAULTS[fault]!({ round, random, victim: hosts[0]!, minority, others });
+  const plan = await FAULTS[fault]!({ round, random, victim: hosts[0]!, minority, others });
   return perform(round, fault, plan);
 }
 
