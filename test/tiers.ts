@@ -141,6 +141,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/leader-run',
   'lan/mdns',
   'lan/package',
+  'lan/partition',
   'lan/power-cut',
   'lan/reach',
   'lan/records',
