@@ -2,7 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { internalsOf } from '../../src/dht/kad/kad-internals.ts';
+import { internalsOf, NO_PATH } from '../../src/dht/kad/kad-internals.ts';
 import { addMissingContacts, finderOf } from '../../src/net/peering/finder.ts';
 import { bootstrapPeerOf, genesisOf, meshed, peerIdOf, TestNetwork, until } from './support.ts';
 
@@ -84,4 +84,21 @@ it('adds a member that is missing from a table of more than 20 contacts', async 
   const queued = vi.spyOn(routingTable, 'queueRoutingTableUpdate');
   addMissingContacts(dht, [known, missing]);
   expect(queued.mock.calls.map(([peer]) => String(peer))).toEqual([missing]);
+});
+
+it('sends DHT requests after the clock was set back by two hours', async () => {
+  const ada = await lab.start('ada', chain);
+  const { network } = internalsOf(ada.network.host.services.dht);
+  const to = peerIdFromString(await peerIdOf('ben'));
+  const send = async (): Promise<unknown> => {
+    const options = { signal: AbortSignal.timeout(5_000), path: NO_PATH };
+    const names: string[] = [];
+    for await (const { name } of network.sendRequest(to, { type: 'PING' }, options))
+      names.push(name);
+    return names[0];
+  };
+  await send();
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 7_200_000);
+  await send().finally(() => clock.mockRestore());
+  expect(await send()).toBe('DIAL_PEER');
 });

@@ -4,6 +4,7 @@
  * @module
  */
 import { type KadDHTInit, passthroughMapper } from '@libp2p/kad-dht';
+import { MovingAverage } from '@libp2p/utils';
 import type { Counters } from '../counters.ts';
 import { createRules, type Rules, refusalOf, refused } from '../rules.ts';
 import { KAD_PREFIX } from '../storage/validating-datastore.ts';
@@ -18,6 +19,14 @@ const MAX_STREAMS = 256;
 const MAX_TABLE_UPDATES = 512;
 /** A host learns of its neighbors from the roster, so it rarely needs to look for them. */
 const QUERY_SELF_MS = 3_600_000;
+
+// kad-dht derives its timeouts from moving averages, which weight each sample by the wall-clock time
+// since the last one. If the clock is set back by an hour, the weight overflows, the average stays
+// NaN, and every later request throws. Give such a sample no weight.
+const { alpha } = MovingAverage.prototype;
+MovingAverage.prototype.alpha = function (now: number, previous: number): number {
+  return alpha.call(this, Math.max(now, previous), previous);
+};
 
 /**
  * Returns the argument for `kadDHT(...)`.
