@@ -101,7 +101,7 @@ it('a write that times out explains how to check and retry it', async () => {
   const ran = await run(['put', 'ucxl://self:a@lab:b/*c', '-', '--timeout', '200ms'], SMALL);
   expect(ran.code).toBe(6);
   expect(ran.stderr).toMatch(
-    /check `bzzz history 'ucxl:.*c'`; to retry safely, .* --request [0-9a-f]{32}$/m,
+    /later in `bzzz history 'ucxl:.*c'`; to retry safely, .* --request [0-9a-f]{32}$/m,
   );
 });
 

@@ -60,7 +60,7 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
     });
     const version = { at: 'ucxl://shared:a@b:c/d', seq: 1, id: `${i}`.repeat(64), parents: [] };
     return client
-      .reserve(version as unknown as Version, { isReplicated: true })
+      .reserve(version as unknown as Version, { isReplicated: true, round: 1 })
       .then(({ state }) => state);
   });
   for (let ms = 0; ms < 4 * TIMEOUT_MS; ms += 10) {
