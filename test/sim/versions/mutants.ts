@@ -31,6 +31,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A11'],
+    seed: 181,
   },
   {
     name: 'a quorum write does not read a majority first',
@@ -42,6 +43,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A12'],
+    seed: 482,
   },
   {
     name: 'timestamps decide which version is the latest',
@@ -99,6 +101,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
         snippet: 'if (before === undefined || byRank({ id, seq }, before) < 0) {',
         replacement: 'if (before === undefined) {',
       },
+      { file: STORE, snippet: 'await this.#duplicates.canonical(highest)', replacement: 'highest' },
     ],
     expects: ['A9'],
   },
