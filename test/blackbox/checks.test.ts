@@ -311,14 +311,15 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'signature-valid': { good: [[sign('h1 1', 'x')]], bad: [[sign('h1 1', 'x', false)]] },
   'signature-stable': {
-    given: [sign('h1 50', 'x')],
+    given: [sign('h1 50 50.1', 'x')],
     good: [
-      [sign('h2 51', 'x')],
-      [sign('h2 50', 'y')],
-      [sign('h2 51', 'y'), op('h3 1', 'sign', request, LOST)],
-      [sign('h2 51', 'y'), partition('40 49', 'h2')],
+      [sign('h2 51 51.1', 'x')],
+      [sign('h2 50 50.1', 'y')],
+      [sign('h2 51 52', 'y')],
+      [sign('h2 51 51.1', 'y'), op('h3 1', 'sign', request, LOST)],
+      [sign('h2 51 51.1', 'y'), partition('40 49', 'h2')],
     ],
-    bad: [[sign('h2 51', 'y')], [sign('h2 51', 'y'), partition('1 9', 'h2')]],
+    bad: [[sign('h2 51 51.1', 'y')], [sign('h2 51 51.1', 'y'), partition('1 9', 'h2')]],
   },
   'signatures-converge': {
     given: [settled('h1 99', 'x')],

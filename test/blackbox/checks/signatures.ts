@@ -6,6 +6,8 @@ import { type Check, contradiction, disagreements, groups } from './check.ts';
 const BEFORE_FAULT_MS = 2_000;
 /** Hosts may need this long after a fault to reconnect and catch up. */
 const AFTER_FAULT_MS = 20_000;
+/** A slower request can mean that a host stalled for so long that the others signed without it. */
+const STALL_MS = 300;
 const SESSION_GRACE_MS = 20_000;
 const UNSUCCESSFUL = ['failed', 'expired', 'cancelled'];
 
@@ -31,7 +33,9 @@ export const signatureStable: Check = function* (history) {
       const overlap = causes.some((a) =>
         causes.some((b) => a !== b && a.begin < endOf(b) && b.begin < endOf(a)),
       );
-      if (overlap || [first, other].some((op) => faultsAround(history, op).length > 0)) continue;
+      const isDisturbed = (op: Operation): boolean =>
+        op.end - op.begin > STALL_MS || faultsAround(history, op).length > 0;
+      if (overlap || [first, other].some(isDisturbed)) continue;
       yield contradiction('a repeated request got another signature', first, other);
     }
   }
