@@ -15,7 +15,8 @@
  * Format 3 needs no migration. A directory has it only while it uses a feature that older releases
  * would mishandle. Except for the access list and managed CAs, each such feature can be turned off,
  * which allows a downgrade again. Format 4 likewise marks the directories of a hardened cluster,
- * and those that have stored a CA with name constraints.
+ * and those that have stored a CA with name constraints. Format 5 marks those with data that
+ * release 0.5 would reject.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -42,24 +43,29 @@ const rowSchema = z.object({
 type FormatRow = z.infer<typeof rowSchema>;
 
 /** The newest format that this release opens. */
-export const NEWEST_FORMAT = 4;
+export const NEWEST_FORMAT = 5;
 
-/**
- * The features that need format 3: an encrypted identity key, a recovery list, block files, users
- * and managed CAs. Together they fill the row that release 0.4 can read.
- * A hardened roster and a CA with name constraints need format 4.
- */
-type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca' | 'harden' | 'constraints';
+/** The format that each feature needs. Those of format 3 fill the row that release 0.4 can read. */
+const FEATURE_FORMATS = {
+  /** An encrypted identity key. */
+  identity: 3,
+  recovery: 3,
+  blocks: 3,
+  access: 3,
+  ca: 3,
+  harden: 4,
+  /** A CA with name constraints. */
+  constraints: 4,
+  /** A root certificate that permits an IPv4 address without listing it as a DNS name. */
+  'ip-root': 5,
+} as const;
+type Feature = keyof typeof FEATURE_FORMATS;
 
 /** Serializes the changes of features, by format file. */
 const featureChanges = new KeyQueue();
 
 const formatFor = (features: readonly string[]): number =>
-  features.includes('harden') || features.includes('constraints')
-    ? 4
-    : features.length > 0
-      ? 3
-      : DATA_FORMAT;
+  Math.max(DATA_FORMAT, ...features.map((name) => FEATURE_FORMATS[name as Feature] ?? 3));
 
 /** The path of the format file, next to the store directory `db`. */
 export const formatFile = (db: string): string => join(dirname(db), 'format');
