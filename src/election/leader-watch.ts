@@ -36,15 +36,19 @@ export class LeaderWatch {
     return this.#ended;
   }
 
-  /** Resolves all waits with false and removes all listeners. */
+  /** Resolves all waits with false. Listeners are not called until {@link resume}. */
   end(reason: BzzzError): void {
     this.#ended ??= reason;
     this.#current = undefined;
     for (const end of [...this.#waits]) end(false);
-    this.#listeners.clear();
+  }
+
+  resume(): void {
+    this.#ended = undefined;
   }
 
   set(leadership: Leadership | undefined): void {
+    if (this.#ended !== undefined) return;
     this.#current = leadership;
     for (const listener of [...this.#listeners]) {
       try {

@@ -123,6 +123,12 @@ export class ElectionReporter {
     this.#retry?.();
   }
 
+  /** Reports that the machine has failed, so that this node neither leads nor knows a leader. */
+  withdrawn(): void {
+    this.#endElection();
+    this.leader({ type: 'leader', leadership: null, trigger: 'manual' });
+  }
+
   elected({ term, epoch, votes, trigger }: Effect<'elected'>): void {
     const { self, log, emit } = this.#deps;
     this.#election = { term, epoch, votes };

@@ -15,6 +15,13 @@ export interface ElectionHealth {
   readonly reason?: string;
 }
 
+/** An error that has stopped the election on this node. */
+export interface Stoppage {
+  readonly why: string;
+  /** Whether it was a failed write, after which the election resumes without a restart. */
+  readonly resumes: boolean;
+}
+
 export interface HealthFacts {
   readonly leadership: Leadership | undefined;
   /** Time without a leader in ms. */
@@ -22,8 +29,7 @@ export interface HealthFacts {
   readonly voters: readonly PeerId[];
   /** The other voters that are not connected. */
   readonly missing: readonly PeerId[];
-  /** The error that stopped the election on this node, if any. */
-  readonly crash: string | undefined;
+  readonly crash: Stoppage | undefined;
   /** Number of consecutive campaigns by this node that produced no leader. */
   readonly failedElections: number;
   /** See {@link failureCause}. */
@@ -33,22 +39,23 @@ export interface HealthFacts {
 /** Fewer consecutive failures than this are normal, because votes may be split. */
 const REPORTED_FAILURES = 3;
 
-const stoppedText = (crash: string): string => `stopped after an error (${crash})`;
+const stoppedText = ({ why }: Stoppage): string => `stopped after an error (${why})`;
 
-export const stoppedWarning = (crash: string): Warning =>
+const stoppedRemedy = ({ resumes }: Stoppage): string =>
+  resumes ? 'it resumes automatically once the data directory is writable' : 'restart the daemon';
+
+export const stoppedWarning = (crash: Stoppage): Warning =>
   warning(
     'election-stopped',
     `leader election on this host ${stoppedText(crash)}`,
-    'restart the daemon once the data directory is writable',
+    stoppedRemedy(crash),
   );
 
 /** The election is healthy while there is a leader. */
 export function electionHealth(facts: HealthFacts): ElectionHealth {
   const { leadership, lostMs, voters, missing, crash, failedElections } = facts;
   if (crash !== undefined) {
-    // A vote may not have reached the disk, so the state in memory cannot be trusted. Only a
-    // restart reloads the stored state.
-    return { status: 'failed', reason: `${stoppedText(crash)}; restart the daemon` };
+    return { status: 'failed', reason: `${stoppedText(crash)}; ${stoppedRemedy(crash)}` };
   }
   if (leadership !== undefined) return { status: 'healthy' };
   const noLeader = `no leader for ${Math.floor(lostMs / 1_000)} s`;

@@ -25,6 +25,8 @@ const KEY = 'hard';
 const AHEAD = 'ahead';
 /** The key of `HardState.branch`, which is separate for the same reason. */
 const BRANCH = 'branch';
+/** A key that never has a value. */
+const UNUSED = 'unused';
 const VERSION = 1;
 
 const versionSchema = z.looseObject({ v: z.int().min(1) });
@@ -104,6 +106,13 @@ export function withoutImpossibleTerm(
   const term = last + (isVoter ? TERM_MARGIN : 0);
   return { ...hard, term: term as Term, votedFor: null };
 }
+
+/**
+ * A write barrier. A failed write may still appear when the database is reopened, which the next
+ * successful write does. Reads after the barrier return what a restart would find.
+ * @throws DISK_FAILED while writes fail.
+ */
+export const settleWrites = (store: KeyValue): Promise<void> => store.del(UNUSED, { sync: true });
 
 /**
  * Resolves once the state is durable.

@@ -304,7 +304,7 @@ describe('the health of the election', () => {
     expect(electionHealth({ ...facts, missing: voters.slice(0, 2) }).reason).toBe(
       'no leader for 3 s; only 1 of the 2 voters required for a quorum is connected',
     );
-    expect(electionHealth({ ...facts, crash: 'EIO' })).toEqual({
+    expect(electionHealth({ ...facts, crash: { why: 'EIO', resumes: false } })).toEqual({
       status: 'failed',
       reason: 'stopped after an error (EIO); restart the daemon',
     });
