@@ -22,6 +22,7 @@ import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../src/base/errors.ts';
 import { fileText } from '../src/base/file-text.ts';
 import { parseJsonText } from '../src/base/json-text.ts';
+import { pastedLines } from '../src/base/pasted.ts';
 import type { Logger } from '../src/base/ports.ts';
 import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
@@ -71,7 +72,7 @@ export async function loadPeers(options: LoadOptions, deps: LoadDeps): Promise<P
     source: 'BZZZ_DHT_BOOTSTRAP_NODES',
   }));
   if (options.file !== undefined) lines.push(...(await readList(options.file, deps.log)));
-  const trimmed = lines.map((line) => ({ ...line, text: line.text.trim() }));
+  const trimmed = lines.map((line) => ({ ...line, text: pastedLines(line.text).join(' ').trim() }));
   const services = trimmed.flatMap(({ text }) =>
     text.startsWith(SRV_PREFIX) ? [text.slice(SRV_PREFIX.length)] : [],
   );
@@ -126,11 +127,16 @@ async function readList(file: string, log: LoadDeps['log']): Promise<readonly En
   }
 }
 
-/** Parses one entry per line. `#` starts a comment, and blank lines are skipped. */
+/** Parses entries that line breaks, commas or semicolons separate. `#` starts a comment, and blank lines are skipped. */
 function fromLines(file: string, text: string): readonly Entry[] {
-  return text.split(/\r?\n/).flatMap((line, i) => {
-    const entry = line.replace(/(^|\s)#.*$/, '').trim();
-    return entry === '' ? [] : [{ text: entry, source: `${file}:${i + 1}` }];
+  return pastedLines(text).flatMap((line, i) => {
+    const entries = line
+      .replace(/(^|\s)#.*$/, '')
+      .split(/[,;]/)
+      .flatMap(pastedLines);
+    return entries
+      .filter((entry) => entry !== '')
+      .map((entry) => ({ text: entry, source: `${file}:${i + 1}` }));
   });
 }
 

@@ -7,6 +7,7 @@
 import { toBase64 } from '../base/base64.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
+import { pastedLines, pastedValue } from '../base/pasted.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from './list.ts';
 
 export const HISTORY_FILE_BYTES = 256 * 1_048_576;
@@ -22,23 +23,29 @@ const format = (header: string, lists: readonly SignedList[]): string =>
 export const formatHistory = (lists: readonly SignedList[]): string => format(HISTORY, lists);
 export const formatChange = (list: SignedList): string => format(CHANGE, [list]);
 
-export const isHistory = (text: string): boolean => text.trimStart().startsWith(HISTORY);
-export const isChange = (text: string): boolean => text.trimStart().startsWith(CHANGE);
+const startOf = (text: string): string => pastedValue(text.trimStart().slice(0, 256));
+
+export const isHistory = (text: string): boolean => startOf(text).startsWith(HISTORY);
+export const isChange = (text: string): boolean => startOf(text).startsWith(CHANGE);
 
 type Lists = readonly [SignedList, ...SignedList[]];
 
 function parse(header: string, hint: string, text: string, id: ClusterId, file: string): Lists {
   const invalid = (message: string, why: string): BzzzError =>
     new BzzzError('BAD_REQUEST', message, { why, hint });
-  const [start, ...lines] = text
-    .split(/\r\n?|\n/)
-    .map((line, i) => ({ line: line.trim(), number: i + 1 }))
+  const [start, ...lines] = pastedLines(text)
+    .map((line, i) => ({ line: pastedValue(line), number: i + 1 }))
     .filter(({ line }) => line !== '');
   if (start?.line !== header)
     throw invalid(`${file} has the wrong format`, `its first line must be "${header}"`);
   if (lines.pop()?.line !== END)
     throw invalid(`${file} is incomplete`, `its last line must be "${END}"`);
-  const [first, ...others] = lines.map(({ line, number }) => {
+  // A change has only one list, so further lines come from wrapping.
+  const lists =
+    header === CHANGE && lines[0] !== undefined
+      ? [{ ...lines[0], line: lines.map(({ line }) => line).join('') }]
+      : lines;
+  const [first, ...others] = lists.map(({ line, number }) => {
     try {
       return decodeSignedList(new Uint8Array(Buffer.from(line, 'base64')), id);
     } catch (thrown) {

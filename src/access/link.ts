@@ -9,6 +9,7 @@ import { equalBytes, sha256 } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { pastedValue } from '../base/pasted.ts';
 import type { AccessList, HostAddress } from './types.ts';
 
 const PREFIX = 'bzzz-link1.';
@@ -61,11 +62,11 @@ export function formatLink({ clusterId, clusterName, hosts, providers, hardened 
 }
 
 /**
- * Ignores the line breaks, quotes and final period that mail and chat programs add.
+ * Parses a pasted link.
  * @throws BAD_REQUEST. It omits the text, which could be a token that was pasted by mistake.
  */
 export function parseLink(pasted: string): Link {
-  const link = pasted.replaceAll(/[\s<>"'`‘’“”]/g, '').replace(/\.$/, '');
+  const link = pastedValue(pasted);
   const all = Buffer.from(link.slice(PREFIX.length), 'base64url');
   const bytes = all.subarray(0, -CHECKSUM_BYTES);
   if (!link.startsWith(PREFIX) || !equalBytes(checksum(bytes), all.subarray(-CHECKSUM_BYTES))) {

@@ -15,7 +15,12 @@ import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { GROUPS, HELP_CONFIGURATION, helpFooter, isOverview, topicHelp } from './terminal/help.ts';
 import { groupCommands, HELP_COMMAND } from './terminal/help-groups.ts';
 import { watchIgnoredOptions } from './terminal/ignored-options.ts';
-import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
+import {
+  joinPastedWords,
+  normalizeArgs,
+  usageError,
+  withVersionCommand,
+} from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
@@ -152,7 +157,7 @@ export async function run(
   }
   // There is no field for these warnings, so they are printed with --json too.
   watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
-  const argv = normalizeArgs(words, program);
+  const argv = normalizeArgs(joinPastedWords(words, program), program);
   try {
     await program.parseAsync(argv, { from: 'user' });
     return { code, exitNow };

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { bearerOf, parseToken } from '../base/token-text.ts';
+import { bearerOf, parseToken, pastedTokens } from '../base/token-text.ts';
 import { LOGIN_HEADER } from '../client/local-approvals.ts';
 import { isRoute } from './route.ts';
 
@@ -37,10 +37,11 @@ export async function loadToken(): Promise<string | undefined> {
  * Validates and stores a token.
  * @throws BAD_REQUEST if it is malformed.
  */
-export function saveToken(token: string): string {
+export function saveToken(pasted: string): string {
+  const token = pastedTokens(pasted).join(' ');
   parseToken(token);
-  sessionStorage.setItem(KEY, token.trim());
-  return token.trim();
+  sessionStorage.setItem(KEY, token);
+  return token;
 }
 
 /** Whether `bzzz ui` serves this page for a user who is logged in. */

@@ -21,6 +21,7 @@ import { equalBytes, taggedHash, toBase32 } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { pastedValue } from '../base/pasted.ts';
 import type { Checkpoint } from './chain.ts';
 import { rosterField } from './fields.ts';
 import { decodeGenesis, type Genesis } from './genesis.ts';
@@ -112,7 +113,7 @@ function addressBytes(address: string): Uint8Array {
 }
 
 /**
- * Parses a string that an operator pasted, ignoring whitespace.
+ * Parses a string that an operator pasted.
  * @throws INVALID_INVITATION with a reason that never contains the secret.
  */
 export function parseInvitation(text: string): Invitation {
@@ -127,7 +128,7 @@ export function parseInvitation(text: string): Invitation {
 
 /** Verifies the prefix and checksum, and returns the DAG-CBOR payload. */
 function unwrap(text: string): Uint8Array {
-  const packed = text.replace(/\s+/g, '').toLowerCase();
+  const packed = pastedValue(text).toLowerCase();
   if (packed === '') throw invalid('the invitation is empty');
   if (!packed.startsWith(PREFIX)) {
     throw invalid(

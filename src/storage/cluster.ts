@@ -12,6 +12,7 @@ import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { pastedValue } from '../base/pasted.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
@@ -94,7 +95,7 @@ export async function acceptInvitation(paths: DataDirPaths, text: string): Promi
   if (existing !== undefined && existing.clusterId !== invitation.genesis.clusterId) {
     throw alreadyInitialised(paths, existing);
   }
-  const plain = utf8Bytes(text.replace(/\s+/g, '').toLowerCase());
+  const plain = utf8Bytes(pastedValue(text).toLowerCase());
   await writePrivateFile(paths.invitation, plain, 'replace');
   if (existing === undefined) {
     await writePrivateFile(paths.genesis, invitation.genesis.bytes, 'create');

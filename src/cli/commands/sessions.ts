@@ -253,7 +253,7 @@ export function addSessions(program: Command, act: Act): void {
   session
     .command('join')
     .description('Join a key generation that is waiting for holders on another host')
-    .examples('bzzz session join bzzzs1abc')
+    .examples('bzzz session join bzzz-join1abc')
     .argument('<token>', 'Join token printed by `bzzz key create`')
     .action(act((context, _o, [token = '']) => joinSession(context, token)));
 }

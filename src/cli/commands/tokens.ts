@@ -7,6 +7,7 @@ import { scopeLabel } from '../../auth/scope-label.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileBytes, fileText } from '../../base/file-text.ts';
+import { pastedValue } from '../../base/pasted.ts';
 import { parseDuration } from '../../base/setting-values.ts';
 import { isToken, parseToken } from '../../base/token-text.ts';
 import { tokenLines } from '../../client/node/token-file.ts';
@@ -66,7 +67,7 @@ function printSecret(context: Context, issued: { readonly token: string }): void
 
 /** Accepts a complete token too, but only its id is sent. */
 const idOrName = (what: string): string =>
-  what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
+  pastedValue(what).startsWith('bzzz-token1.') ? parseToken(pastedValue(what)).id : what;
 
 interface RotateOptions {
   readonly overlap?: string;

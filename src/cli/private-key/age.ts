@@ -4,7 +4,7 @@
  */
 import { Decrypter } from 'age-encryption';
 import { errorText } from '../../base/errors.ts';
-import { decodeKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
+import { decodeKey } from '../../mpc/protection/recovery-key.ts';
 import { Secret } from '../../threshold/secret.ts';
 import { parseAgeHeader } from '../ciphertext/age-header.ts';
 import {
@@ -17,10 +17,6 @@ import {
   unusable,
   withPassphrase,
 } from './types.ts';
-
-/** Returns the lines that are identities of any type. They may be invalid. */
-export const ageIdentitiesIn = (text: string): readonly string[] =>
-  uncommentedLines(text).filter((line) => /^AGE-(?:SECRET-KEY|PLUGIN)-/i.test(line));
 
 export function readAgeIdentity(line: string, source: Source): PrivateKey {
   if (/^AGE-PLUGIN-/i.test(line)) throw stub(source, 'the identity of an age plugin');

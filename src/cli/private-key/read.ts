@@ -8,9 +8,10 @@ import { fileText } from '../../base/file-text.ts';
 import { readSequence, TAG } from '../../formats/der.ts';
 import { type Block, readArmour } from '../../formats/files/armour.ts';
 import { foreignKind } from '../../formats/files/file-kind.ts';
+import { ageIdentitiesIn } from '../../mpc/protection/recovery-key.ts';
 import { reveal } from '../../threshold/secret.ts';
 import { isBinaryAgeFile } from '../ciphertext/age-file.ts';
-import { ageIdentitiesIn, decryptAgeFile, readAgeIdentity } from './age.ts';
+import { decryptAgeFile, readAgeIdentity } from './age.ts';
 import { readOpenSshKey } from './openssh.ts';
 import { labelOfDer, readOpenSslKey } from './openssl.ts';
 import {

@@ -4,6 +4,7 @@
  * @module
  */
 import { type Command, Option } from 'commander';
+import { pastedValue } from '../../base/pasted.ts';
 import type { SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
@@ -53,6 +54,8 @@ const PASTED: Readonly<Record<string, readonly [string, string]>> = {
   'roster replace': ['PEER-ID', 'peer ID'],
 };
 
+const PEER_ID = /^12D3KooW\w{44}$/;
+
 /** Returns the arguments. On a terminal, it asks for the value of each placeholder (pasted-values.ts). */
 async function withPastedValues(
   context: Context,
@@ -60,13 +63,17 @@ async function withPastedValues(
 ): Promise<(string | undefined)[]> {
   const args: (string | undefined)[] = [...command.processedArgs];
   const pasted = PASTED[`${command.parent?.name()} ${command.name()}`];
-  if (pasted === undefined || !context.interactive) return args;
+  if (pasted === undefined) return args;
   const [placeholder, what] = pasted;
   let asked = 0;
   for (const [i, arg] of args.entries()) {
     const values = arg?.split(',') ?? [];
     for (const [j, value] of values.entries()) {
-      if (value !== placeholder) continue;
+      if (PEER_ID.test(pastedValue(value))) {
+        values[j] = pastedValue(value);
+        args[i] = values.join();
+      }
+      if (value !== placeholder || !context.interactive) continue;
       const { askPasted, confirmPasted, linkDigest } = await import('./pasted-values.ts');
       const text = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
       // Any inviter can print a false invitation, so `join` does not rely on that one.

@@ -7,6 +7,7 @@
 import type { ReadStream } from 'node:tty';
 import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { pastedValue } from '../../base/pasted.ts';
 import type { Io } from './context.ts';
 
 /** A paste arrives without pauses of this length. */
@@ -44,8 +45,7 @@ async function readPaste({ stdin, err }: Io, prompt: string): Promise<string> {
 /** @throws BAD_USAGE; INTERRUPTED on Ctrl-C or Ctrl-D. */
 export async function askPasted(io: Io, what: string): Promise<string> {
   const text = await readPaste(io, `Paste the ${what}, and press Enter: `);
-  // Terminals wrap long values, and mail programs add quotes.
-  const value = text.replaceAll(/[\s<>"'‘’“”]/g, '');
+  const value = pastedValue(text);
   if (text.length <= MAX_CHARACTERS && /^\w[\w.-]*$/.test(value)) return value;
   throw new BzzzError('BAD_USAGE', `the pasted text is not a valid ${what}`, {
     why:

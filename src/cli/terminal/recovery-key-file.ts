@@ -11,9 +11,14 @@ import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { OFF_CLUSTER } from '../../base/hints.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
+import { pastedValue } from '../../base/pasted.ts';
 import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { RecoveryKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
+import {
+  ageIdentitiesIn,
+  RecoveryKey,
+  uncommentedLines,
+} from '../../mpc/protection/recovery-key.ts';
 import { exists, writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Context, Io } from './context.ts';
@@ -51,7 +56,7 @@ export async function readIdentities(
   const identities: Identity[] = [];
   for (const file of files) {
     const text = await readKeyText(context, file);
-    const lines = uncommentedLines(text).filter((line) => line !== '');
+    const lines = ageIdentitiesIn(text);
     const isList = lines.length > 1 && lines.every((line) => SECRET_LINE.test(line));
     for (const one of isList ? lines : [text])
       identities.push({ file, key: cleanup.use(RecoveryKey.parse(one, sourceName(file))) });
@@ -154,7 +159,9 @@ async function encrypt(
   recipients: readonly string[],
   env: Io['env'],
 ): Promise<Uint8Array> {
-  const args = ['--armor', ...recipients.map((recipient) => `--recipient=${recipient}`)];
+  // An SSH recipient has spaces, and stays as it is.
+  const cleaned = recipients.map((text) => /^age1\S+$/.exec(pastedValue(text))?.[0] ?? text);
+  const args = ['--armor', ...cleaned.map((recipient) => `--recipient=${recipient}`)];
   const options = { input, env, maxBytes: MAX_FILE_BYTES };
   const { exit, stdout, stderr } = await captureProgram('age', args, options).catch((thrown) => {
     if (systemCode(thrown) !== 'ENOENT') throw thrown;

@@ -6,6 +6,7 @@
  */
 import { isSupportedSshKey, SUPPORTED_SSH_KEYS } from '../../access/ssh-signature.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { pastedLines, pastedValue, unwrapLines } from '../../base/pasted.ts';
 import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
 
@@ -14,6 +15,7 @@ const PRIVATE_KEY = /PRIVATE KEY ?-{4}|PuTTY-User-Key-File|AGE-SECRET-KEY-|bzzz-
 const KEY_LINE = /(?:ssh|ecdsa|sk)-[\w@.-]{1,64}\s+(AAAA[A-Za-z0-9+/]*)/g;
 /** Alone, or in a line from `ssh-keygen -l`. */
 const FINGERPRINT = /^(?:\d+\s+)?(SHA256:[A-Za-z0-9+/]{43})=?(?:\s|$)/;
+const KEY_START = /^[([]?(?:(?:ssh|ecdsa|sk)-|SHA256:)/;
 const BEGIN = '---- BEGIN SSH2 PUBLIC KEY ----';
 const END = '---- END SSH2 PUBLIC KEY ----';
 
@@ -25,7 +27,10 @@ const invalid = (message: string, why: string, hint = ASK): BzzzError =>
 
 /** Whether an argument is a key or a fingerprint, as opposed to a file name. */
 export const isPastedKey = (text: string): boolean =>
-  text.search(KEY_LINE) >= 0 || PRIVATE_KEY.test(text) || /(?:^|\s)(?:SHA256|MD5):|\n/.test(text);
+  pastedLines(text).join(' ').search(KEY_LINE) >= 0 ||
+  PRIVATE_KEY.test(text) ||
+  /(?:^|\s)(?:SHA256|MD5):|\n/.test(text) ||
+  FINGERPRINT.test(pastedValue(text));
 
 /** Like {@link readSshKeys}, but returns only fingerprints, without duplicates. */
 export const sshFingerprints = (text: string, source: string): readonly string[] => [
@@ -47,13 +52,11 @@ export function readSshKeys(text: string, source: string): readonly (Uint8Array 
       'specify the .pub file; `ssh-keygen -y -f FILE` prints the public key of a private key',
     );
   }
-  const lines = text
-    .split(/\r\n?|\n/)
-    .map((line) => line.replaceAll('\u200b', '').replaceAll(/\s/g, ' ').trim());
+  const lines = unwrapLines(pastedLines(text), KEY_START, unwrappedKey);
   const found: (Uint8Array | string)[] = [];
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? '';
-    if (/^(?:#|```\w*$|$)/.test(line)) continue;
+    if (line === '' || line.startsWith('#')) continue;
     const where = lines.length > 1 ? `line ${i + 1} of ${source}` : source;
     if (line !== BEGIN) {
       found.push(readLine(line, where));
@@ -72,6 +75,18 @@ export function readSshKeys(text: string, source: string): readonly (Uint8Array 
   }
   if (found.length > 0) return found;
   throw invalid(`${source} contains no SSH public key`, 'it is empty, or has only comments');
+}
+
+/** A comment on a line of its own must be USER@HOST, so that a damaged key is never taken for one. */
+function unwrappedKey(wrapped: string): string | undefined {
+  const value = pastedValue(wrapped);
+  if (FINGERPRINT.test(value)) return value;
+  const [, type, lines = '', comment = ''] =
+    /^(\S+)\s([^ @]+)( .*|\n[\w.-]+@[\w.-]+)?$/.exec(wrapped) ?? [];
+  const base64 = pastedValue(lines);
+  const blob = Buffer.from(base64, 'base64');
+  const isWhole = blob.toString('base64') === base64 && isSupportedSshKey(new Uint8Array(blob));
+  return isWhole ? `${type} ${base64} ${comment.trim()}` : undefined;
 }
 
 function readLine(line: string, where: string): Uint8Array | string {
@@ -125,6 +140,6 @@ function decodeKey(base64: string, where: string): Uint8Array {
   throw invalid(
     `the key in ${where} is damaged or not supported`,
     supported,
-    `check that the whole key is on one line, or ${CREATE}`,
+    `check that the key is complete, or ${CREATE}`,
   );
 }

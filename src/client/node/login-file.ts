@@ -43,8 +43,8 @@ export function loginFromTokens(
   const link = parseJson(Buffer.from(encoded, 'base64url').toString());
   if (seed === undefined || !isLink(link)) {
     throw new BzzzError('BAD_CONFIG', 'invalid or incomplete login file', {
-      why: 'its text was truncated, wrapped or edited',
-      hint: 'copy the file that `bzzz user add NAME --out FILE` wrote again, as one line',
+      why: 'its text was truncated or edited',
+      hint: 'copy the file that `bzzz user add NAME --out FILE` wrote again',
     });
   }
   if (tokens.length > 1) {

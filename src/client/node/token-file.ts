@@ -6,7 +6,7 @@
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
-import { containsToken } from '../../base/token-text.ts';
+import { containsToken, pastedTokens } from '../../base/token-text.ts';
 
 const NAME_ANOTHER = 'specify a different file with BZZZ_TOKEN_FILE or --token-file';
 
@@ -37,7 +37,7 @@ export async function readTokens(path: string | undefined): Promise<readonly str
       hint: `save the output of \`bzzz token create\` to this file with mode 600, or ${NAME_ANOTHER}`,
     });
   }
-  return tokenLines(fileText(bytes));
+  return pastedTokens(fileText(bytes));
 }
 
 /** Returns the lines of a token file that are neither empty nor comments. */

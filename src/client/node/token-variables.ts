@@ -7,8 +7,8 @@
 import { BzzzError } from '../../base/errors.ts';
 import { homeDirectory } from '../../base/home-shell.ts';
 import { expandHome, unquoted } from '../../base/setting-values.ts';
-import { isLoginText, isToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
-import { readTokens, tokenLines } from './token-file.ts';
+import { isLoginText, isToken, pastedTokens, TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { readTokens } from './token-file.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -58,7 +58,7 @@ export async function tokensFromEnv(
   const text = read(env, 'BZZZ_TOKEN');
   if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
   // `$(cat FILE)` keeps the comments and line endings of a token file.
-  const tokens = tokenLines(text).flatMap((line) => line.split(/\s+/));
+  const tokens = pastedTokens(text);
   if (tokens.some(isLoginText) || (tokens.length > 0 && tokens.every(isToken))) return tokens;
   throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
     why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',

@@ -7,6 +7,7 @@
 import { hkdfSync } from 'node:crypto';
 import { bech32 } from '@scure/base';
 import { BzzzError } from '../../base/errors.ts';
+import { pastedLines, pastedValue, unwrapLines } from '../../base/pasted.ts';
 import type { Random } from '../../base/ports.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
 import { reveal, Secret } from '../../threshold/secret.ts';
@@ -29,9 +30,20 @@ export function decodeKey(prefix: string, text: string): Uint8Array | undefined 
   return key && key.length === KEY_BYTES ? key : undefined;
 }
 
-/** Splits text into lines, without comments, surrounding space or a byte order mark. */
+/** Splits pasted text into lines without comments. */
 export const uncommentedLines = (text: string): readonly string[] =>
-  text.split(/\r\n?|\n/).map((line) => line.replace(/#.*/s, '').trim());
+  pastedLines(text).map((line) => line.replace(/#.*/s, '').trim());
+
+/**
+ * Returns the age identities of any type in pasted text. They may be invalid. Other lines are
+ * ignored, because wrapping turns the end of a comment into one.
+ */
+export const ageIdentitiesIn = (text: string): readonly string[] =>
+  unwrapLines(
+    uncommentedLines(text),
+    /^\W*AGE-/i,
+    (wrapped) => /^AGE-SECRET-KEY-1\w{58}$/i.exec(pastedValue(wrapped))?.[0],
+  ).filter((line) => /^AGE-(?:SECRET-KEY|PLUGIN)-/i.test(line));
 
 export class RecoveryKey implements RecoveryPublicKey, Disposable {
   readonly recipient: string;
@@ -56,7 +68,7 @@ export class RecoveryKey implements RecoveryPublicKey, Disposable {
    * @throws BAD_USAGE.
    */
   static parse(text: string, source = 'the file'): RecoveryKey {
-    const lines = uncommentedLines(text).filter((line) => line !== '');
+    const lines = ageIdentitiesIn(text);
     const bytes = lines.length === 1 ? decodeKey(IDENTITY_PREFIX, lines[0] ?? '') : undefined;
     if (bytes !== undefined) return new RecoveryKey(bytes);
     throw new BzzzError('BAD_USAGE', `${source} is not a valid recovery key`, {
@@ -95,6 +107,6 @@ export class RecoveryKey implements RecoveryPublicKey, Disposable {
 function whyInvalid(lines: readonly string[]): string {
   if (!lines.some((line) => /^AGE-SECRET-KEY-1/i.test(line)))
     return 'no line starts with AGE-SECRET-KEY-1';
-  if (lines.length > 1) return 'it must contain exactly one key, and otherwise only comments';
+  if (lines.length > 1) return 'it must contain exactly one key';
   return 'the key has an invalid checksum, so it is incomplete or contains a typo';
 }

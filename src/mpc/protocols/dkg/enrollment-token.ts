@@ -16,6 +16,7 @@ import { decode, encode, field, wireObject } from '../../../base/codec.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { pastedValue } from '../../../base/pasted.ts';
 import type { Signer } from '../../../base/ports.ts';
 import { JTI_BYTES } from '../../runtime/wire.ts';
 
@@ -66,7 +67,7 @@ export function signEnrollmentToken(
 }
 
 /**
- * Parses and verifies a pasted token, ignoring whitespace.
+ * Parses and verifies a pasted token.
  * @throws BAD_MESSAGE if it is malformed, truncated or altered; UNAUTHORISED if it belongs to
  * another cluster.
  */
@@ -84,7 +85,7 @@ export function openEnrollmentToken(text: string, clusterId: ClusterId): Enrollm
 }
 
 function unwrap(text: string): Uint8Array {
-  const packed = text.replace(/\s+/g, '').toLowerCase();
+  const packed = pastedValue(text).toLowerCase();
   if (!packed.startsWith(PREFIX)) throw invalidToken(`the token must start with ${PREFIX}`);
   if (packed.length > MAX_TOKEN_LENGTH) throw invalidToken('the token is too long');
   const body = packed.slice(PREFIX.length);

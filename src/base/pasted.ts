@@ -1,0 +1,57 @@
+/**
+ * Removes what mail, chat programs and terminals add to a pasted value: line breaks, reply markers,
+ * quotes, Markdown, invisible characters and final punctuation. Use it only for values that are
+ * verified afterward, by a checksum, a signature or a key. Never use it for a passphrase.
+ * @module
+ */
+
+/** No value contains one of these characters. */
+const MARKS = /[\s<>"'`‘’‚“”„«»‹›*]/g;
+/** The lookbehind keeps the search linear. */
+const OUTER_MARKS = new RegExp(`^${MARKS.source}+|(?<!${MARKS.source})${MARKS.source}+$`, 'g');
+const CODE_FENCE = /^[\s>]*(?:`{3,}|~{3,})[a-z]{0,12}\s*$/;
+const MAX_WRAPPED_LINES = 256;
+
+/** Returns one cleaned line for each line of the text, so that errors can give line numbers. */
+export const pastedLines = (text: string): readonly string[] =>
+  text
+    .replaceAll(/\p{Cf}/gu, '')
+    .replaceAll(/[\u2010\u2011]/g, '-')
+    .split(/\r\n?|\n/)
+    .map((line) =>
+      CODE_FENCE.test(line) ? '' : line.replaceAll(OUTER_MARKS, '').replaceAll(/\s+/g, ' '),
+    );
+
+/** Returns the only value in a text. */
+export const pastedValue = (text: string): string =>
+  pastedLines(text)
+    .join('')
+    .replaceAll(MARKS, '')
+    .replaceAll(/^[([]|[)\].,:!?]{1,3}$/g, '');
+
+/**
+ * Joins the lines of each wrapped value in a list. Its further lines become empty, and lines that
+ * form no value are left for the caller to reject.
+ * @param start matches the first line of a value.
+ * @param read returns the value that consists of exactly these lines, if there is one.
+ */
+export function unwrapLines(
+  lines: readonly string[],
+  start: RegExp,
+  read: (wrapped: string) => string | undefined,
+): readonly string[] {
+  const result = [...lines];
+  for (const [first, line] of lines.entries()) {
+    if (!start.test(line)) continue;
+    const limit = Math.min(lines.length, first + MAX_WRAPPED_LINES);
+    let end = first + 1;
+    while (end < limit && !start.test(lines[end] ?? '')) end++;
+    for (; end > first; end--) {
+      const value = read(lines.slice(first, end).join('\n'));
+      if (value === undefined) continue;
+      result.fill('', first, end)[first] = value;
+      break;
+    }
+  }
+  return result;
+}
