@@ -6,25 +6,25 @@
  */
 import { mkdir, open, readdir, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { DiskReserve } from '../base/disk-reserve.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { KeyValue } from '../base/ports.ts';
-import type { BlockFiles, DiskReserve } from '../dht/blocks/block-disk.ts';
+import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
 import { formatFile, lowerFormat, raiseFormat } from './format.ts';
-import { freeBytes, REOPEN_FREE_BYTES } from './reopen-after-failure.ts';
+import { SpaceKeeper } from './space-keeper.ts';
 
-const MIB = 1_048_576;
-/** Large content must leave this much space, so that the host can still sign and vote. */
-const RESERVE_BYTES = 2 * REOPEN_FREE_BYTES;
-/** How long a measurement of the free space is used. */
-const MEASUREMENT_MS = 1_000;
 const FILE_NAME = /^\d{12}$/;
 
 /**
  * @param db the database's folder.
  * @param root the whole store.
  */
-export function blockFiles(db: string, root: KeyValue, free = freeBytes): BlockFiles {
+export function blockFiles(
+  db: string,
+  root: KeyValue,
+  reserve: DiskReserve = new SpaceKeeper(db),
+): BlockFiles {
   const dir = join(db, 'blocks');
   const pathOf = (id: number): string => join(dir, String(id).padStart(12, '0'));
   let prepared: Promise<void> | undefined;
@@ -38,7 +38,7 @@ export function blockFiles(db: string, root: KeyValue, free = freeBytes): BlockF
       const names = (await readdir(dir).catch(ignoreMissing)) ?? [];
       return names.filter((name) => FILE_NAME.test(name)).map(Number);
     }),
-    reserve: diskReserve(() => free(db)),
+    reserve,
     write: onDisk(async (id, parts) => {
       try {
         prepared ??= prepare();
@@ -67,40 +67,6 @@ export function blockFiles(db: string, root: KeyValue, free = freeBytes): BlockF
       // The folder may be missing, or have files that bzzz did not create. Neither matters.
       await rmdir(dir).catch(() => {});
     }),
-  };
-}
-
-function diskReserve(free: () => Promise<number>): DiskReserve {
-  /** The value of `taken` at which the disk is full. */
-  let limit = Number.POSITIVE_INFINITY;
-  let taken = 0;
-  let measuredAt = Number.NEGATIVE_INFINITY;
-  let measuring: Promise<void> | undefined;
-  const measure = async (): Promise<void> => {
-    const before = taken;
-    // If the directory is unreadable, the write itself fails and reports why.
-    limit = before + (await free().catch(() => limit - before));
-    measuredAt = performance.now();
-    measuring = undefined;
-  };
-  const check = (bytes: number): void => {
-    const left = limit - taken;
-    if (bytes === 0 || left - bytes >= RESERVE_BYTES) return;
-    throw new BzzzError('DISK_FAILED', 'not enough disk space for large content', {
-      why: `${Math.floor(left / MIB)} MiB are free, and ${RESERVE_BYTES / MIB} MiB are reserved for the database`,
-      hint: 'free up disk space, or delete unneeded content with `bzzz rm HASH`',
-    });
-  };
-  return {
-    async refresh() {
-      if (performance.now() - measuredAt >= MEASUREMENT_MS) measuring ??= measure();
-      await measuring;
-    },
-    check,
-    take(bytes) {
-      check(bytes);
-      taken += bytes;
-    },
   };
 }
 

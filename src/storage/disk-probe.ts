@@ -4,8 +4,10 @@
  * small database row periodically, and measures the latency and the free space.
  * @module
  */
+
 import { utf8Bytes } from '../base/bytes.ts';
 import type { Clock } from '../base/ports.ts';
+import { type Space, shortage } from './disk-space.ts';
 import type { Store } from './store.ts';
 
 const KEY = 'probe';
@@ -17,11 +19,12 @@ const URGENT_INTERVAL_MS = 2_000;
 /** The interval between measurements of the free space, each of which wakes a worker thread. */
 const FREE_SPACE_INTERVAL_MS = 10_000;
 /** Below this much free space, every tick measures it. */
-const LOW_SPACE_BYTES = 256 * 1_048_576;
+const LOW_SPACE: Space = { bytes: 256 * 1_048_576, inodes: 1_024 };
 
 export interface DiskState {
   /** Infinity until the first measurement. */
   readonly freeBytes: number;
+  readonly freeInodes: number;
   /** How long the current write has been pending, or 0 if there is none. */
   readonly waitingMs: number;
   /** The durations of the last two writes, newest first. */
@@ -30,16 +33,16 @@ export interface DiskState {
 
 /** The caller must call {@link tick} about once a second. */
 export class DiskProbe {
-  readonly #store: Pick<Store, 'root' | 'freeBytes'>;
+  readonly #store: Pick<Store, 'root' | 'freeSpace'>;
   readonly #clock: Clock;
   #lastMs: readonly number[] = [];
-  #freeBytes = Number.POSITIVE_INFINITY;
+  #free: Space = { bytes: Number.POSITIVE_INFINITY, inodes: Number.POSITIVE_INFINITY };
   #isReading = false;
   #readAt = Number.NEGATIVE_INFINITY;
   #writingSince: number | undefined;
   #wroteAt = Number.NEGATIVE_INFINITY;
 
-  constructor(store: Pick<Store, 'root' | 'freeBytes'>, clock: Clock) {
+  constructor(store: Pick<Store, 'root' | 'freeSpace'>, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
   }
@@ -47,7 +50,8 @@ export class DiskProbe {
   get state(): DiskState {
     const since = this.#writingSince;
     return {
-      freeBytes: this.#freeBytes,
+      freeBytes: this.#free.bytes,
+      freeInodes: this.#free.inodes,
       waitingMs: since === undefined ? 0 : this.#clock.now() - since,
       lastMs: this.#lastMs,
     };
@@ -56,7 +60,8 @@ export class DiskProbe {
   /** Measures the free space and writes, each if it is due. */
   tick(isUrgent: boolean): void {
     const isReadDue = this.#clock.now() - this.#readAt >= FREE_SPACE_INTERVAL_MS;
-    if (isReadDue || isUrgent || this.#freeBytes < LOW_SPACE_BYTES) void this.#readFreeSpace();
+    if (isReadDue || isUrgent || shortage(this.#free, LOW_SPACE) !== undefined)
+      void this.#readFreeSpace();
     const idleMs = this.#clock.now() - this.#wroteAt;
     if (this.#writingSince !== undefined || idleMs < (isUrgent ? URGENT_INTERVAL_MS : INTERVAL_MS))
       return;
@@ -68,13 +73,8 @@ export class DiskProbe {
     if (this.#isReading) return;
     this.#isReading = true;
     this.#readAt = this.#clock.now();
-    try {
-      this.#freeBytes = await this.#store.freeBytes();
-    } catch {
-      // If the directory is unreadable, the next write fails and the store reports why.
-    } finally {
-      this.#isReading = false;
-    }
+    this.#free = await this.#store.freeSpace();
+    this.#isReading = false;
   }
 
   async #write(): Promise<void> {

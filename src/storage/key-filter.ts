@@ -125,11 +125,12 @@ export class KeyFilter {
     const options = this.#options;
     if (options === undefined || ++this.#misses !== MISSES_BEFORE_BUILD) return;
     this.#building = this.#build(options.prefixes).catch((err: unknown) => {
-      // The count of misses stays above the limit, so the scan is not repeated.
+      // The error may be permanent, so wait much longer before the next scan.
+      this.#misses = -100 * MISSES_BEFORE_BUILD;
       this.#filter = undefined;
       options.log.warn(
         { err, hint: CHECK_DISK },
-        'failed to scan the database; signing may be slower until the next restart',
+        'failed to scan the database; signing may be slower until a later scan succeeds',
       );
     });
   }

@@ -12,24 +12,25 @@
  * database that fails to open cannot be read either. Reads keep working until then.
  * @module
  */
-import { open, statfs, unlink } from 'node:fs/promises';
+
+import { randomBytes } from 'node:crypto';
+import { open, rm } from 'node:fs/promises';
+import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode } from '../base/errors.ts';
-import type { Clock } from '../base/ports.ts';
+import { Listeners } from '../base/listeners.ts';
+import type { Cancel, Clock } from '../base/ports.ts';
 import { systemClock } from '../system/system.ts';
+import { releaseBallast } from './ballast.ts';
+import { availableSpace, shortage, sizeOfFiles, spaceToOpen } from './disk-space.ts';
 
-const MIB = 1_048_576;
 /**
- * Twice LevelDB's default. A larger buffer is flushed and compacted less often, and takes memory
- * only as it fills.
+ * The file descriptors that must be free. If LevelDB cannot open a log during recovery, it skips the
+ * log without an error, so this is far more than it needs.
  */
-export const WRITE_BUFFER_BYTES = 8 * MIB;
-/**
- * The free space needed to reopen, with a margin. Reopening writes tables from up to two old logs
- * of one write buffer each, a new log and a manifest.
- */
-export const REOPEN_FREE_BYTES = 4 * WRITE_BUFFER_BYTES;
+const SPARE_DESCRIPTORS = 16;
+const PROBE_BYTES = 65_536;
 /** The minimum interval between attempts to reopen. */
 const RETRY_MS = 1_000;
 /** Usage errors, which leave the write-ahead log intact. */
@@ -43,6 +44,13 @@ export interface Reopening {
   settled(): Promise<void>;
   /** The reason why writes are currently refused, or undefined if they are accepted. */
   writeError(): string | undefined;
+  /** The number of failed writes so far. */
+  failures(): number;
+  /** Lets the next write attempt to reopen, however recent the last attempt was. */
+  retryNow(): void;
+  onReopened(listener: () => void): Cancel;
+  /** Ends all attempts to reopen. Call it before closing the database. */
+  stop(): Promise<void>;
 }
 
 /**
@@ -70,26 +78,40 @@ export function reopenAfterFailure(
    */
   let failures = 0;
   let triedAt = Number.NEGATIVE_INFINITY;
+  /** The current attempt, and the part of it during which the database cannot be read. */
+  let attempt: Promise<void> | undefined;
   let reopening: Promise<void> | undefined;
+  let isStopped = false;
+  const reopened = new Listeners();
 
   const settled = async (): Promise<void> => {
     // Ignore a failure here, because the write that triggered the reopening reports it.
     await reopening?.catch(() => {});
   };
-  const reopen = async (): Promise<void> => {
-    if (reopening !== undefined) return reopening;
-    if (clock.now() - triedAt < RETRY_MS) throw refused(failure);
-    triedAt = clock.now();
-    reopening = reopenNow(db, path, failure);
+  const tryReopening = async (): Promise<void> => {
     try {
+      await requireWritable(db, path, failure);
+      reopening = reopenNow(db);
       await reopening;
       failure = undefined;
+    } catch (thrown) {
+      // The present obstacle may differ from the one that made the write fail.
+      failure = thrown;
+      throw refused(thrown);
     } finally {
+      attempt = undefined;
       reopening = undefined;
     }
+    reopened.emit();
+  };
+  const reopen = async (): Promise<void> => {
+    if (attempt !== undefined) return attempt;
+    if (isStopped || clock.now() - triedAt < RETRY_MS) throw refused(failure);
+    triedAt = clock.now();
+    attempt = tryReopening();
+    return attempt;
   };
   const write = async (work: () => Promise<void>): Promise<void> => {
-    if (reopening !== undefined) await settled();
     if (failure !== undefined) await reopen();
     const before = failures;
     try {
@@ -116,66 +138,85 @@ export function reopenAfterFailure(
       : write(() => original.batch(...args))) as unknown as Database['batch'];
   db.get = (async (...args: unknown[]) => {
     if (reopening !== undefined) await settled();
+    // A failed attempt has left the database closed.
+    if (failure !== undefined && db.status === 'closed') await reopen();
     // Only the asynchronous `get` can wait for the database to open.
     const [key, options] = args as Parameters<Database['getSync']>;
     return db.status === 'open' ? db.getSync(key, options) : original.get(...args);
   }) as Database['get'];
   const writeError = (): string | undefined =>
     failure === undefined ? undefined : reasonOf(failure);
-  return { settled, writeError };
+  return {
+    settled,
+    writeError,
+    failures: () => failures,
+    retryNow() {
+      triedAt = Number.NEGATIVE_INFINITY;
+    },
+    onReopened: (listener) => reopened.add(listener),
+    async stop() {
+      isStopped = true;
+      await Promise.allSettled([attempt]);
+    },
+  };
 }
 
-async function reopenNow(db: Database, path: string, failure: unknown): Promise<void> {
-  await requireWritable(path, failure);
+async function reopenNow(db: Database): Promise<void> {
   await db.close();
-  try {
-    // If the directory has disappeared, do not replace it with an empty database.
-    await db.open({ createIfMissing: false });
-  } catch (cause) {
-    throw new BzzzError('DISK_FAILED', 'failed to reopen the database', { cause });
-  }
+  // If the directory has disappeared, do not replace it with an empty database.
+  await db.open({ createIfMissing: false });
 }
 
-/** Returns the free space available to this user on the file system of `path`. */
-export async function freeBytes(path: string): Promise<number> {
-  const { bavail, bsize } = await statfs(path);
-  return bavail * bsize;
-}
-
-/**
- * Checks the free space, and fsyncs a small file to detect a read-only disk.
- * @throws DISK_FAILED if the disk is full or not writable.
- */
-async function requireWritable(path: string, failure: unknown): Promise<void> {
-  const bytes = await freeBytes(path);
-  if (bytes < REOPEN_FREE_BYTES) {
-    const free = Math.floor(bytes / MIB);
-    throw refused(
-      failure,
-      `${REOPEN_FREE_BYTES / MIB} MiB of free disk space is required, but only ${free} MiB is available`,
-    );
-  }
+/** Checks the free space and the file descriptors, and fsyncs a file to detect a failing disk. */
+async function requireWritable(db: Database, path: string, failure: unknown): Promise<void> {
+  const needed = await spaceToOpen(path);
+  // Opening deletes the output of a failed compaction, which repays the ballast.
+  if ((await abandonedBytes(db, path)) >= needed.bytes) await releaseBallast(path, needed);
+  const lack = shortage(await availableSpace(path), needed);
+  if (lack !== undefined) throw new BzzzError('DISK_FAILED', `no space left on the disk (${lack})`);
   const probe = join(path, 'room-probe');
-  try {
-    const file = await open(probe, 'w', 0o600);
-    try {
-      await file.writeFile(new Uint8Array(65_536));
-      await file.sync();
-    } finally {
-      await file.close();
-      await unlink(probe);
-    }
-  } catch (thrown) {
-    throw refused(failure, reasonOf(thrown));
-  }
+  await using stack = new AsyncDisposableStack();
+  const file = stack.use(await open(probe, 'w', 0o600));
+  stack.defer(() => rm(probe, { force: true }));
+  for (let i = 1; i < SPARE_DESCRIPTORS; i++) stack.use(await open(probe, 'r'));
+  // Only a write shows how much is left of a disk quota or of a limit on the file size.
+  const isLimited = /quota exceeded|too large/i.test(reasonOf(failure));
+  await file.writeFile(randomBytes(isLimited ? needed.bytes : PROBE_BYTES));
+  await file.sync();
 }
 
-const refused = (failure: unknown, why?: string): BzzzError =>
-  new BzzzError('DISK_FAILED', 'the database is read-only after a failed write', {
-    why: why ?? reasonOf(failure),
-    hint: 'free up space on the disk of the data directory, or repair the disk; writes resume automatically',
+/** The size of the tables that the database does not use. */
+async function abandonedBytes(db: Database, path: string): Promise<number> {
+  if (db.status !== 'open') return 0;
+  const level = db as Database & { getProperty(name: string): string };
+  const listed = level.getProperty('leveldb.sstables').match(/^ \d+(?=:)/gm) ?? [];
+  const live = new Set(listed.map(Number));
+  return sizeOfFiles(path, (name) => name.endsWith('.ldb') && !live.has(Number.parseInt(name, 10)));
+}
+
+/** LevelDB reports system errors only as text. */
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/inodes free/, 'delete unneeded files on the disk of the data directory (see `df -i`)'],
+  [/open files/i, 'raise the limit on open files, or close unneeded connections'],
+  [/read-only file/i, 'check `dmesg` for disk errors, then remount the file system read-write'],
+  [/quota exceeded/i, "raise the disk quota of the daemon's user, or delete some of its files"],
+];
+
+function refused(failure: unknown): BzzzError {
+  const why = reasonOf(failure);
+  const remedy =
+    REMEDIES.find(([pattern]) => pattern.test(why))?.[1] ??
+    'free up space on the disk of the data directory, or repair the disk';
+  return new BzzzError('DISK_FAILED', 'the database is read-only after a failed write', {
+    why,
+    hint: `${remedy}; writes resume automatically`,
     cause: failure,
   });
+}
 
-const reasonOf = (thrown: unknown): string =>
-  thrown instanceof Error ? thrown.message : String(thrown);
+function reasonOf(thrown: unknown): string {
+  if (!(thrown instanceof Error)) return String(thrown);
+  if ('errno' in thrown && thrown.errno === -constants.errno.EDQUOT) return 'disk quota exceeded';
+  const isWrapper = systemCode(thrown) === 'LEVEL_DATABASE_NOT_OPEN' && thrown.cause !== undefined;
+  return isWrapper ? reasonOf(thrown.cause) : thrown.message;
+}

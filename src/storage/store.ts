@@ -8,22 +8,21 @@
  */
 
 import { readdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import { RESTORE_COMMANDS } from '../base/hints.ts';
 import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
+import { releaseBallast } from './ballast.ts';
 import { blockFiles } from './block-files.ts';
+import { availableSpace, type Space, shortage, spaceToOpen } from './disk-space.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
-import {
-  type Database,
-  freeBytes,
-  reopenAfterFailure,
-  WRITE_BUFFER_BYTES,
-} from './reopen-after-failure.ts';
+import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
+import { SpaceKeeper } from './space-keeper.ts';
 import { sweeper } from './sweep.ts';
 
 /** The prefix of all database keys of a namespace. */
@@ -49,8 +48,9 @@ export interface Store {
   writeError(): string | undefined;
   /** Speeds up reads of missing keys that have the given prefixes. May be called once. */
   filterKeys(options: KeyFilterOptions): void;
-  /** The free space on the store's file system. */
-  freeBytes(): Promise<number>;
+  readonly reserve: SpaceKeeper;
+  /** Measures the free space on the store's file system, and maintains the ballast. Never rejects. */
+  freeSpace(): Promise<Space>;
   close(): Promise<void>;
 }
 
@@ -74,6 +74,32 @@ const MAX_OPEN_FILES = 74;
  * buffer. This buffer gives them the usual size, on which the bound on resident memory relies.
  */
 const BULK_WRITE_BUFFER_BYTES = 2 * 2 ** 20;
+
+/**
+ * Twice LevelDB's default. A larger buffer is flushed and compacted less often, and takes memory
+ * only as it fills. A disk under 1 GiB gets less, because a compaction needs room for four buffers.
+ */
+async function writeBufferBytes(path: string): Promise<number> {
+  // If the folder is unreadable, opening the database fails and reports why.
+  const space = await availableSpace(dirname(path)).catch(() => undefined);
+  const mebibytes = Math.floor((space?.totalBytes ?? Number.POSITIVE_INFINITY) / 2 ** 27);
+  return Math.max(1, Math.min(8, mebibytes)) * 2 ** 20;
+}
+
+/**
+ * Releases as much ballast as opening the database needs.
+ * @returns what is still lacking. Opening may succeed anyway, because tables are compressed.
+ */
+async function makeRoomToOpen(path: string): Promise<string | undefined> {
+  try {
+    const needed = await spaceToOpen(path);
+    await releaseBallast(path, needed);
+    return shortage(await availableSpace(path), needed);
+  } catch {
+    // The database is new, or opening it fails and reports why.
+    return undefined;
+  }
+}
 
 /**
  * Determines the state from the file names alone.
@@ -105,38 +131,44 @@ export async function openStore(
   if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
     throw missing(path, state);
   }
+  const lack = await makeRoomToOpen(path);
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
   const options = {
     createIfMissing: mode === 'create',
-    writeBufferSize: isBulkLoad ? BULK_WRITE_BUFFER_BYTES : WRITE_BUFFER_BYTES,
+    writeBufferSize: isBulkLoad ? BULK_WRITE_BUFFER_BYTES : await writeBufferBytes(path),
     maxOpenFiles: MAX_OPEN_FILES,
   };
   const { db } = new LevelDatastore(path, options);
   try {
     await db.open();
   } catch (thrown) {
-    throw openingError(thrown, path);
+    throw openingError(thrown, path, lack);
   }
-  const { settled, writeError } = reopenAfterFailure(db, path);
+  const reopening = reopenAfterFailure(db, path);
+  const { settled, writeError } = reopening;
+  const reserve = new SpaceKeeper(path, { database: reopening });
+  await reserve.refresh();
   const filter = new KeyFilter(db);
   const written = commitInGroups(db);
   iterateInPages(db, settled);
-  const sweeps = sweeper(db, settled);
+  const sweeps = sweeper(db, path, reopening);
   const root = keyValueOf(db, '');
   return {
     db,
     root,
-    blockFiles: blockFiles(path, root),
+    blockFiles: blockFiles(path, root, reserve),
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
     writeError,
     filterKeys: (options) => filter.enable(options),
-    freeBytes: () => freeBytes(path),
+    reserve,
+    freeSpace: () => reserve.maintain(),
     async close() {
       await filter.close();
       await sweeps.idle();
       await written();
-      await settled();
+      await reopening.stop();
+      await reserve.idle();
       await db.close();
     },
   };
@@ -155,7 +187,7 @@ function missing(path: string, state: StoreState): BzzzError {
   });
 }
 
-function openingError(thrown: unknown, path: string): BzzzError {
+function openingError(thrown: unknown, path: string, lack: string | undefined): BzzzError {
   const cause = thrown instanceof Error && thrown.cause !== undefined ? thrown.cause : thrown;
   const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
   const why = cause instanceof Error ? cause.message : String(cause);
@@ -169,6 +201,13 @@ function openingError(thrown: unknown, path: string): BzzzError {
   if (code === 'LEVEL_CORRUPTION' || why.includes('No such file')) {
     const hint = `keep the directory, because its key shares may be intact, and ${RESTORE}`;
     return new BzzzError('STORE_CORRUPT', `database ${path} is corrupt`, { why, hint, cause });
+  }
+  if (lack !== undefined && why.includes('No space left')) {
+    return new BzzzError('DISK_FAILED', `not enough disk space to open the database ${path}`, {
+      why: lack,
+      hint: 'delete other files on that disk, but none in the data directory',
+      cause,
+    });
   }
   return toBzzzError(cause, 'DISK_FAILED');
 }

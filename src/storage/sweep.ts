@@ -15,9 +15,11 @@
  * @module
  */
 
-import { toBzzzError } from '../base/errors.ts';
+import { readdir } from 'node:fs/promises';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { CHECK_DISK } from '../base/hints.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { Database } from './reopen-after-failure.ts';
+import type { Database, Reopening } from './reopen-after-failure.ts';
 
 /** The database has this method, but its type does not declare it. */
 interface Compactable {
@@ -55,14 +57,37 @@ function prefixesOf(keys: readonly string[]): readonly string[] {
   return [common];
 }
 
-/** @param settled resolves when the database is not being reopened. */
-export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
+const compactionError = (): BzzzError =>
+  new BzzzError('DISK_FAILED', 'failed to compact the database', { hint: CHECK_DISK });
+
+/** LevelDB skips a flush if its request is grouped with another write. */
+const MAX_FLUSHES = 4;
+
+/**
+ * `compactRange` reports no errors, so a sweep checks that the old write-ahead logs are gone, and
+ * ends with a write, which fails after a failed compaction.
+ * @param path the database's folder.
+ */
+export function sweeper(
+  db: Database,
+  path: string,
+  { settled, failures }: Pick<Reopening, 'settled' | 'failures'>,
+): Sweeper {
+  const logs = async (): Promise<readonly string[]> =>
+    (await readdir(path)).filter((name) => name.endsWith('.log'));
   const sweep = async (prefix: string): Promise<void> => {
     const [first, last] = [prefix, `${prefix}\uffff`] as const;
     const compact = async (): Promise<void> => {
-      await settled();
-      await (db as Database & Compactable).compactRange(first, last);
+      const old = await logs();
+      for (let i = 0; i < MAX_FLUSHES; i++) {
+        await settled();
+        await (db as Database & Compactable).compactRange(first, last);
+        if (!(await logs()).some((name) => old.includes(name))) return;
+        await db.del(first);
+      }
+      throw compactionError();
     };
+    const before = failures();
     await compact();
     await db.batch(
       [
@@ -72,6 +97,9 @@ export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
       { sync: true },
     );
     await compact();
+    await db.del(first);
+    // Another write may have met the error, and reopened the database since.
+    if (failures() !== before) throw compactionError();
   };
   const queue = new SerialQueue();
   const run: Sweeper['run'] = (prefix) =>

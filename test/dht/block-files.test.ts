@@ -1,4 +1,5 @@
 /** The block store with blocks in files: durability, deletion, damage and the data format. */
+
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,6 +19,7 @@ import {
 import { blockFiles } from '../../src/storage/block-files.ts';
 import { beginRun, formatFile, raiseFormat, readFormat } from '../../src/storage/format.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
+import { reserveWith } from '../support/small-disk.ts';
 import { quietLogger } from '../support/world.ts';
 
 const self = '12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA' as PeerId;
@@ -126,7 +128,11 @@ describe('a block file', () => {
   });
 
   it('is not written into the reserve of free disk space', async () => {
-    const files = blockFiles(db, level.root, async () => 64 * 2 ** 20 + 4 * SIZE);
+    const files = blockFiles(
+      db,
+      level.root,
+      reserveWith(async () => 64 * 2 ** 20 + 4 * SIZE),
+    );
     const adding = add(await opened({}, { files }), FIVE);
     await expect(adding).rejects.toThrow('not enough disk space');
     expect(await format()).toBe(2);
@@ -136,7 +142,7 @@ describe('a block file', () => {
     const now = vi.spyOn(performance, 'now').mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
     const free = vi.fn(async () => 64 * 2 ** 20 + 2.5 * SIZE);
-    const store = await opened({}, { files: blockFiles(db, level.root, free) });
+    const store = await opened({}, { files: blockFiles(db, level.root, reserveWith(free)) });
     for (const n of [1, 2, 1]) await add(store, [n]);
     const refusal = 'not enough disk space';
     await expect(store.pin(listOf([3]), other, { blocks: [block(3)] })).rejects.toThrow(refusal);

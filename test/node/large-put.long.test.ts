@@ -9,9 +9,9 @@ import type { KeyValueOp, WriteOptions } from '../../src/base/ports.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { contentPushRpc } from '../../src/dht/blocks/wire.ts';
 import { internalsOf } from '../../src/dht/kad/kad-internals.ts';
-import { blockFiles } from '../../src/storage/block-files.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
 import { type Host, startHost } from '../budget/world.ts';
+import { reserveWith } from '../support/small-disk.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 
 const WAIT = { timeout: 60_000 };
@@ -146,7 +146,7 @@ it('does not count a holder whose response to a push has a false proof', async (
 it.each([40_000, 600_000, 2_000_000])('keeps %i bytes off a nearly full disk', async (size) => {
   const [writer, ...holders] = hosts as [Host, Host, Host];
   const fill = ({ node: { store } }: Host): void => {
-    const { reserve } = blockFiles('unused', store.root, async () => 64 * 2 ** 20 + 30_000);
+    const reserve = reserveWith(async () => 64 * 2 ** 20 + 30_000);
     vi.spyOn(store.blockFiles, 'reserve', 'get').mockReturnValue(reserve);
   };
   const used = (): number => total((host) => blocksOf(host).status().usedBytes);

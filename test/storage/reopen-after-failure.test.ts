@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   type Database,
   type Reopening,
@@ -125,6 +125,27 @@ describe('after a failed write', () => {
     expect(guard.writeError()).toContain('no space left');
     await put('c');
     expect(guard.writeError()).toBeUndefined();
+  });
+
+  it('a failed attempt to reopen names its cause, and is repeated', async () => {
+    raw.outcomes.push(full);
+    await expect(put('a')).rejects.toThrow('no space left');
+    const cause = new Error('IO error: LOCK: Too many open files');
+    const code = 'LEVEL_DATABASE_NOT_OPEN';
+    vi.spyOn(raw, 'open').mockRejectedValueOnce(Object.assign(new Error('x', { cause }), { code }));
+    await expect(put('b')).rejects.toMatchObject({ hint: expect.stringContaining('open files') });
+    expect(guard.writeError()).toBe(cause.message);
+    clock.advance(1_000);
+    await put('c');
+    expect(raw.log).toEqual(['c']);
+  });
+
+  it('a late write does not reopen a database that was shut down', async () => {
+    raw.outcomes.push(full);
+    await expect(put('a')).rejects.toThrow('no space left');
+    await guard.stop();
+    await expect(put('b')).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    expect(raw.opened).toBe(1);
   });
 
   it('that was only a usage error, the database is not reopened', async () => {

@@ -2,6 +2,7 @@
  * Tests the store on a full or read-only disk: writes are refused, none is lost, and the store
  * recovers (P5).
  */
+
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmdirSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +12,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
+import { sizeOfFiles } from '../../src/storage/disk-space.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { contentKey, EMPTY_DATASTORE, RULES } from '../dht/support.ts';
@@ -23,14 +25,14 @@ const reason = whyNoDisk();
 describe.skipIf(reason !== undefined)('a store on a full disk', () => {
   let folder: string;
   let store: Store;
-  const filler = () => join(folder, 'ballast');
+  const filler = () => join(folder, 'filler');
   const fill = (leave: number): void => {
     const { bavail, bsize } = statfsSync(folder);
     writeFileSync(filler(), Buffer.alloc(Math.max(0, bavail * bsize - leave)));
   };
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), 'bzzz-full-'));
-    mountDisk(folder, 'size=64m');
+    mountDisk(folder, 'size=64m,nr_inodes=200');
     store = await openStore(join(folder, 'db'), 'create');
   });
   afterEach(async () => {
@@ -118,6 +120,74 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     await new Promise((resolve) => setTimeout(resolve, 1_100));
     expect(await write(records, acknowledged, 20)).toBe(0);
     await readAll(records, acknowledged);
+  });
+
+  /** Writes rows of 32 KiB. @returns their keys. */
+  async function plant(count: number): Promise<readonly string[]> {
+    const keys = Array.from({ length: count }, () => randomBytes(8).toString('hex'));
+    for (const key of keys) await store.root.sub('rows').put(key, randomBytes(32_768));
+    return keys;
+  }
+  async function erase(keys: readonly string[]): Promise<void> {
+    await store.root.sub('rows').batch(keys.map((key) => ({ type: 'del', key })));
+    await store.sweep('rows');
+  }
+  function useUpInodes(): void {
+    for (let i = statfsSync(folder).ffree; i > 0; i--) writeFileSync(join(folder, `f${i}`), '');
+  }
+  const tableBytes = () => sizeOfFiles(join(folder, 'db'), (name) => /\.(ldb|log)$/.test(name));
+
+  it.each([
+    ['bytes', () => fill(0), '0 MiB free'],
+    ['inodes', useUpInodes, '0 inodes free'],
+  ])('without free %s says so, and deletes rows by using its ballast', async (_, useUp, why) => {
+    const keys = await plant(300);
+    await store.sweep('rows');
+    await store.freeSpace();
+    useUp();
+    await expect(plant(100)).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await expect(erase(keys)).rejects.toMatchObject({ why: expect.stringContaining(why) });
+    expect(store.writeError()).toContain(why);
+    await store.reserve.prepareDeletion();
+    await erase(keys.slice(100));
+    expect(await tableBytes()).toBeLessThan(150 * 32_768);
+    expect(await store.root.sub('rows').get(keys[0]!)).toHaveLength(32_768);
+  });
+
+  it.each([
+    ['flush', useUpInodes],
+    ['compaction', () => fill(1_048_576)],
+  ])('does not report a sweep as done if its %s failed', async (_, useUp) => {
+    const keys = await plant(90);
+    await store.sweep('rows');
+    useUp();
+    await expect(erase(keys.slice(0, 1))).rejects.toMatchObject({ code: 'DISK_FAILED' });
+  });
+
+  it('recovers by itself when a failed compaction has taken the last space', async () => {
+    await plant(90);
+    await store.sweep('rows');
+    await store.freeSpace();
+    fill(1_048_576);
+    await expect(store.sweep('rows')).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await plant(1);
+    expect(store.writeError()).toBeUndefined();
+  });
+
+  it('opens without a free byte if it has ballast, and otherwise says what it needs', async () => {
+    await plant(20);
+    await store.freeSpace();
+    await store.close();
+    fill(0);
+    store = await openStore(join(folder, 'db'), 'existing');
+    await plant(10);
+    await store.reserve.prepareDeletion();
+    await store.close();
+    unlinkSync(filler());
+    fill(0);
+    await expect(openStore(join(folder, 'db'), 'existing')).rejects.toMatchObject({
+      why: '0 MiB free, 1 MiB required',
+    });
   });
 
   it('that is read-only fails to open with a clear error', async () => {

@@ -1,8 +1,16 @@
 /** Mounts small file systems that a test can fill up. */
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { SpaceKeeper } from '../../src/storage/space-keeper.ts';
+
+/** The reserve of a large imaginary disk with this many free bytes. */
+export const reserveWith = (free: () => Promise<number>): SpaceKeeper =>
+  new SpaceKeeper('unused', {
+    measure: async () => ({ bytes: await free(), inodes: 1e6, totalBytes: 1e12 }),
+  });
 
 /** @param options mount(8) options, such as `size=64m`. */
 export const mountDisk = (folder: string, options: string): void => {

@@ -13,7 +13,9 @@
  * file are deleted, the rest move to a new file, so that deleted data takes no space.
  * @module
  */
+
 import { contentPin } from '../../base/codec.ts';
+import { type DiskReserve, throwIfRefused } from '../../base/disk-reserve.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
@@ -23,19 +25,6 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 export interface Block {
   readonly cid: string;
   readonly bytes: Uint8Array;
-}
-
-/**
- * The free disk space that blocks must leave, so that the host can still sign and vote. The checks
- * are synchronous, and use the last measurement minus the bytes that were taken since.
- */
-export interface DiskReserve {
-  /** Measures the free space, unless the last measurement is recent. Never rejects. */
-  refresh(): Promise<void>;
-  /** @throws DISK_FAILED if `bytes` more would not leave the reserve. */
-  check(bytes: number): void;
-  /** Like `check`, and counts the bytes as used. */
-  take(bytes: number): void;
 }
 
 /** A folder of numbered, immutable files. All methods throw DISK_FAILED. */
@@ -207,7 +196,7 @@ export class BlockDisk {
     this.#usedBytes += size;
     try {
       if (more.length === 0) await files.reserve.refresh();
-      files.reserve.take(size);
+      throwIfRefused(files.reserve.take('large', size));
       if (isFile) file = await this.#createFile(blocks);
       const placed = place(blocks, file);
       await disk.batch([...placed.flatMap(rowsOf), ...more], { sync: true });

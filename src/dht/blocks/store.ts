@@ -16,6 +16,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
+import { throwIfRefused } from '../../base/disk-reserve.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -224,7 +225,7 @@ export class BlockStore {
     const { reserve } = this.#deps.files;
     const known = this.#pins.get(root);
     if (known !== undefined) {
-      reserve.check(this.#missingBytes(known));
+      throwIfRefused(reserve.refusal('large', this.#missingBytes(known)));
       await Promise.all([this.#write(blocks, 'database', rows), this.#pinning.get(known)]);
       return known;
     }
@@ -232,7 +233,7 @@ export class BlockStore {
     this.#requireTrueSizes(pin);
     this.#requireCapacity(pin);
     // Refuse content that would fill the disk before any of it is fetched.
-    reserve.check(this.#missingBytes(pin) + list.length);
+    throwIfRefused(reserve.refusal('large', this.#missingBytes(pin) + list.length));
     this.#adopt(pin);
     const commit = this.#write(blocks, 'database', [pinRow(list, owner), ...rows]);
     this.#pinning.set(pin, commit);

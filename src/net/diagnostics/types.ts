@@ -70,6 +70,7 @@ export interface HostFacts {
   readonly dataDir: string;
   readonly disk: {
     readonly freeBytes: number;
+    readonly freeInodes?: number;
     readonly isReadOnly: boolean;
   };
   readonly interfaces: readonly InterfaceFacts[];

@@ -6,7 +6,7 @@
  * | condition                                                | check   | other members      |
  * | -------------------------------------------------------- | ------- | ------------------ |
  * | the store rejects writes                                 | disk    | never select it    |
- * | less than 32 MiB are free                                | disk    | never select it    |
+ * | less than 32 MiB or 8 inodes are free                    | disk    | never select it    |
  * | a write has been pending for 10 s                        | disk    | never select it    |
  * | the last two writes each took at least 3 s               | slow    | select it last     |
  * | no connection to any member for 45 s                     | network | never select it    |
@@ -28,7 +28,7 @@ import { SET_CLOCK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
-import { REOPEN_FREE_BYTES } from '../../storage/reopen-after-failure.ts';
+import { MIN_FREE, shortage } from '../../storage/disk-space.ts';
 
 /** The measurements on which the checks are based. */
 export interface Measurements {
@@ -67,7 +67,6 @@ export interface FailedCheck {
 export const isSoftFailure = ({ with: what }: FailedCheck): boolean =>
   what === 'clock' || what === 'slow';
 
-const MIB = 1_048_576;
 const HANGING_MS = 10_000;
 const SLOW_MS = 3_000;
 /**
@@ -120,14 +119,17 @@ export function checkWarning({ with: what, reason }: FailedCheck): Warning {
   }
 }
 
-function checkDisk({ refusal, freeBytes, waitingMs }: Measurements['disk']): string | undefined {
+function checkDisk({
+  refusal,
+  freeBytes,
+  freeInodes,
+  waitingMs,
+}: Measurements['disk']): string | undefined {
   const what = 'cannot write to the data directory';
   if (refusal !== undefined)
-    return `${what}: ${refusal}; writes resume automatically when disk space is available`;
-  if (freeBytes < REOPEN_FREE_BYTES) {
-    const [free, needed] = [freeBytes, REOPEN_FREE_BYTES].map((bytes) => Math.floor(bytes / MIB));
-    return `the disk of the data directory is full (${free} MiB free, ${needed} MiB required)`;
-  }
+    return `${what}: ${refusal}; writes resume automatically once that is fixed`;
+  const lack = shortage({ bytes: freeBytes, inodes: freeInodes }, MIN_FREE);
+  if (lack !== undefined) return `the disk of the data directory is full (${lack})`;
   if (waitingMs >= HANGING_MS)
     return `${what}: the disk has not responded for ${durationText(waitingMs)}`;
   return undefined;

@@ -30,7 +30,7 @@ const TICK_MS = 1_000;
 const SUSPENDED_MS = 5_000;
 
 export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
-  readonly store: Pick<Store, 'root' | 'writeError' | 'freeBytes'>;
+  readonly store: Pick<Store, 'root' | 'writeError' | 'freeSpace'>;
   readonly network: Pick<Network, 'peers' | 'clockSkew' | 'announcer'>;
   readonly roster: Pick<RosterService, 'view' | 'self'>;
   /** Whether the node refuses new work for a reason other than these checks. */

@@ -4,8 +4,9 @@
  * checks are read-only, and each times out after `DIAL_MS`.
  * @module
  */
+
 import { constants } from 'node:fs';
-import { access, readFile, statfs } from 'node:fs/promises';
+import { access, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loadPeers } from '../../../bootstrap/loader.ts';
@@ -23,6 +24,7 @@ import type {
 import { LinkSocket, linksOf } from '../../net/mdns/links.ts';
 import { loadInvitation } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
+import { availableSpace, freeSpace } from '../../storage/disk-space.ts';
 import { hasAddress } from '../../system/own-address.ts';
 import { findListener, freePortAfter } from './listeners.ts';
 
@@ -70,9 +72,16 @@ export async function hostFacts({
  */
 async function diskOf(dir: string): Promise<HostFacts['disk']> {
   const look = async (): Promise<HostFacts['disk']> => {
-    const { bavail, bsize } = await statfs(dir);
+    // A directory that is not set up has no database.
+    const { bytes, inodes } = await freeSpace(dataDirPaths(dir).db).catch(() =>
+      availableSpace(dir),
+    );
     const refusal = await access(dir, constants.W_OK).then(() => '', systemCode);
-    return { freeBytes: bavail * bsize, isReadOnly: refusal === 'EROFS' };
+    return {
+      freeBytes: bytes,
+      ...(Number.isFinite(inodes) && { freeInodes: inodes }),
+      isReadOnly: refusal === 'EROFS',
+    };
   };
   const unknown = { freeBytes: Number.MAX_SAFE_INTEGER, isReadOnly: false };
   return Promise.race([look().catch(() => unknown), sleep(DIAL_MS, unknown, { ref: false })]);

@@ -13,9 +13,7 @@ import type {
   ListenFacts,
   Rule,
 } from '../../net/diagnostics/types.ts';
-import { REOPEN_FREE_BYTES } from '../../storage/reopen-after-failure.ts';
-
-const MIB = 1_048_576;
+import { MIN_FREE, shortage } from '../../storage/disk-space.ts';
 
 export const advise = (text: string, remedy: string): readonly Advice[] => [{ text, remedy }];
 const NONE: readonly Advice[] = [];
@@ -95,10 +93,12 @@ export const START_RULES: readonly Rule[] = [
     id: 'disk-full',
     explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
-      if (disk.freeBytes >= REOPEN_FREE_BYTES) return NONE;
-      const free = Math.floor(disk.freeBytes / MIB);
-      const needed = REOPEN_FREE_BYTES / MIB;
-      const text = `the disk that holds ${dataDir} is full: ${free} MiB free, ${needed} MiB required`;
+      const { freeBytes: bytes, freeInodes: inodes = Number.POSITIVE_INFINITY } = disk;
+      const lack = shortage({ bytes, inodes }, MIN_FREE);
+      if (lack === undefined) return NONE;
+      const text = `the disk that holds ${dataDir} is full: ${lack}`;
+      if (bytes >= MIN_FREE.bytes)
+        return advise(text, `delete unneeded files (see \`df -i ${shellQuote(dataDir)}\`)`);
       return advise(text, `free up disk space (see \`df -h ${shellQuote(dataDir)}\`)`);
     },
   },

@@ -13,7 +13,14 @@ const measurements = ({
   readonly links?: Partial<Measurements['links']>;
   readonly clockErrorMs?: number;
 }): Measurements => ({
-  disk: { refusal: undefined, freeBytes: 1e9, waitingMs: 0, lastMs: [1, 1], ...disk },
+  disk: {
+    refusal: undefined,
+    freeBytes: 1e9,
+    freeInodes: 1e6,
+    waitingMs: 0,
+    lastMs: [1, 1],
+    ...disk,
+  },
   links: { parties: 4, connected: 4, isLinked: true, live: 4, isolatedMs: 0, ...links },
   clockErrorMs,
 });
@@ -47,6 +54,7 @@ describe('a host is not ready', () => {
       'disk',
       /cannot write to the data directory.*no space left/,
     ],
+    [{ disk: { freeInodes: 0 } }, 'disk', /full \(0 inodes free, 8 required\)/],
     [{ disk: { freeBytes: 3_500_000 } }, 'disk', /full \(3 MiB free, 32 MiB required\)/],
     [{ disk: { waitingMs: 12_000 } }, 'disk', /not responded for 12s/],
     [{ disk: { lastMs: [4_000, 5_000] } }, 'slow', /too slow: a write takes 4s/],

@@ -35,7 +35,11 @@ function host() {
   };
   const announcer = { isReady: () => node.announcedReady };
   const monitor = new ReadinessMonitor({
-    store: { root, writeError: () => disk.error, freeBytes: async () => free.bytes },
+    store: {
+      root,
+      writeError: () => disk.error,
+      freeSpace: async () => ({ bytes: free.bytes, inodes: 1e6 }),
+    },
     network: { peers, announcer, clockSkew: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
     clock,
