@@ -110,6 +110,7 @@ const TABLE = {
 
   // Certificate authorities
   'ca-certificate': { severity: 'warning', clusterWide: true },
+  'ca-constraints': { severity: 'warning', clusterWide: true, ignorable: true },
   'ca-restored': { severity: 'warning' },
   'ca-list': { severity: 'warning', clusterWide: true },
   'ca-full': { severity: 'warning', clusterWide: true },

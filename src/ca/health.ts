@@ -17,9 +17,11 @@ import {
   type Revocations,
 } from './types.ts';
 import { WARN_AT } from './warning-thresholds.ts';
+import { MAX_ROOT_DAYS, ROOT_DAYS } from './x509/templates.ts';
 
 export const CA_PROBLEMS = [
   'certificate',
+  'constraints',
   'restored',
   'list',
   'full',
@@ -36,6 +38,8 @@ export interface CaProblem extends Warning {
 export interface CaFacts {
   readonly key: Pick<ManagedKey, 'keyId' | 'name' | 'ca' | 'isRetired' | 'isAdopted'>;
   readonly chainUntil: number | undefined;
+  /** Whether a certificate in the chain has name constraints that are not valid. */
+  readonly hasInvalidConstraints: boolean;
   readonly list: ListContent | undefined;
   readonly inventoryFraction: number;
   readonly revocationQuotaFraction: number;
@@ -150,6 +154,25 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         `the certificate of CA ${name} ${verb} at ${isoTime(chainUntil)}`,
         renew,
         verb,
+      );
+    }
+    if (facts.hasInvalidConstraints && chainUntil !== undefined) {
+      // The hosts store a new root only if it outlasts the old one.
+      const days = Math.min(Math.ceil((chainUntil - wallMs) / DAY_MS) + 1, MAX_ROOT_DAYS);
+      add(
+        'constraints',
+        `Firefox and rustls reject the certificates of CA ${name}, because its name constraints have an invalid DNS name, such as an IP address`,
+        ca.nameConstraints
+          ? quoting(
+              'once every host runs 0.6 or later, run',
+              `bzzz cert ca ${name}${days > ROOT_DAYS ? ` --days ${days}` : ''}`,
+              ', and replace the root on clients',
+            )
+          : quoting(
+              'get a chain with valid constraints and a later expiry, and run',
+              `bzzz cert adopt ${name} --ca-cert FILE`,
+              ', or move to a new CA',
+            ),
       );
     }
   }

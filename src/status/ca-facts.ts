@@ -5,7 +5,9 @@
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { type CaProblem, caProblems, overdueCertificates } from '../ca/health.ts';
 import type { CaState } from '../ca/state/ca-state.ts';
-import { type Entry, MINUTE_MS } from '../ca/types.ts';
+import { type Chain, type Entry, MINUTE_MS } from '../ca/types.ts';
+import { hasInvalidSubtree } from '../ca/x509/name-constraints.ts';
+import { readSignedCertificate } from '../ca/x509/pem.ts';
 import { isHolder } from '../mpc/keys/key-entry.ts';
 import type { Node } from '../node/node.ts';
 
@@ -20,12 +22,17 @@ function overdueIn(state: CaState, wallMs: number): readonly Entry[] {
   );
 }
 
+const hasInvalidConstraints = memoizeWeak(({ certificates }: Chain): boolean =>
+  certificates.flatMap((one) => readSignedCertificate(one) ?? []).some(hasInvalidSubtree),
+);
+
 export function caProblemsOf(node: Node): readonly CaProblem[] {
   const wallMs = node.deps.clock.wallMs();
   return node.authorities.list().flatMap(({ state, renewalError }) => {
     const facts = {
       key: state.key,
       chainUntil: state.chain?.until,
+      hasInvalidConstraints: state.chain !== undefined && hasInvalidConstraints(state.chain),
       list: state.lists.state.newest,
       inventoryFraction: state.inventory.usage.fraction,
       revocationQuotaFraction: state.revocationTotals.fraction,

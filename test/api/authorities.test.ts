@@ -1,17 +1,19 @@
 /** Creating, adopting and reading managed CAs, on three real nodes in this process. */
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
 import { constraintsExtension } from '../../src/ca/x509/name-constraints.ts';
+import { commonName } from '../../src/ca/x509/names.ts';
+import { caProblemsOf } from '../../src/status/ca-facts.ts';
 import { readFormat } from '../../src/storage/format.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';
-import { testCa } from '../ca/support.ts';
+import { testCa, testCsr } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
 
 const world = new World();
@@ -106,6 +108,33 @@ it('confines a root to its names, also after a change of the rules', async () =>
   const change = 'cert adopt fenced --names *.lab,*.example';
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
   expect(changed.stderr).toContain("allow *.example, but the root's name constraints do not");
+});
+
+it('creates the root of 0.5 while a host needs it, and corrects it afterwards', async () => {
+  const { node, dir } = world.target;
+  const problems = () => caProblemsOf(node).filter(({ id }) => id === 'ca-constraints');
+  const create = (name: string) =>
+    cli(`cert init ${name} --suite ed25519 --names a.lab,10.0.0.5 --name-constraints --out -`);
+  const oldHosts = vi.spyOn(node.network.tags, 'supports');
+  oldHosts.mockImplementation((_, tag) => tag !== 'ip-root/1');
+  expect((await create('mixed')).stderr).toContain('rustls reject this root');
+  expect((await cli('cert ca mixed --days 5000 --out -')).stderr).toContain('reject this root');
+  writeFileSync(`${dir}/ip.csr`, testCsr([], undefined, commonName('10.0.0.5')));
+  const issue = 'cert issue --ca mixed --csr @ip.csr --out @ip.crt';
+  const subject = () => new X509Certificate(readFileSync(`${dir}/ip.crt`)).subject;
+  expect((await cli(issue)).stderr).toContain('have an invalid DNS name');
+  expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['CN=10.0.0.5', 4]);
+
+  oldHosts.mockRestore();
+  const [, remedy] = /`bzzz (.*)`/.exec(problems()[0]?.remedy ?? '') ?? [];
+  expect((await cli(`${remedy} --out -`)).stderr).toContain('corrected name constraints');
+  expect((await cli('cert renew @ip.crt --force')).stderr).toContain('only as an alternative');
+  expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['', 5]);
+  expect(await cli(issue)).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining('--subject'),
+  });
+  expect([(await create('fresh')).code, problems()]).toEqual([0, []]);
 });
 
 it("adopts an SSH CA, and saves only over that CA's own file", async () => {

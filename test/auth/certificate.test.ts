@@ -36,6 +36,17 @@ describe("a host's certificate", () => {
     for (const ip of names.slice(2)) expect(certificate.checkIP(ip)).toBe(ip);
   });
 
+  it('has only valid names, and a common name of at most 64 characters', () => {
+    const long = `${'a'.repeat(63)}.lab`;
+    const { subject, subjectAltName } = made([long, 'nas.lab.', 'nas-', '1234', 'büro', '(none)']);
+    expect(subject).toBe('CN=nas.lab.');
+    expect(subjectAltName).toBe(`DNS:${long}, DNS:nas.lab, DNS:xn--bro-hoa`);
+  });
+
+  it('has a CA that never expires', () => {
+    expect(new X509Certificate(authorityCertificate(privateKey)).validTo).toContain('9999');
+  });
+
   it('has a positive serial number, and can hold many names', () => {
     const serial = new Uint8Array(16).fill(0xff);
     const many = Array.from({ length: 200 }, (_, i) => `host-${i}.home.arpa`);

@@ -27,6 +27,7 @@ import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { lacks } from '../support/programs.ts';
+import { rustlsVerdict } from '../support/rustls.ts';
 import { FakeFileStore } from './fake-file-store.ts';
 import { inProcess, type Ran } from './harness.ts';
 
@@ -149,6 +150,24 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     await succeeds('cert ca p256 --subject Lab --out @p256.crt');
     csr('-subj /CN=wiki.lab');
   });
+
+  it.skipIf(lacks('xh')).each(['p256', 'ed'])(
+    'issues chains that rustls accepts, with %s as a root and as an intermediate',
+    async (ca) => {
+      await succeeds(`cert ca ${ca} --subject Own --days 10000 --out @own.crt`);
+      await succeeds(`cert request ${ca} --subject Sub --out @sub.csr`);
+      openssl(`req -x509 -newkey ${EC} -nodes -keyout top.key -subj /CN=Top -out top.crt`);
+      openssl(
+        'x509 -req -in sub.csr -CA top.crt -CAkey top.key -copy_extensions copy -out sub.crt',
+      );
+      const line = `cert issue --ca ${ca} --csr @csr --days 9 --crl-url http://pki.lab/a.crl`;
+      for (const [issuer, root] of Object.entries({ own: 'own.crt', sub: 'top.crt' })) {
+        const cert = await succeeds(`${line} --ca-cert @${issuer}.crt`);
+        const site = { host: 'wiki.lab', cert, root: read(root), key: read('leaf.key') };
+        expect(await rustlsVerdict(site)).toBe('OK');
+      }
+    },
+  );
 
   describe('ca', () => {
     it.each([

@@ -26,6 +26,7 @@ const key = {
 const HEALTHY: CaFacts = {
   key,
   chainUntil: day(91),
+  hasInvalidConstraints: false,
   list: listOf(-2),
   revocationQuotaFraction: 0,
   inventoryFraction: 0.79,
@@ -71,6 +72,7 @@ it.each<[string, Partial<CaFacts>]>([
 it.each<[string, string, Partial<CaFacts>]>([
   ['certificate', 'has no certificate', { chainUntil: undefined }],
   ['certificate', 'expires at 2027-04-01', { chainUntil: day(90) }],
+  ['constraints', 'Firefox and rustls', { hasInvalidConstraints: true }],
   ['certificate', 'expired at', { chainUntil: NOW }],
   ['restored', 'signs no revocation list', { isWaitingHolder: true }],
   ['list', '(too\\nfew)', { list: listOf(-2.5), renewalError: 'too\nfew' }],

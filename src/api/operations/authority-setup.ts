@@ -19,7 +19,13 @@ import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
-import { isX509Key, rootMessage } from '../../ca/x509/templates.ts';
+import {
+  isX509Key,
+  legacyRootWarning,
+  ROOT_DAYS,
+  rootMessage,
+  storedEncoding,
+} from '../../ca/x509/templates.ts';
 import { isHostName } from '../../formats/host-name.ts';
 import { isPermitted, subtreeOf } from '../../formats/x509-subtrees.ts';
 import { type CreateKeyRequest, createKeyRequest } from '../../mpc/api/requests.ts';
@@ -31,10 +37,10 @@ import type { FormatRule } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
-import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
+import { authorityOf, authorityView, calledAuthority, constraintEncoding } from './authorities.ts';
 import { resolvePeers } from './keys.ts';
 
-const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
+const ROOT_LIFETIME_MS = ROOT_DAYS * DAY_MS;
 const SIGN_TIMEOUT_MS = 30_000;
 const DEFAULT_HOLDERS = 5;
 const LIST_RETRY = { attempts: 5, ms: 500 } as const;
@@ -113,14 +119,15 @@ function checkRepeat({ roster }: Node, key: KeyView, request: KeyRequest): void 
 }
 
 async function signFirstMessages(
-  { clock }: NodeContext,
+  { node, clock }: NodeContext,
   authority: Authority,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<void> {
   const { key, chain, lists } = authority.state;
   if (isX509Key(key) && chain === undefined) {
-    const root = rootMessage(key, validityFrom(clock.wallMs(), ROOT_LIFETIME_MS));
+    const validity = validityFrom(clock.wallMs(), ROOT_LIFETIME_MS);
+    const root = rootMessage(key, validity, undefined, constraintEncoding(node));
     await authority.issue(root, { timeoutMs }, signal);
   }
   // The other holders propose a list too, and an attempt that loses to theirs ends without one.
@@ -204,13 +211,15 @@ async function setupResult(
   node: Node,
   authority: Authority,
 ): Promise<ViewOf<typeof setupResponse>> {
-  const { ruleWarnings = [], guardWarnings = [] } = node.party.key(authority.state.key.keyId);
+  const { key, chain } = authority.state;
+  const { ruleWarnings = [], guardWarnings = [] } = node.party.key(key.keyId);
   const warnings = [
     ...ruleWarnings,
     ...guardWarnings,
     ...wildcardWarnings(authority),
     ...verifierWarnings(authority),
     ...constraintWarnings(authority),
+    ...(storedEncoding(key, chain) === 'legacy' ? [legacyRootWarning(key)] : []),
     ...(await listenerWarnings(node, authority)),
   ];
   return { ...authorityView(authority), warnings };

@@ -103,7 +103,10 @@ async function openIssuer(
       text: fullChain(format.encodeCertificate(message, Buffer.from(signature, 'hex')), draft),
       ...leafSummary(certificate),
       messageHash,
-      warnings: [...(csr ? ignoredParts(csr, certificate) : []), ...draft.warnings],
+      warnings: [
+        ...(csr ? ignoredParts(csr, { ...certificate, subject: request.subject }) : []),
+        ...draft.warnings,
+      ],
     };
   };
   return { authority, sign };

@@ -20,12 +20,13 @@ import {
   serialFrom,
   subjectKeyId,
 } from '../../ca/x509/fields.ts';
-import { commonName, hostAltName } from '../../ca/x509/names.ts';
+import { commonName, encodeAltName, MAX_VALUE_LENGTH } from '../../ca/x509/names.ts';
 import { pemText } from '../../ca/x509/pem.ts';
 import { der, TAG } from '../../formats/der.ts';
 import { encodeCertificate } from '../../formats/x509-cert.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { encodeSigned, signatureAlgorithm } from '../../formats/x509-key.ts';
+import { isIpAddress } from '../../formats/x509-names.ts';
 import type { Certificate } from '../../formats/x509-parts.ts';
 
 export interface CertificateOptions {
@@ -40,8 +41,11 @@ export interface CertificateOptions {
 const BACKDATE_MS = DAY_MS;
 /** Apple's systems reject certificates with a longer validity. */
 const VALID_MS = 820 * DAY_MS;
-/** The validity of the CA certificate. The dates are fixed so that its contents never change. */
-const CA_VALIDITY = { from: Date.UTC(2026, 0, 1), until: Date.UTC(2049, 0, 1) } as const;
+/** Fixed, so that the CA certificate never changes. It has no expiry (RFC 5280 §4.1.2.5). */
+const CA_VALIDITY = {
+  from: Date.UTC(2026, 0, 1),
+  until: Date.UTC(9999, 11, 31, 23, 59, 59),
+} as const;
 
 const keyIdOf = (key: KeyObject): Uint8Array => derivedKeyId(publicKeyInfo(key));
 
@@ -68,9 +72,17 @@ function signCertificate(
   return pemText('certificate', encodeSigned(P256, body, signature));
 }
 
+/** A machine can have any host name, and verifiers may reject a certificate for one invalid name. */
+function altNameOf(name: string): Uint8Array | undefined {
+  const bare = name.replace(/%.*|\.$/, '');
+  return encodeAltName(`${isIpAddress(bare) ? 'ip' : 'dns'}:${bare}`);
+}
+
 /** The leaf certificate, for clients that verify host names. */
 export function hostCertificate({ key, names, serial, nowMs }: CertificateOptions): string {
-  const subject = commonName(names[0] ?? 'bzzz');
+  const subject = commonName(
+    names.find((name) => name && name.length <= MAX_VALUE_LENGTH) ?? 'bzzz',
+  );
   return signCertificate(key, {
     subject,
     serial: serialFrom(serial),
@@ -79,7 +91,7 @@ export function hostCertificate({ key, names, serial, nowMs }: CertificateOption
     extensions: leafExtensions({
       subject,
       publicKey: publicKeyInfo(key),
-      names: names.map(hostAltName),
+      names: names.flatMap((name) => altNameOf(name) ?? []),
       purposes: ['server'],
     }),
   });
@@ -91,7 +103,8 @@ const IS_CA = der(TAG.sequence, der(TAG.boolean, Uint8Array.of(0xff)));
 export const authorityCertificate = (key: KeyObject): string =>
   signCertificate(key, {
     subject: issuerOf(key),
-    serial: serialFrom(keyIdOf(key)),
+    // The key ID itself is the serial of the certificate from 0.5, which expires in 2049.
+    serial: serialFrom(sha256(keyIdOf(key))),
     ...CA_VALIDITY,
     extensions: [
       { id: EXTENSION.basicConstraints, critical: true, value: IS_CA },

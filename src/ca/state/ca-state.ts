@@ -18,6 +18,8 @@ import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.t
 
 export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'isMemoryFull'> {
   readonly formatOf: (key: ManagedKey) => CaFormat;
+  /** Raises the data format, if this chain needs it. A restore leaves that to the first start. */
+  readonly beforeChain?: (key: ManagedKey, chain: Chain) => Promise<void>;
 }
 
 /** The latest expiry wins. The bytes break a tie, so that all hosts choose the same chain. */
@@ -78,6 +80,7 @@ export class CaState {
     } catch (error) {
       deps.log.warn({ keyId, error: errorText(error) }, 'ignored a corrupt CA row');
     }
+    if (state.#chain) await deps.beforeChain?.(key, state.#chain);
     return state;
   }
 
@@ -123,6 +126,7 @@ export class CaState {
       if (chain === undefined)
         throw new BzzzError('BAD_REQUEST', `SSH CA ${this.#key.name} has no CA certificate`);
       if (this.#chain !== undefined && !isBetter(chain, this.#chain)) return;
+      await this.#deps.beforeChain?.(this.#key, chain);
       await kv.put(ROWS.chain(this.#key.keyId), chainRow.encode(chain), { sync: true });
       this.#chain = chain;
       this.#listeners.emit('chain');

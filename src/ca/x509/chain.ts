@@ -13,7 +13,7 @@ import { DerReader, oidText, TAG } from '../../formats/der.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { readPurposes, readUsages } from '../../formats/x509-rights.ts';
 import { BACKDATE_MS, extensionOf, subjectText, timeText, type Validity } from './fields.ts';
-import { forbiddenName, type Named } from './name-constraints.ts';
+import { constraintWarnings, forbiddenName, type Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
 import type { SignedCertificate } from './pem.ts';
 
@@ -183,6 +183,7 @@ function problemsOf(
     const name = forbiddenName(ca, one, one === leaf);
     if (name !== undefined) errors.push(`its name constraints do not allow ${name}`);
   }
+  warnings.push(...constraintWarnings(ca, leaf));
 
   const usage = extensionOf(ca, EXTENSION.extendedKeyUsage);
   if (usage !== undefined) {

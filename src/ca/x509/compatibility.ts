@@ -25,7 +25,7 @@ export const serverLifetimeWarnings = (lifetimeMs: number): readonly string[] =>
 export function dnsNameWarnings(name: string): readonly string[] {
   if (/^\*\.[^.]+$/.test(name)) {
     return [
-      `OpenSSL, curl and browsers match no host with a certificate for ${name}, because a wildcard needs two labels after it; use a name such as *.apps${name.slice(1)}`,
+      `OpenSSL, curl and browsers match no host with a certificate for ${name}, because a wildcard needs two labels after it, and Firefox and rustls may reject its other names too; use a name such as *.apps${name.slice(1)}`,
     ];
   }
   if (!name.includes('_')) return [];
@@ -84,7 +84,7 @@ function keyRejection(info: Uint8Array): readonly [clients: string, kind: string
   const curve = key.asymmetricKeyDetails?.namedCurve;
   if (curve === 'prime256v1' || curve === 'secp384r1') return undefined;
   return curve === 'secp521r1'
-    ? ['Chromium browsers', 'the curve P-521']
+    ? ['Chromium and some rustls clients', 'the curve P-521']
     : [BOTH, `the curve ${curve}`];
 }
 

@@ -111,23 +111,27 @@ export function leafKeyUsage(publicKey: Uint8Array): Extension {
   return keyUsage('digitalSignature', ...(isRsa ? ['keyEncipherment'] : []));
 }
 
+export const altNamesExtension = (
+  subject: Uint8Array,
+  names: readonly Uint8Array[],
+): Extension => ({
+  id: EXTENSION.subjectAltName,
+  // Required for a certificate without a subject (RFC 5280 §4.2.1.6).
+  critical: readName(subject)?.length === 0,
+  value: der(TAG.sequence, ...names),
+});
+
 /** Returns all extensions of an end-entity certificate, except for the authority key identifier. */
 export function leafExtensions(
   { subject, publicKey, names, purposes }: LeafContent,
   crlUrl?: string,
 ): readonly Extension[] {
   const ids = [...PURPOSES].flatMap(([id, name]) => (purposes.includes(name) ? [derOid(id)] : []));
-  const altNames = {
-    id: EXTENSION.subjectAltName,
-    // Required for a certificate without a subject (RFC 5280 §4.2.1.6).
-    critical: readName(subject)?.length === 0,
-    value: der(TAG.sequence, ...names),
-  };
   return [
     { id: EXTENSION.basicConstraints, critical: true, value: der(TAG.sequence) },
     leafKeyUsage(publicKey),
     { id: EXTENSION.extendedKeyUsage, critical: false, value: der(TAG.sequence, ...ids) },
-    ...(names.length > 0 ? [altNames] : []),
+    ...(names.length > 0 ? [altNamesExtension(subject, names)] : []),
     ...(crlUrl === undefined ? [] : [crlDistributionPoint(crlUrl)]),
     subjectKeyId(derivedKeyId(publicKey)),
   ];

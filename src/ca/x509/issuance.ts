@@ -12,6 +12,7 @@ import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
 import { isAcmeRule } from '../../mpc/policy/formats/x509-limits.ts';
 import { DAY_MS, type ManagedKey } from '../types.ts';
+import { fitAddresses } from './address-names.ts';
 import { type CheckedPath, checkPath, type Path } from './chain.ts';
 import { compatibilityWarnings } from './compatibility.ts';
 import { extensionOf, subjectText, timeText, type Validity, validityFrom } from './fields.ts';
@@ -92,11 +93,12 @@ function longestLifetime(key: IssuingKey, message: Uint8Array, wallMs: number): 
 export function draftLeaf(
   key: IssuingKey,
   path: Path,
-  request: LeafRequest,
+  original: LeafRequest,
   serial: Uint8Array,
   wallMs: number,
 ): Draft {
   const [ca] = path;
+  const request = fitAddresses(ca, original);
   const outside = constraintProblem(key, request);
   if (outside !== undefined)
     throw refusal(
@@ -127,6 +129,10 @@ export function draftLeaf(
     throw refusal(key, denial, hint);
   }
   const warnings = [...pathWarnings(checked, certificate), ...compatibilityWarnings(certificate)];
+  if (!isSameName(request.subject, original.subject))
+    warnings.push(
+      'the certificate has its IP address only as an alternative name, because OpenSSL rejects it as a common name under name constraints',
+    );
   if (isShortened)
     warnings.push(
       'the certificate expires early, with its CA certificate; renew the CA certificate',

@@ -12,6 +12,7 @@ import {
   readSequence,
   TAG,
 } from '../../formats/der.ts';
+import { isHostName } from '../../formats/host-name.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { altNameText, isValidAltName, NAME_TAGS } from '../../formats/x509-names.ts';
 import { type Certificate, type Extension, readName } from '../../formats/x509-parts.ts';
@@ -30,14 +31,25 @@ const MAX_NAME_BYTES = 1_024;
 const MAX_CONSTRAINT_BYTES = 16_384;
 
 /**
+ * Release 0.5 signs and accepts only `legacy` constraints, which also list each IPv4 address as a
+ * DNS subtree. That is not a valid DNS name, so Firefox and rustls reject the CA's certificates.
+ * Without an IPv4 address, the two encodings are equal.
+ */
+export const CONSTRAINT_ENCODINGS = ['standard', 'legacy'] as const;
+export type ConstraintEncoding = (typeof CONSTRAINT_ENCODINGS)[number];
+
+/**
  * The extension that permits only these subtrees. Holders compare a root with it byte for byte, so
- * the encoding must never change.
+ * neither encoding may ever change.
  *
  * A kind of name that the extension omits would be unrestricted. All IP addresses can be excluded,
  * but verifiers disagree on how to exclude all names of the other kinds. Those are confined to the
  * reserved domain `invalid` (RFC 6761) instead.
  */
-export function constraintsExtension(texts: readonly string[]): Extension {
+export function constraintsExtension(
+  texts: readonly string[],
+  encoding: ConstraintEncoding = 'standard',
+): Extension {
   const subtrees = texts.flatMap((text) => parseSubtree(text) ?? []);
   const basesOf = (wanted: Subtree['kind']): readonly string[] =>
     subtrees.flatMap(({ kind, base }) => (kind === wanted ? base : []));
@@ -46,9 +58,9 @@ export function constraintsExtension(texts: readonly string[]): Extension {
   const named = (kind: Subtree['kind'], bases = basesOf(kind)): readonly Uint8Array[] =>
     (bases.length > 0 ? bases : ['invalid']).map((base) => subtree(kind, Buffer.from(base)));
   const addresses = basesOf('ip');
+  const repeated = encoding === 'legacy' ? addresses.filter((ip) => !ip.includes(':')) : [];
   const permitted = [
-    // OpenSSL takes an IPv4 address in a common name for a DNS name.
-    ...named('dns', [...basesOf('dns'), ...addresses.filter((ip) => !ip.includes(':'))]),
+    ...named('dns', [...basesOf('dns'), ...repeated]),
     ...addresses.map(addressBytes).map((bytes) =>
       subtree(
         'ip',
@@ -147,12 +159,38 @@ export function complexityProblem(chain: readonly Named[]): string | undefined {
   return undefined;
 }
 
-/** Returns the first name in `certificate` that the constraints of `ca` do not allow. */
-export function forbiddenName(ca: Named, certificate: Named, isLeaf: boolean): string | undefined {
-  const lists = listOf(extensionOf(ca, EXTENSION.nameConstraints)).map(({ tag, content }) => ({
+/** The permitted and the excluded subtrees. */
+const subtreeLists = (ca: Named) =>
+  listOf(extensionOf(ca, EXTENSION.nameConstraints)).map(({ tag, content }) => ({
     tag,
     all: listOf(der(TAG.sequence, content)).map((subtree) => new DerReader(subtree.content).any()),
   }));
+
+const subtreesOf = (ca: Named): readonly Name[] => subtreeLists(ca).flatMap(({ all }) => all);
+
+/** Whether a DNS subtree is not a domain. Verifiers tolerate an empty one, and a leading dot. */
+export const hasInvalidSubtree = (ca: Named): boolean =>
+  subtreesOf(ca)
+    .filter(({ tag, content }) => tag === NAME_TAGS.dns && content.length > 0)
+    .map((base) => textOf(base).replace(/^\./, ''))
+    .some((domain) => !isHostName(domain) || domain.includes('*'));
+
+/** Returns why some verifiers reject a leaf, even if the constraints of `ca` allow its names. */
+export function constraintWarnings(ca: Named, leaf: Named): readonly string[] {
+  const lists = [subtreesOf(ca), listOf(extensionOf(leaf, EXTENSION.subjectAltName))];
+  const constrains = (kind: Subtree['kind']): boolean =>
+    lists.every((names) => names.some(({ tag }) => tag === NAME_TAGS[kind]));
+  return [
+    hasInvalidSubtree(ca) &&
+      'its name constraints have an invalid DNS name, which Firefox and rustls reject',
+    constrains('uri') && 'Firefox cannot check a URI against its name constraints',
+    constrains('email') && 'rustls cannot check an email address against its name constraints',
+  ].filter((warning) => warning !== false);
+}
+
+/** Returns the first name in `certificate` that the constraints of `ca` do not allow. */
+export function forbiddenName(ca: Named, certificate: Named, isLeaf: boolean): string | undefined {
+  const lists = subtreeLists(ca);
   const isAllowed = (name: Name): boolean =>
     lists.every(({ tag, all }) => {
       const bases = all.filter((base) => base.tag === name.tag);

@@ -12,7 +12,7 @@ import { isIpAddress, isValidAltName, NAME_TAGS } from '../../formats/x509-names
 import { ATTRIBUTES, readName } from '../../formats/x509-parts.ts';
 
 /** The upper bound of a common name or an organization (RFC 5280, appendix A.1). */
-const MAX_VALUE_LENGTH = 64;
+export const MAX_VALUE_LENGTH = 64;
 
 /** The attributes that are not UTF8String, with the values that they can hold. */
 const STRING_TYPES: Readonly<Record<string, readonly [tag: number, valid: RegExp]>> = {

@@ -37,7 +37,12 @@ import {
   subjectText,
   type Validity,
 } from './fields.ts';
-import { complexityProblem, forbiddenName, type Named } from './name-constraints.ts';
+import {
+  CONSTRAINT_ENCODINGS,
+  complexityProblem,
+  forbiddenName,
+  type Named,
+} from './name-constraints.ts';
 import { EMPTY_NAME } from './names.ts';
 import { hasCanonicalWrapper, readSignedCertificate } from './pem.ts';
 import {
@@ -127,7 +132,8 @@ function hasExactly({ extensions }: Certificate, id: string, expected?: Extensio
 
 /** The rules can change and the root cannot, so they may allow names that clients would reject. */
 export function constraintProblem(key: X509Key, leaf: Named): string | undefined {
-  const extension = constraintsOf(key);
+  // Clients may have either root, and this one also allows a permitted address as a common name.
+  const extension = constraintsOf(key, 'legacy');
   const name =
     extension && forbiddenName({ subject: key.ca.subject, extensions: [extension] }, leaf, true);
   if (name === undefined) return undefined;
@@ -183,7 +189,8 @@ export function ownMessage(
   if (root === undefined) return equalBytes(requestMessage(key), message) ? 'request' : undefined;
   if (!equalBytes(root.publicKey, caPublicKey(key))) return undefined;
   if (!startsNow(root, wallMs) || rootProblem(key, root, stored)) return undefined;
-  return equalBytes(rootMessage(key, root, stored), message) ? 'root' : undefined;
+  const roots = CONSTRAINT_ENCODINGS.map((encoding) => rootMessage(key, root, stored, encoding));
+  return roots.some((one) => equalBytes(one, message)) ? 'root' : undefined;
 }
 
 function chainProblem(key: X509Key, path: Path, wallMs: number): string | undefined {
@@ -196,8 +203,10 @@ function chainProblem(key: X509Key, path: Path, wallMs: number): string | undefi
     return `its subject key identifier is not ${toHex(caKeyId(key))}`;
   if (isRoot(own) !== (root === undefined))
     return root ? 'it is self-signed, but the CA is an intermediate' : 'it is not self-signed';
-  const constraints = constraintsOf(key);
-  if (constraints && !hasExactly(own, constraints.id, constraints))
+  const constraints = CONSTRAINT_ENCODINGS.flatMap(
+    (encoding) => constraintsOf(key, encoding) ?? [],
+  );
+  if (constraints.length > 0 && !constraints.some((one) => hasExactly(own, one.id, one)))
     return "it lacks the CA's name constraints";
   const top = path.at(-1) ?? own;
   if (root !== undefined && !equalBytes(sha256(top.publicKey), root))

@@ -3,7 +3,7 @@
  * and compare the bytes.
  * @module
  */
-import { taggedHash } from '../../base/bytes.ts';
+import { equalBytes, taggedHash } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { SigningKey } from '../../formats/types.ts';
 import { encodeCertificate } from '../../formats/x509-cert.ts';
@@ -19,13 +19,18 @@ import {
   CA_EXTENSIONS,
   crlDistributionPoint,
   derivedKeyId,
+  extensionOf,
   type LeafContent,
   leafExtensions,
   subjectKeyId,
   type Validity,
   validityFrom,
 } from './fields.ts';
-import { constraintsExtension } from './name-constraints.ts';
+import {
+  CONSTRAINT_ENCODINGS,
+  type ConstraintEncoding,
+  constraintsExtension,
+} from './name-constraints.ts';
 import { EMPTY_NAME, hostAltName } from './names.ts';
 import { readSignedCertificate } from './pem.ts';
 
@@ -39,6 +44,7 @@ export const isX509Key = <Key extends Pick<ManagedKey, 'ca'>>(
   key: Key,
 ): key is Key & Pick<X509Key, 'ca'> => key.ca.kind === 'x509';
 
+export const ROOT_DAYS = 3_650;
 export const MAX_ROOT_DAYS = 7_305;
 export const LISTENER_LIFETIME_MS = 7 * DAY_MS;
 
@@ -119,8 +125,29 @@ const caExtensions = (key: X509Key): readonly Extension[] => [
 ];
 
 /** The name constraints that every root of the CA must have, if it was created with any. */
-export const constraintsOf = ({ ca }: Pick<X509Key, 'ca'>): Extension | undefined =>
-  ca.nameConstraints && constraintsExtension(ca.nameConstraints);
+export const constraintsOf = (
+  { ca }: Pick<X509Key, 'ca'>,
+  encoding: ConstraintEncoding,
+): Extension | undefined =>
+  ca.nameConstraints && constraintsExtension(ca.nameConstraints, encoding);
+
+/** Returns the encoding of the stored root's constraints, unless both encodings are equal. */
+export function storedEncoding(
+  key: Pick<ManagedKey, 'ca'>,
+  stored: Stored,
+): ConstraintEncoding | undefined {
+  if (!isX509Key(key) || key.ca.nameConstraints === undefined) return undefined;
+  const { nameConstraints } = key.ca;
+  const root = readSignedCertificate(stored?.certificates[0]);
+  const value = root && extensionOf(root, EXTENSION.nameConstraints);
+  const [encoding, other] = CONSTRAINT_ENCODINGS.filter(
+    (one) => value && equalBytes(value, constraintsExtension(nameConstraints, one).value),
+  );
+  return other === undefined ? encoding : undefined;
+}
+
+export const legacyRootWarning = ({ name }: Pick<X509Key, 'name'>): string =>
+  `Firefox and rustls reject this root, whose name constraints list an IPv4 address as a DNS name, as hosts with bzzz 0.5 require; once every host is upgraded, run \`bzzz cert ca ${name}\` and distribute the new root`;
 
 /** The CA's own certificate signing request. */
 export const requestMessage = (key: X509Key): Uint8Array =>
@@ -151,9 +178,15 @@ export function rootProblem(
 /**
  * The CA's root certificate, with the extensions of the stored one. Any host may request it, so only
  * the dates can be chosen. A chosen serial could be a revoked one.
+ * @param wanted has no effect once the stored root has standard constraints.
  * @throws BAD_REQUEST.
  */
-export function rootFields(key: X509Key, { from, until }: Validity, stored?: Stored): Certificate {
+export function rootFields(
+  key: X509Key,
+  { from, until }: Validity,
+  stored?: Stored,
+  wanted: ConstraintEncoding = 'standard',
+): Certificate {
   const problem = rootProblem(key, { from, until }, stored);
   if (problem !== undefined)
     throw new BzzzError('BAD_REQUEST', `CA ${key.name} cannot sign a root certificate: ${problem}`);
@@ -161,13 +194,35 @@ export function rootFields(key: X509Key, { from, until }: Validity, stored?: Sto
   // An authority key identifier can name the old root's serial, and a root needs none.
   const kept = old?.extensions.filter(({ id }) => id !== EXTENSION.authorityKeyId);
   const publicKey = caPublicKey(key);
-  const hash = taggedHash('bzzz/ca/root', publicKey, encodeTime(from), encodeTime(until));
+  const constraints = constraintsOf(
+    key,
+    storedEncoding(key, stored) === 'standard' ? 'standard' : wanted,
+  );
+  const legacy = constraintsOf(key, 'legacy');
+  // Two roots with the same dates and different constraints must not share a serial.
+  const variant =
+    constraints && legacy && !equalBytes(constraints.value, legacy.value)
+      ? [constraints.value]
+      : [];
+  const hash = taggedHash(
+    'bzzz/ca/root',
+    publicKey,
+    encodeTime(from),
+    encodeTime(until),
+    ...variant,
+  );
   const serial = Uint8Array.of(...ROOT_SERIAL_PREFIX, ...hash.subarray(0, 14));
-  const constraints = constraintsOf(key);
-  const extensions = kept ?? [...caExtensions(key), ...(constraints ? [constraints] : [])];
+  const extensions = kept?.map((one) => (one.id === constraints?.id ? constraints : one)) ?? [
+    ...caExtensions(key),
+    ...(constraints ? [constraints] : []),
+  ];
   const { subject } = key.ca;
   return { serial, from, until, issuer: subject, subject, publicKey, extensions };
 }
 
-export const rootMessage = (key: X509Key, validity: Validity, stored?: Stored): Uint8Array =>
-  certificateMessage(key, rootFields(key, validity, stored));
+export const rootMessage = (
+  key: X509Key,
+  validity: Validity,
+  stored?: Stored,
+  wanted?: ConstraintEncoding,
+): Uint8Array => certificateMessage(key, rootFields(key, validity, stored, wanted));

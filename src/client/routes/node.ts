@@ -353,7 +353,33 @@ export interface NodeRoutes {
       warnings: string[];
     };
   };
-  'GET /v1/ca/{key}': { path: { key: string }; result: Authority };
+  'GET /v1/ca/{key}': {
+    path: { key: string };
+    result: {
+      name: string;
+      keyId: string;
+      suite: Suite;
+      publicKey: string;
+      ca:
+        | { kind: 'ssh' }
+        | {
+            kind: 'x509';
+            subject: string;
+            url?: string;
+            root?: string;
+            keyIdentifier?: string;
+            nameConstraints?: string[];
+          };
+      allow: string[];
+      isAdopted: boolean;
+      isRetired: boolean;
+      isWaiting: boolean;
+      chain: { pem: string; until: string } | null;
+      list: { number: string; from: string; until: string; entries: number } | null;
+      usage: { rows: number; bytes: number; fraction: number };
+      constraintEncoding?: 'standard' | 'legacy';
+    };
+  };
   'GET /v1/ca/{key}/certificates': {
     path: { key: string };
     query: {

@@ -11,6 +11,8 @@ import { certificateMessage } from '../../../src/ca/x509/templates.ts';
 import { contextConstructed, der, TAG } from '../../../src/formats/der.ts';
 import { EXTENSION } from '../../../src/formats/x509-ids.ts';
 import { createRng } from '../../sim/random.ts';
+import { lacks } from '../../support/programs.ts';
+import { rustlsVerdict } from '../../support/rustls.ts';
 import { NEVER } from '../lab.ts';
 import { testCa, testKey } from '../support.ts';
 import { base64url, csrPayload, foreignNonce, orderPayload, succeeded } from './client.ts';
@@ -56,6 +58,20 @@ describe('an order', () => {
     const by = await calculateJwkThumbprint(client.jwk);
     expect(lab.hosts[0].ca.state.inventory.entries()).toMatchObject([{ source: 'acme', by }]);
   });
+
+  it.skipIf(lacks('xh')).each(['wiki.lab', `${'x'.repeat(63)}.lab`])(
+    'for %s yields a chain that rustls accepts',
+    async (host) => {
+      const { client, respond } = await acmeWorld({ startMs: Date.now() });
+      const [order, pair] = [await client.order(host), testKey()];
+      await respond(order.authorizations[0]);
+      const { json } = succeeded(await client.post(order.finalize, csrPayload([host], pair)));
+      const cert = (await client.post(json.certificate)).body!;
+      const root = cert.slice(cert.lastIndexOf('-----BEGIN'));
+      const key = pair.privateKey.export({ type: 'pkcs8', format: 'pem' });
+      expect(await rustlsVerdict({ host, cert, root, key })).toBe('OK');
+    },
+  );
 
   it('causes no status requests if one holder serves all of it', async () => {
     const world = await acmeWorld();

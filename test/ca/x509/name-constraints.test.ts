@@ -49,7 +49,7 @@ function world(names: string, allowed: readonly string[], refused: readonly stri
     ca.leaf(name, {
       names: [encodeAltName(name)!],
       publicKey: server.publicKey,
-      subject: /[:@]/.test(name) ? EMPTY_NAME : commonName(name),
+      subject: /[:@]|\d$/.test(name) ? EMPTY_NAME : commonName(name),
     });
   const messages = [...allowed, ...refused].map(message);
   const verdicts = [...allowed.map(() => 'OK'), ...refused.map(() => 'REFUSED')];
@@ -98,6 +98,12 @@ describe('the constraints', () => {
     );
   });
 
+  it('keep the encoding of 0.5 for its roots with an IPv4 address', () => {
+    expect(toHex(constraintsExtension(['10.0.0.5', 'lab'], 'legacy').value)).toBe(
+      '3037a035300582036c6162300a820831302e302e302e35300a87080a000005ffffffff30098107696e76616c696430098607696e76616c6964',
+    );
+  });
+
   it('cannot be added, changed or left by a new URL', () => {
     const { ca } = lab.ca.key;
     const before = { ca, allow: parseRules(['x509:dns=*.lab,max=1d']), policy: 'auto' as const };
@@ -125,6 +131,19 @@ describe('the holders', () => {
       expect(format.x509.ownMessage(without, stored, now)).toBeUndefined();
     }
     expect(() => format.x509.verifyChain([signed(without)], now)).toThrow('name constraints');
+  });
+
+  it('renew a root from 0.5 in either encoding, and never undo its correction', () => {
+    const ca = testCa({ nameConstraints: ['10.0.0.5', 'lab'] });
+    const { verifyChain, ownMessage } = ca.format.x509;
+    const roots = (['legacy', 'standard'] as const).map((encoding) =>
+      rootMessage(ca.key, validityFrom(now, DAY_MS), undefined, encoding),
+    );
+    const verdicts = roots
+      .map((stored) => verifyChain([ca.signed(stored)], now))
+      .flatMap((stored) => roots.map((next) => ownMessage(next, stored, now)));
+    expect(verdicts).toEqual(['root', 'root', undefined, 'root']);
+    expect(readCertificate(roots[0]!)?.serial).not.toEqual(readCertificate(roots[1]!)?.serial);
   });
 
   it('refuse other names, whatever the rules allow', () => {

@@ -12,9 +12,15 @@ import {
   subjectText,
   timeText,
 } from '../../../ca/x509/fields.ts';
+import { hasInvalidSubtree } from '../../../ca/x509/name-constraints.ts';
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
-import { requestMessage, rootFields } from '../../../ca/x509/templates.ts';
+import {
+  legacyRootWarning,
+  requestMessage,
+  rootFields,
+  storedEncoding,
+} from '../../../ca/x509/templates.ts';
 import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../formats/x509-key.ts';
@@ -66,11 +72,20 @@ async function managedRoot(ca: ManagedCa, days: number) {
     if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return [];
     throw thrown;
   });
-  const root = rootFields(key, validFor(days), old && { certificates: [old.encoded] });
-  const warnings =
-    old && old.until > root.until
-      ? [`the hosts keep their root, which lasts until ${timeText(old.until)}`]
-      : undefined;
+  // A host with 0.5 omits the field. A false answer is harmless, because it causes a warning.
+  const { constraintEncoding = 'legacy' } = await ca.client.unchecked('GET /v1/ca/{key}', {
+    path: { key: key.keyId },
+  });
+  const stored = old && { certificates: [old.encoded] };
+  const root = rootFields(key, validFor(days), stored, constraintEncoding);
+  const warnings: string[] = [];
+  if (old && old.until > root.until)
+    warnings.push(`the hosts keep their root, which lasts until ${timeText(old.until)}`);
+  if (key.ca.nameConstraints && hasInvalidSubtree(root)) warnings.push(legacyRootWarning(key));
+  else if (storedEncoding(key, stored) === 'legacy')
+    warnings.push(
+      'this root has corrected name constraints, which commands of bzzz 0.5 reject; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
+    );
   return { root, warnings };
 }
 

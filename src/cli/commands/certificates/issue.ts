@@ -137,6 +137,10 @@ export async function issue(context: Context, options: IssueOptions): Promise<vo
   );
   await write(fullChain(signed, draft), {
     ...leafSummary(draft.certificate),
-    warnings: [...ignoredParts(request, draft.certificate), ...draft.warnings, ...clocks],
+    warnings: [
+      ...ignoredParts(request, { ...draft.certificate, subject: content.subject }),
+      ...draft.warnings,
+      ...clocks,
+    ],
   });
 }
