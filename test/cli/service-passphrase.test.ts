@@ -1,5 +1,6 @@
 /** The steps of a passphrase change on the packaged service, against a model of systemd and the daemon. */
 import { describe, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
 import {
   type Credential,
   credentialPath,
@@ -8,6 +9,7 @@ import {
   parseDropIn,
 } from '../../src/cli/service/drop-in.ts';
 import { changeServicePassphrase, type Service } from '../../src/cli/service/passphrase-change.ts';
+import { sealCredential } from '../../src/cli/service/tpm.ts';
 
 class Interrupted extends Error {}
 
@@ -164,5 +166,30 @@ it.each([1, 2, 3, 4, 5])(
     expect(await interrupt(host, step, 'typo')).toBe(true);
     await host.change('right');
     host.expectFinished('right');
+  },
+);
+
+it.each([
+  ['preferred', true, '-firmware\n+driver', /^tpm/],
+  ['off', true, '+driver', /^disk undefined/],
+  ['preferred', false, '-firmware\n+driver\n-libraries', /^disk .*cannot load its TPM libraries/],
+  ['preferred', false, '-driver\n-libraries', /^disk .*no TPM 2.0 device/],
+  ['preferred', false, '-firmware', /^disk .*lockout/],
+  ['preferred', false, '+driver', /^failed: lockout/],
+  ['required', false, '-libraries', /^failed: .*libraries/],
+] as const)(
+  'seals with the TPM %s (working: %s) and the support %j',
+  async (tpm, works, report, expected) => {
+    const outcome = await sealCredential(tpm, {
+      support: async () => ({ isComplete: !report.includes('-'), report }),
+      async encrypt(name) {
+        if (works || name === 'disk') return { name, ciphertext: '' };
+        throw new BzzzError('KEYSTORE_LOCKED', 'cannot encrypt', { why: 'lockout' });
+      },
+    }).then(
+      ({ credential, obstacle }) => `${credential.name} ${obstacle}`,
+      ({ why }) => `failed: ${why}`,
+    );
+    expect(outcome).toMatch(expected);
   },
 );

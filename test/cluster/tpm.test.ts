@@ -58,7 +58,8 @@ env -i PATH=/usr/bin:/bin $(sed -n 's/^Environment=//p' /run/unit) \
  * the sessions and objects that an earlier client has left, with TPM2_FlushContext.
  */
 const systemdCreds = (port: number): string => String.raw`#!/bin/bash
-[ "$1" != has-tpm2 ] || exec test -e /run/tpm
+[ "$1" != has-tpm2 ] || { echo -firmware; [ -e /run/tpm ] || echo -driver; exit 1; }
+[ -e /run/tpm ] || exec /usr/bin/systemd-creds --tpm2-device=/run/tpm "$@"
 for handle in '\x'{02,80}'\0\0\x0'{0,1,2}; do
   { printf '\x80\x01\0\0\0\x0e\0\0\x01\x65'$handle >&3; head -c 10 <&3 >/dev/null; } 3<>/dev/tcp/127.0.0.1/${port}
 done
@@ -140,7 +141,7 @@ describe.skipIf(reason !== undefined || ['swtpm', 'systemd-creds', 'dpkg-deb'].s
     });
 
     it('encrypts a new host from the start, and says what it protects without a TPM', async () => {
-      expect(await root(steps('tpm:seal'))).toMatch(/no usable TPM.*credential\.secret/s);
+      expect(await root(steps('tpm:seal'))).toMatch(/no TPM 2\.0 device.*credential\.secret/s);
       await root('bzzz init --cluster lab');
       expect(await plainFiles()).toBe('');
       await root(`systemctl stop; rm -r /var/lib/bzzz ${DROP_IN}`);

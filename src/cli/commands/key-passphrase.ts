@@ -8,6 +8,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { Option } from 'commander';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isStdin } from '../../base/secret-file-shell.ts';
@@ -28,6 +29,7 @@ interface Options {
   readonly identity?: boolean;
   readonly generate?: boolean;
   readonly tpm: boolean;
+  readonly requireTpm?: boolean;
 }
 
 const SERVICE_COMMAND = 'sudo bzzz key passphrase --generate';
@@ -56,8 +58,8 @@ async function passphrase(context: Context, options: Options): Promise<void> {
       hint: 'run the command again with sudo',
     });
   }
-  if (generate || !tpm) {
-    const option = generate ? '--generate' : '--no-tpm';
+  if (generate || !tpm || options.requireTpm) {
+    const option = generate ? '--generate' : tpm ? '--require-tpm' : '--no-tpm';
     throw new BzzzError('BAD_USAGE', `${option} applies only to the system service`, {
       why: 'it needs the Debian package, and no option or variable that selects a host or --no-identity',
       hint: 'for your own daemon, run `bzzz key passphrase --file FILE --identity`',
@@ -73,16 +75,21 @@ async function readNewPassphrase(file: string): Promise<Uint8Array> {
 }
 
 async function changeForService(context: Context, config: Config, options: Options): Promise<void> {
-  const [systemd, { changeServicePassphrase }, { UserFile }] = await Promise.all([
-    import('../service/systemd.ts'),
-    import('../service/passphrase-change.ts'),
-    import('../../system/user-file.ts'),
-  ]);
+  const [systemd, { sealCredential }, { changeServicePassphrase }, { UserFile }] =
+    await Promise.all([
+      import('../service/systemd.ts'),
+      import('../service/tpm.ts'),
+      import('../service/passphrase-change.ts'),
+      import('../../system/user-file.ts'),
+    ]);
   const { file } = options;
   const generated = file === undefined ? randomBytes(GENERATED_BYTES).toString('hex') : null;
-  const protection = options.tpm && (await systemd.hasTpm()) ? 'tpm' : 'disk';
+  const tpm = options.requireTpm ? 'required' : options.tpm ? 'preferred' : 'off';
   const secret = file === undefined ? utf8Bytes(`${generated}\n`) : await readNewPassphrase(file);
-  const next = await systemd.encryptCredential(secret, protection).finally(() => secret.fill(0));
+  const { credential, protection, obstacle } = await sealCredential(tpm, {
+    encrypt: (kind) => systemd.encryptCredential(secret, kind),
+    support: systemd.tpmSupport,
+  }).finally(() => secret.fill(0));
   await using _lock = await UserFile.lock('/run/bzzz-passphrase-change', {
     signal: context.signal,
   });
@@ -91,7 +98,7 @@ async function changeForService(context: Context, config: Config, options: Optio
     context.data(context.quiet ? `${generated}\n` : fields([['passphrase', generated]]));
   else if (generated !== null) context.io.err.write(fields([['passphrase', generated]]));
   context.inform('restarting the service, which encrypts its keys...');
-  await changeServicePassphrase(systemd.systemService(context), next);
+  await changeServicePassphrase(systemd.systemService(context), credential);
 
   const old = config.keyPassphraseFile;
   const isOnDisk =
@@ -102,10 +109,11 @@ async function changeForService(context: Context, config: Config, options: Optio
       () => false,
     ));
   const warnings = [
+    ...(obstacle === undefined ? [] : [obstacle]),
     ...(protection === 'tpm'
       ? []
       : [
-          `${options.tpm ? 'this host has no usable TPM, so ' : ''}the passphrase is encrypted only with /var/lib/systemd/credential.secret; that protects a copy of ${config.dataDir} alone, but not a stolen disk or a backup of the whole system`,
+          `the passphrase is encrypted only with /var/lib/systemd/credential.secret; that protects a copy of ${config.dataDir} alone, but not a stolen disk or a backup of the whole system`,
         ]),
     ...(isOnDisk
       ? [
@@ -204,6 +212,11 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     )
     .option('--generate', 'Generate the passphrase of the system service, and print it once')
     .option('--no-tpm', 'Do not seal the passphrase of the system service to the TPM')
+    .addOption(
+      new Option('--require-tpm', 'Fail if the passphrase cannot be sealed to the TPM').conflicts(
+        'tpm',
+      ),
+    )
     .option('--file <file>', 'File containing the new passphrase (mode 0600)')
     .option(
       '--none',

@@ -35,7 +35,7 @@ const POLL_MS = 200;
 
 /** @returns the output, or the reason for a failure. */
 async function run(
-  program: 'systemctl' | 'systemd-creds',
+  program: 'systemctl' | 'systemd-creds' | 'systemd-analyze',
   args: readonly string[],
   input: Uint8Array | string = '',
 ): Promise<{ readonly stdout: Buffer; readonly failure: string | undefined }> {
@@ -61,8 +61,13 @@ async function systemctl(...args: readonly string[]): Promise<void> {
   });
 }
 
-export const hasTpm = async (): Promise<boolean> =>
-  (await run('systemd-creds', ['has-tpm2'])).failure === undefined;
+export async function tpmSupport(): Promise<{ isComplete: boolean; report: string }> {
+  let result = await run('systemd-creds', ['has-tpm2']);
+  // systemd 257 moved the verb, and later versions may drop it here.
+  if (/unknown (?:command )?verb/i.test(result.failure ?? ''))
+    result = await run('systemd-analyze', ['has-tpm2']);
+  return { isComplete: result.failure === undefined, report: result.stdout.toString() };
+}
 
 const decrypt = ({ name, ciphertext }: Credential): ReturnType<typeof run> =>
   run('systemd-creds', ['decrypt', `--name=${name}`, '-', '-'], ciphertext);
@@ -86,10 +91,7 @@ export async function encryptCredential(
   if (isCorrect) return credential;
   throw new BzzzError('KEYSTORE_LOCKED', 'systemd-creds cannot encrypt the passphrase', {
     why: checked.failure ?? 'it decrypts to a different value',
-    hint:
-      protection === 'tpm'
-        ? 'install the TPM2 libraries (tpm2-tss) that systemd needs, or specify --no-tpm'
-        : 'correct the cause, and repeat the command',
+    hint: 'correct the cause, and repeat the command',
   });
 }
 
