@@ -4,7 +4,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { excludeMistakes } from '../../src/cli/commands/content/exclude.ts';
+import {
+  directoryWildcards,
+  excludeFilter,
+  excludeMistakes,
+} from '../../src/cli/commands/content/exclude.ts';
 import { scanTree } from '../../src/cli/commands/content/local-files.ts';
 import { lacks } from '../support/programs.ts';
 
@@ -92,4 +96,17 @@ it.each([
 ])('checks what %j was meant to exclude', (pattern, advice) => {
   const warnings = excludeMistakes('app', [pattern], ['.env', 'tls/site.pem']);
   expect(warnings.map((one) => one.split(' does not exclude ')[1])).toEqual(advice ? [advice] : []);
+});
+
+it.each([
+  ['*/', 'a', 'd/a'],
+  ['**/', 'a', 'd/e/a'],
+  ['x/**/', 'x/a', 'x/d/a'],
+  ['*.d/', 'x/a.d', 'x/b.d/a'],
+])('warns that %s skips the file %s, and offers a pattern that keeps it', (pattern, ...paths) => {
+  const warnings = directoryWildcards([pattern, 'build/', '**/build/', '!*/', '*.key']);
+  const offered = warnings.map((text) => text.split("'").at(-2)!);
+  expect(offered).toHaveLength(1);
+  expect(paths.map(excludeFilter([pattern]))).toEqual([true, true]);
+  expect(paths.map(excludeFilter(offered))).toEqual([false, true]);
 });

@@ -60,6 +60,15 @@ export function excludeMistakes(
   });
 }
 
+/** Warns of wildcards such as `*` before a final slash, with which Git skips only directories. */
+export const directoryWildcards = (patterns: readonly string[]): readonly string[] =>
+  patterns
+    .filter((pattern) => /^(?![!#]).*\*[^/\n]*\/+$/.test(pattern))
+    .map((pattern) => {
+      const contents = `${/\/[^/]/.test(pattern) ? '' : '**/'}${pattern.replace(/\*+\/+$/, '*/')}?*`;
+      return `--exclude ${shellQuote(pattern)} also skips files that match it without the slash, unlike in Git; to skip only directories, write --exclude ${shellQuote(contents)}`;
+    });
+
 function expandBraces(pattern: string): readonly string[] {
   const [, before, list, after] = /^(.*)\{([^{}]*,[^{}]*)\}(.*)$/.exec(pattern) ?? [];
   return list?.split(',').flatMap((one) => expandBraces(`${before}${one}${after}`)) ?? [pattern];

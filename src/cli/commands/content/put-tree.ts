@@ -33,7 +33,7 @@ import {
   pathBelow,
   type StoredFile,
 } from './directories.ts';
-import { excludeMistakes } from './exclude.ts';
+import { directoryWildcards, excludeMistakes } from './exclude.ts';
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
 
@@ -70,6 +70,7 @@ export async function putTree(
   const { stored, warnings } = await storedFiles(context, client, directory, all);
   const paths = files.map(({ relative }) => relative);
   for (const text of excludeMistakes(source, upload.exclude, paths)) warnings.add(text);
+  for (const text of directoryWildcards(upload.exclude)) warnings.add(text);
   const unchanged = new Set<Item>();
   const encrypted: Problem[] = [];
   await forEachConcurrently(all, async (item) => {
