@@ -11,6 +11,7 @@ import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
 import { SnapshotMaker } from '../backup/snapshot/write.ts';
 import type { Checkpoint } from '../roster/chain.ts';
+import { locate } from '../system/mounts.ts';
 import type { Core } from './core.ts';
 import type { Cas } from './open-cas.ts';
 import type { Users } from './open-users.ts';
@@ -74,6 +75,8 @@ export async function openBackups(
   const defaultDir = files.paths.snapshots;
   const snapshotSchedule = new SnapshotSchedule({
     restorable: readRestorable,
+    defaultDir,
+    locate,
     ...snapshotTriggers({ roster, keyring, party, authorities, settings, defaultDir }),
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,

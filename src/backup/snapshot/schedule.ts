@@ -2,10 +2,11 @@
  * Automatic snapshots. The schedule is level-triggered: events only wake it, and it saves if the
  * cluster's fingerprint differs from that of the last complete snapshot, or if that is a day old.
  * A restart therefore loses no change and causes no extra snapshot. Every check also looks for the
- * file of that snapshot, and replaces one that is gone or has changed its size.
+ * file of that snapshot, and replaces one that is gone or has changed its size, unless the
+ * directory's disk is missing (destination.ts).
  * @module
  */
-import { mkdir, stat } from 'node:fs/promises';
+import { mkdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { backoff } from '../../base/backoff.ts';
@@ -16,6 +17,9 @@ import { NOTHING_LOST } from '../../base/hints.ts';
 import type { Cancel, Env, KeyValue } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
 import type { Advice } from '../../net/diagnostics/types.ts';
+import { ignoreMissing } from '../../system/atomic-write.ts';
+import type { Location } from '../../system/mounts.ts';
+import { ACCEPT_FILE, wrongDestination } from './destination.ts';
 import { lostByReplacing, type Restorable } from './restorable.ts';
 import { type Comparison, pruneSnapshots } from './retention.ts';
 
@@ -30,6 +34,9 @@ export interface ScheduleDeps extends Env {
   /** The store's `node` namespace. */
   readonly kv: KeyValue;
   readonly clusterName: string;
+  /** It is in the data directory, so it is created again whenever it is missing. */
+  readonly defaultDir: string;
+  readonly locate: (dir: string) => Promise<Location>;
   /** The directory is undefined while automatic snapshots are off. */
   readonly settings: () => {
     readonly snapshotDir: string | undefined;
@@ -53,6 +60,8 @@ const DEBOUNCE = { quietMs: 5_000, rounds: 12 } as const;
 /** A save that takes longer than this may hang, so it no longer excuses a missing snapshot. */
 const MAX_DUE_MS = 600_000;
 const FIRST_RETRY_MS = 30_000;
+/** The interval between checks for a missing disk. They are cheap, and need no backoff. */
+const DISK_POLL_MS = 5_000;
 /** The pause after a save, as a multiple of its duration. It bounds the load of constant changes. */
 const COOLDOWN_FACTOR = 4;
 
@@ -71,6 +80,8 @@ const rowSchema = z.object({
       uncovered: z.string(),
       /** The size of its file. Release 0.4 did not record it. */
       bytes: field.uint.optional(),
+      /** Release 0.5 did not record it. */
+      location: z.object({ mountPoint: z.string(), inode: z.string() }).optional(),
     })
     .nullable(),
 });
@@ -150,9 +161,26 @@ export class SnapshotSchedule {
       attempt = JSON.stringify([dir, now]);
       const backoffMs = this.#retry?.of === attempt ? this.#retry.atMs - clock.now() : 0;
       if (backoffMs > 0) return backoffMs;
-      const row = await this.#load();
+      let row = await this.#load();
+      const isIntact = await this.#isIntact(dir, row);
+      if (row.last?.dir === dir && dir !== this.#deps.defaultDir) {
+        const [usual, location] = [row.last.location, await this.#deps.locate(dir)];
+        const wrong = isIntact ? undefined : await wrongDestination(dir, usual, location);
+        if (wrong !== undefined) return this.#waitForDisk(wrong);
+        if (
+          isIntact &&
+          (usual?.mountPoint !== location.mountPoint || usual.inode !== location.inode)
+        ) {
+          row = { ...row, last: { ...row.last, location } };
+          await this.#store(row);
+        }
+      }
       const scheduledMs = untilDue(row.last, dir, now, clock.wallMs());
-      const leftMs = scheduledMs > 0 && (await this.#isIntact(dir, row)) ? scheduledMs : 0;
+      if (scheduledMs > 0 && !isIntact) {
+        const hint = 'copy snapshots instead of moving them';
+        log.warn({ dir, hint }, 'the last automatic snapshot is missing or damaged');
+      }
+      const leftMs = isIntact ? scheduledMs : 0;
       if (leftMs <= 0) await this.#save(dir, row, now, signal);
       else if (this.failure) await this.#prune(dir, row, settings().snapshotKeep, signal);
       return this.#succeeded(leftMs > 0 ? Math.min(leftMs, CHECK_MS) : CHECK_MS);
@@ -170,15 +198,17 @@ export class SnapshotSchedule {
 
   async #isIntact(dir: string, { names, last }: Row): Promise<boolean> {
     const name = last && names.findLast((one) => one.includes(`-${timeOf(last.atMs)}-`));
-    const file =
-      name &&
-      (await stat(join(dir, name)).catch((thrown: unknown) => {
-        if (systemCode(thrown) !== 'ENOENT') throw thrown;
-      }));
-    if (file && file.size === (last?.bytes ?? file.size)) return true;
-    const hint = 'check that the disk is mounted, and copy snapshots instead of moving them';
-    this.#deps.log.warn({ dir, hint }, 'the last automatic snapshot is missing or damaged');
-    return false;
+    const file = name ? await stat(join(dir, name)).catch(ignoreMissing) : undefined;
+    return file !== undefined && file.size === (last?.bytes ?? file.size);
+  }
+
+  #waitForDisk(advice: Advice): number {
+    const { text: error, remedy: hint } = advice;
+    if (error !== this.failure?.text)
+      this.#deps.log.warn({ error, hint }, 'failed to save an automatic snapshot');
+    this.failure = advice;
+    this.#retry = undefined;
+    return DISK_POLL_MS;
   }
 
   #succeeded(waitMs: number): number {
@@ -213,8 +243,10 @@ export class SnapshotSchedule {
       });
     }
     const { size: bytes } = await stat(join(dir, name));
-    const saved = { names, last: { atMs, dir, bytes, ...now } };
+    const location = await this.#deps.locate(dir);
+    const saved = { names, last: { atMs, dir, bytes, location, ...now } };
     await this.#store(saved);
+    await rm(join(dir, ACCEPT_FILE), { force: true });
     log.info({ file: join(dir, name) }, 'saved an automatic snapshot');
     await this.#prune(dir, saved, settings().snapshotKeep, signal);
   }
@@ -287,7 +319,7 @@ function remedyFor(thrown: unknown, dir: string): string {
   if (!['EROFS', 'EACCES', 'EPERM', 'ENOENT'].includes(code))
     return known?.hint ?? `check that ${dir} is a directory on a working disk with free space`;
   return (
-    `create ${dir} and make it writable for the daemon's user. The systemd service also needs ` +
+    `check that the disk is mounted read-write, then create ${dir} and make it writable for the daemon's user. The systemd service also needs ` +
     `\`ReadWritePaths=-${dir}\` in \`systemctl edit bzzz\` and a restart, and cannot use /home or /tmp`
   );
 }

@@ -89,6 +89,31 @@ async function withPastedValues(
   return args;
 }
 
+const WRITES_ARGUMENT = ['snapshot save', 'bzzz backup'];
+const WRITES_DATA_DIR = [
+  'bzzz init',
+  'bzzz join',
+  'bzzz daemon',
+  'bzzz restore',
+  'snapshot restore',
+];
+
+/** A write below an empty mount point succeeds, so a scheduled job would not notice it. */
+async function warnOfMissingDisk(context: Context, command: Command): Promise<void> {
+  const name = `${command.parent?.name()} ${command.name()}`;
+  let path: unknown = command.getOptionValue('out');
+  if (WRITES_ARGUMENT.includes(name)) path ??= command.processedArgs[0];
+  // The command itself reports invalid settings.
+  if (WRITES_DATA_DIR.includes(name))
+    path = (await context.settings().catch(() => undefined))?.config.dataDir;
+  if (typeof path !== 'string' || path === '-') return;
+  const mountPoint = await (await import('../../system/mounts.ts')).missingMount(path);
+  if (mountPoint === undefined) return;
+  context.warnAlways([
+    `${path} is not on its usual disk: ${mountPoint} is in /etc/fstab, but is not mounted`,
+  ]);
+}
+
 /**
  * Creates the {@link Act} for one run.
  * @param finish receives the exit code.
@@ -109,6 +134,7 @@ export const createAct =
     const context = new Context(shared, settingFlags(command), signal(command), io);
     onStart?.(context, command);
     const args = await withPastedValues(context, command);
+    await warnOfMissingDisk(context, command);
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));
     });

@@ -1,14 +1,25 @@
 /** Automatic snapshots and their retention, in virtual time and a real directory. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { decode, encode } from '@ipld/dag-cbor';
 import { expect, it, onTestFinished } from 'vitest';
 import { NOTHING_RESTORABLE } from '../../../src/backup/snapshot/restorable.ts';
 import { limitSize } from '../../../src/backup/snapshot/save.ts';
 import { SnapshotSchedule } from '../../../src/backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../../../src/backup/snapshot/schedule-triggers.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
+import { type Location, locate } from '../../../src/system/mounts.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
@@ -23,6 +34,8 @@ class Host {
   readonly fingerprint = { state: '', uncovered: '' };
   outcome: 'complete' | 'incomplete' | 'crash' = 'complete';
   saves = 0;
+  /** Replaces the directory's real location. */
+  location: Location | undefined;
   /** How many holders of a key with threshold 2 each save can restore. The default is 2. */
   holders: readonly number[] = [];
   readonly warnings: string[] = [];
@@ -54,6 +67,8 @@ class Host {
       log: { ...quietLogger, warn: (_fields, text) => void this.warnings.push(text) },
       kv: this.kv,
       clusterName: 'lab',
+      defaultDir: join(this.dir, 'default'),
+      locate: async (dir) => this.location ?? locate(dir),
       settings: () => this.settings,
       fingerprint: () => ({ ...this.fingerprint }),
       subscribe: (listener) => {
@@ -133,6 +148,71 @@ it.each([
   expect(await host.run(HOUR + MINUTE)).toBe(2);
   expect(host.warnings).toEqual(['the last automatic snapshot is missing or damaged']);
   expect(await host.run(3 * HOUR)).toBe(2);
+});
+
+const DISK = { mountPoint: '/mnt', inode: '2' };
+const SYSTEM_DISK = { mountPoint: '/', inode: '2' };
+
+/** Saves one snapshot, and then moves its directory away. */
+async function withoutDirectory(name: string, before?: Location, after?: Location) {
+  const host = new Host();
+  const [dir, away] = [join(host.dir, name), join(host.dir, 'away')];
+  host.settings.snapshotDir = dir;
+  host.location = before;
+  await (await host.restart()).run(MINUTE);
+  renameSync(dir, away);
+  host.location = after;
+  host.change();
+  return { host, dir, away };
+}
+
+it.each([
+  ['a missing directory', SYSTEM_DISK, false, 'is not mounted at /mnt'],
+  ['an empty mount point', SYSTEM_DISK, true, 'is not mounted at /mnt'],
+  ["a container's empty volume", { ...DISK, inode: '7' }, true, 'may not be mounted'],
+])('waits for the disk of %s, also after a restart', async (_, location, isThere, text) => {
+  const { host, dir, away } = await withoutDirectory('backup', DISK, location);
+  if (isThere) mkdirSync(dir);
+  expect([await host.run(10 * MINUTE), host.warnings.length]).toEqual([1, 1]);
+  expect(await (await host.restart()).run(10 * MINUTE)).toBe(1);
+  expect(host.schedule.failure?.text).toContain(text);
+  expect(existsSync(dir)).toBe(isThere);
+  renameSync(away, dir);
+  host.location = DISK;
+  host.settings.snapshotKeep = 1;
+  expect([await host.run(15_000), host.schedule.failure]).toEqual([2, undefined]);
+  expect(readdirSync(dir)).toHaveLength(1);
+});
+
+it.each([
+  ['the operator has accepted', SYSTEM_DISK, 'use-this-disk', false],
+  ['is used in rotation', { ...DISK, inode: '7' }, 'old.snap', true],
+])('saves to another disk that %s', async (_, location, file, isKept) => {
+  const { host, dir } = await withoutDirectory('backup', DISK, location);
+  mkdirSync(dir);
+  writeFileSync(join(dir, file), '');
+  expect([await host.run(25 * HOUR), existsSync(join(dir, file))]).toEqual([3, isKept]);
+});
+
+it.each([
+  ['the default directory', 'default', DISK, SYSTEM_DISK],
+  ['a directory that was deleted from its disk', 'backup', undefined, undefined],
+  ['a directory that a new disk hides', 'backup', SYSTEM_DISK, DISK],
+])('creates %s again', async (_, name, before, after) => {
+  const { host } = await withoutDirectory(name, before, after);
+  expect([await host.run(MINUTE), host.schedule.failure]).toEqual([2, undefined]);
+});
+
+it('learns the disk of a snapshot that release 0.5 saved', async () => {
+  const host = await started();
+  const row = decode<{ last: { location?: Location } }>((await host.kv.get('snapshot-schedule'))!);
+  delete row.last.location;
+  await host.kv.put('snapshot-schedule', encode(row), { sync: true });
+  host.location = DISK;
+  await (await host.restart()).run(MINUTE);
+  rmSync(join(host.dir, readdirSync(host.dir)[0]!));
+  host.location = SYSTEM_DISK;
+  expect(await (await host.restart()).run(MINUTE)).toBe(1);
 });
 
 it('sets no timer until a directory is configured', async () => {
