@@ -71,7 +71,11 @@ export function parseLink(pasted: string): Link {
   const bytes = all.subarray(0, -CHECKSUM_BYTES);
   if (!link.startsWith(PREFIX) || !equalBytes(checksum(bytes), all.subarray(-CHECKSUM_BYTES))) {
     throw new BzzzError('BAD_REQUEST', 'invalid or incomplete link', {
-      why: link.startsWith(PREFIX) ? 'its checksum is wrong' : `a link starts with "${PREFIX}"`,
+      why: link.startsWith(PREFIX)
+        ? 'its checksum is wrong'
+        : link.startsWith('bzzz1')
+          ? 'this is an invitation, with which a new host runs `bzzz join INVITATION`'
+          : `a link starts with "${PREFIX}"`,
       hint: 'ask an administrator for the output of `bzzz access link`, and copy all of it',
     });
   }

@@ -5,7 +5,13 @@
  */
 
 import type { ErrorDetails } from './error-details.ts';
-import { CHECK_VERSIONS, RESTORE_COMMANDS, SETTLE_FORK, showSessionHint } from './hints.ts';
+import {
+  CHECK_VERSIONS,
+  IF_SET_UP_BEFORE,
+  RESTORE_COMMANDS,
+  SETTLE_FORK,
+  showSessionHint,
+} from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
@@ -47,7 +53,7 @@ export const ERRORS = {
   ]),
   STORE_MISSING: kind(1, 500, [
     'part of the data directory is missing',
-    `put the missing directory back, or run ${RESTORE_COMMANDS}`,
+    `mount its disk or put the missing directory back; if it is lost, run ${RESTORE_COMMANDS}`,
   ]),
   STORE_CORRUPT: kind(1, 500, [
     'files in the data directory are corrupt or truncated',
@@ -161,7 +167,7 @@ export const ERRORS = {
   ]),
   NOT_INITIALISED: kind(3, 503, [
     'this host is not a member of a cluster yet',
-    'run `bzzz init --cluster NAME` on the first host and `bzzz join INVITATION` on the others',
+    `run \`bzzz init --cluster NAME\` on the first host and \`bzzz join INVITATION\` on the others; ${IF_SET_UP_BEFORE}`,
   ]),
   // Exit code 4: not found
   NOT_FOUND: kind(4, 404, [

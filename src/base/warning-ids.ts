@@ -34,6 +34,7 @@ const TABLE = {
   settings: { severity: 'error' },
   'no-access': { severity: 'error' },
   'other-socket': { severity: 'error' },
+  'host-data-missing': { severity: 'error' },
   'read-only': { severity: 'error' },
   'disk-full': { severity: 'error' },
   passphrase: { severity: 'error' },

@@ -168,6 +168,8 @@ function withBackend(
 
 /** What the roster records about this node. */
 export interface RosterFacts {
+  /** Whether this host is only about to create or join the cluster. */
+  readonly isNew?: boolean;
   readonly clusterName: string;
   /** undefined until the node is admitted. */
   readonly role: Role | undefined;
@@ -189,7 +191,9 @@ export function checkAgainstRoster(effective: EffectiveConfig, roster: RosterFac
         'BAD_CONFIG',
         `${describeSetting(effective, key)} does not match the roster`,
         {
-          why: `this host joined with ${SETTINGS[key].yaml} = ${fact}, which cannot be changed`,
+          why: roster.isNew
+            ? `the command or invitation has ${SETTINGS[key].yaml} = ${fact}, so nothing was changed`
+            : `this host joined with ${SETTINGS[key].yaml} = ${fact}, which cannot be changed`,
           hint: 'remove the setting',
           details: { key: SETTINGS[key].yaml, configured: wanted, roster: fact },
         },

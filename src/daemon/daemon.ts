@@ -35,6 +35,7 @@ import { startNotifications } from '../status/notify/notifier.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { dataDirPaths, prepareDataDir } from '../storage/datadir.ts';
 import { clearFailure, saveFailure } from '../storage/last-failure.ts';
+import { whyNodeIsMissing } from '../storage/missing-node.ts';
 import { keySource } from '../storage/shares.ts';
 import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
@@ -176,7 +177,10 @@ async function run(
   try {
     if (host instanceof WaitingHost) {
       await openControl();
-      log.info({}, 'this host is not part of a cluster; waiting for `bzzz init` or `bzzz join`');
+      const missing = await whyNodeIsMissing(config.dataDir);
+      if (missing) log.warn({ hint: missing.remedy }, missing.text);
+      else
+        log.info({}, 'this host is not part of a cluster; waiting for `bzzz init` or `bzzz join`');
       if ((await host.wait(end.requested)) === 'stopped') return;
       isWaiting = false;
     }
@@ -276,8 +280,14 @@ async function loadFiles(effective: EffectiveConfig): Promise<NodeFiles>;
 async function loadFiles(effective: EffectiveConfig, wait: boolean): Promise<NodeFiles | undefined>;
 async function loadFiles(effective: EffectiveConfig, wait = false): Promise<NodeFiles | undefined> {
   const { dir } = await prepareDataDir(effective.config.dataDir);
+  const missing = await whyNodeIsMissing(dir);
   return loadStartFiles(effective, () => {
     if (wait) return undefined;
+    if (missing)
+      throw new BzzzError('NOT_INITIALISED', `cannot load this host from ${dir}`, {
+        why: missing.text,
+        hint: missing.remedy,
+      });
     throw new BzzzError('NOT_INITIALISED', `data directory ${dir} is not initialized`);
   });
 }

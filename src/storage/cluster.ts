@@ -80,9 +80,31 @@ export async function createCluster(
 const alreadyInitialised = (paths: DataDirPaths, existing: Genesis): BzzzError =>
   new BzzzError('ALREADY_INITIALISED', `${paths.dir} already belongs to cluster ${existing.name}`, {
     why: 'this host has already created or joined that cluster',
-    hint: 'specify a different directory with --data-dir, or move this directory aside if you no longer need it',
+    hint: 'specify a different directory with --data-dir, or stop the daemon and move this directory aside if you no longer need it',
     details: { cluster: existing.name, clusterId: existing.clusterId },
   });
+
+/**
+ * @returns the directory's genesis, if it has one.
+ * @throws ALREADY_INITIALISED if the directory belongs to another cluster than the invitation.
+ */
+export async function requireSameCluster(
+  paths: DataDirPaths,
+  invited: Genesis,
+): Promise<Genesis | undefined> {
+  const existing = await loadGenesis(paths);
+  if (existing === undefined || existing.clusterId === invited.clusterId) return existing;
+  const { name, clusterId } = existing;
+  throw new BzzzError(
+    'ALREADY_INITIALISED',
+    `${paths.dir} already belongs to another cluster named ${name}`,
+    {
+      why: `its cluster ID is ${clusterId}, but the invitation is for ${invited.name} with the ID ${invited.clusterId}`,
+      hint: 'if you set up this host by mistake, stop its daemon, move the directory aside and join again; otherwise, specify a different directory with --data-dir',
+      details: { cluster: name, clusterId },
+    },
+  );
+}
 
 /**
  * Stores an invitation, which the daemon uses at its next start to request admission. Idempotent. A
@@ -91,10 +113,7 @@ const alreadyInitialised = (paths: DataDirPaths, existing: Genesis): BzzzError =
  */
 export async function acceptInvitation(paths: DataDirPaths, text: string): Promise<Invitation> {
   const invitation = parseInvitation(text);
-  const existing = await loadGenesis(paths);
-  if (existing !== undefined && existing.clusterId !== invitation.genesis.clusterId) {
-    throw alreadyInitialised(paths, existing);
-  }
+  const existing = await requireSameCluster(paths, invitation.genesis);
   const plain = utf8Bytes(pastedValue(text).toLowerCase());
   await writePrivateFile(paths.invitation, plain, 'replace');
   if (existing === undefined) {

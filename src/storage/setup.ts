@@ -10,7 +10,7 @@ import { fileBytes, fileText } from '../base/file-text.ts';
 import { parseInvitation } from '../roster/invitation.ts';
 import type { Role } from '../roster/types.ts';
 import { UserFile } from '../system/user-file.ts';
-import { acceptInvitation, createCluster } from './cluster.ts';
+import { acceptInvitation, createCluster, requireSameCluster } from './cluster.ts';
 import { createNode } from './creation.ts';
 import { dataDirPaths, exists, prepareDataDir } from './datadir.ts';
 import { loadPeerId } from './identity.ts';
@@ -98,6 +98,10 @@ export async function joinNode(
 }> {
   // Parse first, so that an invalid invitation leaves no partial node behind.
   const { genesis, token } = parseInvitation(text);
+  // Check the cluster before the options, which are meaningless for another cluster. A genesis
+  // without an identity is left from an interrupted creation.
+  if (await exists(dataDirPaths(dir).identityKey))
+    await requireSameCluster(await prepareDataDir(dir), genesis);
   const planned = options && (await plan(dir, options.nodeName, options));
   const setup = planned && forJoining(planned);
   const paths = await prepareDataDir(dir);

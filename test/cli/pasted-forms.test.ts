@@ -22,9 +22,9 @@ import {
 } from '../../src/mpc/protocols/dkg/enrollment-token.ts';
 import { parseInvitation } from '../../src/roster/invitation.ts';
 import { admin, CLUSTER, firstList, signedBy } from '../access/support.ts';
-import { ada, genesisOf } from '../roster/support.ts';
-import { invitationTo } from '../support/invitation.ts';
+import { ada } from '../roster/support.ts';
 import { quietLogger, testRandom } from '../support/world.ts';
+import { invitationTo } from './invitation.ts';
 
 const wrap = (text: string, width: number, end: string): string =>
   text.replaceAll(new RegExp(`.{${width}}(?=.)`, 'g'), `$&${end}`);
@@ -55,7 +55,7 @@ const endpoints = ['192.0.2.1:4750', '[fd00::7]:4750', 'attic.lab:4750'];
 const hosts = [{ peerId: ada.peerId, name: 'attic', pin, endpoints }];
 const cluster = { clusterId: CLUSTER, clusterName: 'lab', hosts, providers: [] };
 const link = formatLink(cluster);
-const invitation = invitationTo(genesisOf());
+const invitation = await invitationTo('lab');
 const key = { name: 'ca', suite: 'ed25519', threshold: 2, parties: 3 };
 const joinToken = signEnrollmentToken(
   CLUSTER,

@@ -55,8 +55,9 @@ export async function agentIdentities(path: string): Promise<readonly Identity[]
 /**
  * Returns the keys in the SSH wire format. An agent of bzzz is not asked for its keys: they are the
  * cluster's, and the agent may itself be waiting for the login that is being renewed.
+ * @returns undefined if the agent fails.
  */
-export async function agentKeys(path: string): Promise<readonly Uint8Array[]> {
+export async function agentKeys(path: string): Promise<readonly Uint8Array[] | undefined> {
   if (await isBzzzAgent(path)) return [];
-  return (await agentIdentities(path))?.map(({ key }) => key) ?? [];
+  return (await agentIdentities(path))?.map(({ key }) => key);
 }

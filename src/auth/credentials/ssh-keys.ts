@@ -69,12 +69,20 @@ const needsTouch = (publicKey: Uint8Array): boolean => typeOf(publicKey).startsW
 const unarmor = (label: string, text: string): Buffer =>
   Buffer.from(new RegExp(`-----BEGIN ${label}-----([^-]+)`).exec(text)?.[1] ?? '', 'base64');
 
+/** Receives the reason why a key, or a place with keys, could not be used. */
+type OnSkipped = (reason: string) => void;
+
+function reportUnreadable(path: string, thrown: unknown, onSkipped?: OnSkipped): void {
+  if (systemCode(thrown) !== 'ENOENT') onSkipped?.(`cannot read ${path} (${systemCode(thrown)})`);
+}
+
 /** Returns `''` for anything that cannot be a key file, such as a control socket of ssh. */
-async function readKeyText(path: string): Promise<string> {
+async function readKeyText(path: string, onSkipped?: OnSkipped): Promise<string> {
   try {
     const info = await stat(path);
     return info.isFile() && info.size <= KEY_FILE_BYTES ? fileText(await readFile(path)) : '';
-  } catch {
+  } catch (thrown) {
+    reportUnreadable(path, thrown, onSkipped);
     return '';
   }
 }
@@ -85,8 +93,8 @@ function publicKeyIn(text: string): Uint8Array | undefined {
 }
 
 /** The header of an OpenSSH private key has the public key, unencrypted (PROTOCOL.key). */
-async function readPrivateKey(file: string): Promise<KeyFile | undefined> {
-  const text = await readKeyText(file);
+async function readPrivateKey(file: string, onSkipped?: OnSkipped): Promise<KeyFile | undefined> {
+  const text = await readKeyText(file, onSkipped);
   if (!text.includes('PRIVATE KEY-----')) return undefined;
   const reader = new SshReader(unarmor('OPENSSH PRIVATE KEY', text));
   if (Buffer.from(reader.raw(OPENSSH_MAGIC.length)).toString() === OPENSSH_MAGIC) {
@@ -94,6 +102,7 @@ async function readPrivateKey(file: string): Promise<KeyFile | undefined> {
     return { file, publicKey: Buffer.from(reader.string()), isEncrypted: cipher !== 'none' };
   }
   const publicKey = publicKeyIn(await readKeyText(`${file}.pub`));
+  if (publicKey === undefined) onSkipped?.(`${file} needs its public key in ${file}.pub`);
   return publicKey && { file, publicKey, isEncrypted: text.includes('ENCRYPTED') };
 }
 
@@ -104,23 +113,30 @@ async function readPrivateKey(file: string): Promise<KeyFile | undefined> {
 export async function findSshKeys(
   env: NodeJS.ProcessEnv,
   also: Pick<SshKeySource, 'file' | 'agent'> = {},
+  onSkipped?: OnSkipped,
 ): Promise<readonly SshKey[]> {
   const keys = new Map<string, SshKey>();
   const add = ({ publicKey, file, isEncrypted = false }: KeyFile, agent?: string): void => {
-    if (!isSupportedSshKey(publicKey)) return;
+    if (!isSupportedSshKey(publicKey)) {
+      if (file !== undefined) onSkipped?.(`${file} is not a supported SSH key`);
+      return;
+    }
     const fingerprint = keyFingerprint(publicKey);
     const prompts = isEncrypted || needsTouch(publicKey);
     const known = keys.get(fingerprint) ?? { type: 'ssh', fingerprint, publicKey, prompts, agent };
     keys.set(fingerprint, { ...known, file: known.file ?? file });
   };
   for (const agent of new Set([env.SSH_AUTH_SOCK, also.agent])) {
-    if (agent) for (const publicKey of await agentKeys(agent)) add({ publicKey }, agent);
+    const listed = agent ? await agentKeys(agent) : [];
+    if (listed === undefined) onSkipped?.(`the ssh-agent at ${agent} does not respond`);
+    for (const publicKey of listed ?? []) add({ publicKey }, agent);
   }
   const dir = join(homeDirectory(env) ?? '/', '.ssh');
   // A user with keys only in an agent may have no such directory.
-  const names = (await readdir(dir).catch(() => [])).sort().slice(0, FILES_SEARCHED);
+  const files = await readdir(dir).catch((thrown) => reportUnreadable(dir, thrown, onSkipped));
+  const names = (files ?? []).sort().slice(0, FILES_SEARCHED);
   for (const path of [also.file ?? [], names.map((name) => join(dir, name))].flat()) {
-    const key = await readPrivateKey(path);
+    const key = await readPrivateKey(path, onSkipped);
     if (key !== undefined) add(key);
   }
   return [...keys.values()].sort((a, b) => Number(a.prompts) - Number(b.prompts));
@@ -147,16 +163,22 @@ export async function sshKeyAt(env: NodeJS.ProcessEnv, path: string): Promise<Ss
     });
   }
   const file = resolve(path.replace(/\.pub$/, ''));
-  return keyAmong(await findSshKeys(env, { file }), [keyFingerprint(publicKey)]);
+  return findKey(env, { file }, [keyFingerprint(publicKey)]);
 }
 
-function keyAmong(keys: readonly SshKey[], fingerprints: readonly string[]): SshKey {
+async function findKey(
+  env: NodeJS.ProcessEnv,
+  also: Pick<SshKeySource, 'file' | 'agent'> | undefined,
+  fingerprints: readonly string[],
+): Promise<SshKey> {
+  const skipped: string[] = [];
+  const keys = await findSshKeys(env, also, (reason) => skipped.push(reason));
   const key = keys.find(({ fingerprint }) => fingerprints.includes(fingerprint));
   if (key !== undefined) return key;
   const wanted =
     fingerprints.length === 1 ? `the SSH key ${fingerprints[0]}` : 'a suitable SSH key';
   throw new BzzzError('NOT_FOUND', `cannot find ${wanted}`, {
-    why: 'its private key is neither in the ssh-agent nor in ~/.ssh',
+    why: [...skipped, 'its private key was not found in the ssh-agent or in ~/.ssh'].join('; '),
     hint: "add the key to the agent with `ssh-add`, or run `bzzz login LINK --ssh-key FILE` with the private key; if it is lost, an administrator or the hosts' owners must replace it",
   });
 }
@@ -183,7 +205,7 @@ export async function signAsUser(
   if (credential?.type === 'key')
     return sshSign(namespace, content, signingKeyOf(Buffer.from(credential.seed, 'base64url')));
   const own = credential?.type === 'ssh' ? credential : undefined;
-  const key = keyAmong(await findSshKeys(io.env, own), own ? [own.fingerprint] : fingerprints);
+  const key = await findKey(io.env, own, own ? [own.fingerprint] : fingerprints);
   return signWith(key, namespace, content, io);
 }
 

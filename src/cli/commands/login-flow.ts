@@ -167,7 +167,8 @@ async function searchCredentials(
 ): Promise<Accepted> {
   if (previous !== undefined && previous.type !== 'ssh')
     return authenticate(context, link, previous);
-  const all = await findSshKeys(context.io.env, previous);
+  const skipped: string[] = [];
+  const all = await findSshKeys(context.io.env, previous, (reason) => skipped.push(reason));
   const known = all.filter(({ fingerprint }) => fingerprint === previous?.fingerprint);
   const others = all.filter((key) => !known.includes(key));
   const isChoice = others.filter(({ prompts }) => prompts).length + link.providers.length > 1;
@@ -194,7 +195,7 @@ async function searchCredentials(
   }
   if (hasProvider) return authenticate(context, link, await providerOf(context, link, {}));
   throw new BzzzError('UNAUTHORISED', `you have no SSH key for cluster ${link.clusterName}`, {
-    why: reasons.join('; ') || 'there is no key in the ssh-agent or in ~/.ssh',
+    why: [...reasons, ...skipped].join('; ') || 'there is no key in the ssh-agent or in ~/.ssh',
     hint: 'specify the key with --ssh-key FILE, or send your public key to an administrator for `bzzz user add`',
   });
 }
@@ -339,7 +340,11 @@ export async function logIn(
 
   const warnings: string[] = [];
   if (previous && !isSameCluster)
-    warnings.push(`this replaces your login to cluster ${previous.link.clusterName}`);
+    warnings.push(
+      previous.link.clusterName === link.clusterName
+        ? `this replaces your login to another cluster named ${link.clusterName}: its ID is ${previous.link.clusterId}, and the new one's is ${link.clusterId}`
+        : `this replaces your login to cluster ${previous.link.clusterName}`,
+    );
   const lost = hosts.filter((host) => !hasHost(login.knownHosts, host)).map(({ name }) => name);
   if (lost.length > 0) {
     warnings.push(

@@ -119,7 +119,7 @@ async function withoutDaemon(
     is,
     socket,
     ...(typeof group === 'string' ? { group } : {}),
-    ...(isBusyOrStarting(error) ? { busy: error.toShape() } : {}),
+    ...(is === 'mute' && error.code !== 'TIMEOUT' ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),
     // If this user may not enter the directory, assume that it holds a node.
     hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
@@ -132,7 +132,7 @@ function stateOf(error: BzzzError): DaemonFacts['is'] {
   const { code, cause } = error;
   if (code === 'UNAUTHORISED') return 'closed';
   if (code === 'TIMEOUT' || isBusyOrStarting(error)) return 'mute';
-  if (code !== 'DAEMON_UNREACHABLE') return 'old';
+  if (code !== 'DAEMON_UNREACHABLE') return code === 'NOT_FOUND' ? 'old' : 'mute';
   return systemCode(cause) === 'ECONNREFUSED' ? 'stale' : 'none';
 }
 

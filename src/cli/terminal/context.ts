@@ -6,7 +6,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
-import { LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
+import { IF_SET_UP_BEFORE, LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
 import { temporaryCluster } from '../../base/home-shell.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
@@ -64,8 +64,7 @@ interface ConnectOptions {
 }
 
 /** The hint for a host that has not been initialised, where starting a daemon would not help. */
-const INIT_HINT =
-  'run `bzzz init --cluster NAME` or `bzzz join INVITATION`, then start `bzzz daemon`';
+const INIT_HINT = `run \`bzzz init --cluster NAME\` or \`bzzz join INVITATION\`, then start \`bzzz daemon\`; ${IF_SET_UP_BEFORE}`;
 /** The client package cannot start a daemon. */
 const TOKEN_HINT = `run ${LOGIN_COMMAND}, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon`;
 /** CI systems substitute an empty string for a secret that is missing or withheld from a job. */

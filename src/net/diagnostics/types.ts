@@ -65,6 +65,8 @@ export interface ListenFacts {
 
 /** Facts that can be collected without a running node. */
 export interface HostFacts {
+  /** Why the data directory has no node, if there are signs that it had one. */
+  readonly missingNode?: Advice | undefined;
   /** Whether the daemon under diagnosis is the packaged system service. */
   readonly isService: boolean;
   readonly dataDir: string;

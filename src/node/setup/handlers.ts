@@ -31,7 +31,7 @@ export function setupHandlers(
   const checkSettings = (clusterName: string, role: Role | undefined): void => {
     // Skip the check if a node is running, because any cluster other than its own is rejected
     // anyway.
-    if (status() === null) checkAgainstRoster(effective, { clusterName, role });
+    if (status() === null) checkAgainstRoster(effective, { clusterName, role, isNew: true });
   };
   return {
     async init({ cluster = configured, nodeName = ownName, ...choices }) {

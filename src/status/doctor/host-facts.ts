@@ -25,6 +25,7 @@ import { LinkSocket, linksOf } from '../../net/mdns/links.ts';
 import { loadInvitation } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { availableSpace, freeSpace } from '../../storage/disk-space.ts';
+import { whyNodeIsMissing } from '../../storage/missing-node.ts';
 import { hasAddress } from '../../system/own-address.ts';
 import { findListener, freePortAfter } from './listeners.ts';
 
@@ -52,8 +53,10 @@ export async function hostFacts({
   log,
 }: HostOptions): Promise<HostFacts> {
   const { dataDir, mdnsEnabled } = config;
-  const [disk, interfaces, mdnsProblem, listen, bootstrapPeers] = await Promise.all([
+  const [disk, missingNode, interfaces, mdnsProblem, listen, bootstrapPeers] = await Promise.all([
     diskOf(dataDir),
+    // A disk that hangs must not delay the other facts.
+    Promise.race([whyNodeIsMissing(dataDir), sleep(DIAL_MS, undefined, { ref: false })]),
     interfacesOf(),
     mdnsEnabled ? mdnsError() : undefined,
     isRunning ? [] : Promise.all(config.listen.map(listenFacts)),
@@ -63,7 +66,16 @@ export async function hostFacts({
     isEnabled: mdnsEnabled,
     ...(mdnsProblem === undefined ? {} : { failure: mdnsProblem }),
   };
-  return { isService, dataDir, disk, interfaces, mdns, listen, entrances: bootstrapPeers };
+  return {
+    isService,
+    dataDir,
+    missingNode,
+    disk,
+    interfaces,
+    mdns,
+    listen,
+    entrances: bootstrapPeers,
+  };
 }
 
 /**

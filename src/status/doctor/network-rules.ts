@@ -68,18 +68,23 @@ const reasonOf = (dialled: DialResult | null): string =>
 
 const START_THERE =
   'start the daemon on that host with `bzzz daemon` or `sudo systemctl start bzzz`';
-const HELP: Readonly<Record<Reach, string>> = {
+const HELP: Readonly<Record<Exclude<Reach, 'silent'>, string>> = {
   open: 'check the daemon log and run `bzzz doctor` on that host',
   narrow: 'set the same MTU on all interfaces and tunnels along the path',
   mute: 'check the load and the daemon log on that host',
   foreign: 'correct BZZZ_LISTEN on that host, or stop the other program',
   refused: START_THERE,
-  silent: 'check that the host is powered on and that its firewall allows 4750/tcp',
   'no-route': 'connect both hosts to the same network, or add a route (see `ip route`)',
   'no-name': 'correct the host name, or use an IP address',
 };
 
-const helpFor = (dialled: DialResult | null): string => HELP[dialled?.reach ?? 'silent'];
+const portOf = (dialled: DialResult | null): string =>
+  /:(\d+)$/.exec(dialled?.address ?? '')?.[1] ?? '4750';
+
+const helpFor = (dialled: DialResult | null): string =>
+  dialled === null || dialled.reach === 'silent'
+    ? `check that the host is powered on and that its firewall allows ${portOf(dialled)}/tcp`
+    : HELP[dialled.reach];
 
 const hasAddress = ({ interfaces }: HostFacts): boolean =>
   interfaces.some(({ isUp, addresses }) => isUp && addresses.length > 0);
@@ -239,7 +244,17 @@ export const NETWORK_RULES: readonly Rule[] = [
           `${name} (${isTooOld ? 'must be upgraded' : reasonOf(there)})`,
       );
       const text = `${away.length} of ${count} voters are offline, so hosts cannot join or leave`;
-      const remedy = 'start the daemons on the offline voters (see `bzzz roster`)';
+      const isStopped = away.every(
+        ({ there, isTooOld }) => !isTooOld && (there?.reach ?? 'refused') === 'refused',
+      );
+      const remedy = isStopped
+        ? 'start the daemons on the offline voters (see `bzzz roster`)'
+        : away
+            .map(
+              ({ name, there, isTooOld }) =>
+                `${name}: ${isTooOld ? 'upgrade bzzz' : helpFor(there)}`,
+            )
+            .join('; ');
       return advise(`${text}: ${listOf(each)}`, remedy);
     }),
   },
@@ -290,7 +305,10 @@ export const NETWORK_RULES: readonly Rule[] = [
       const far = members.filter(({ isDetour }) => isDetour).map(({ name }) => name);
       if (far.length === 0) return NONE;
       const text = `this host can reach ${listOf(far)} only through a relay`;
-      return advise(text, 'allow 4750/tcp in the firewall on at least one side of the connection');
+      return advise(
+        text,
+        'allow the peer port, by default 4750/tcp, in the firewall on at least one side of the connection',
+      );
     }),
   },
   {
@@ -305,7 +323,10 @@ export const NETWORK_RULES: readonly Rule[] = [
           ? `${name} can connect to this host, but this host cannot connect to ${name}: ${reasonOf(there)}`
           : `this host can connect to ${name}, but ${name} cannot connect to this host: ${reasonOf(back)}`;
         const where = outboundFailed ? name : 'this host';
-        return { text, remedy: `allow 4750/tcp in the firewall on ${where}` };
+        return {
+          text,
+          remedy: `allow ${portOf(outboundFailed ? there : back)}/tcp in the firewall on ${where}`,
+        };
       });
     }),
   },

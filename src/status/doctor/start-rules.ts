@@ -5,6 +5,7 @@
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
+import { IF_SET_UP_BEFORE } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import type {
   Advice,
@@ -44,9 +45,16 @@ const adviceFrom = ({ message, why, try: hint }: ErrorShape): Advice => ({
 const startError = (id: Rule['id'], matches: (error: ErrorShape) => boolean): Rule => ({
   id,
   explains: NOT_RUNNING.filter((other) => other !== id),
-  find({ daemon }) {
+  find({ daemon, host }) {
     const error = failureOf(daemon);
-    return error !== undefined && matches(error) ? [adviceFrom(error)] : NONE;
+    if (error === undefined || !matches(error)) return NONE;
+    const { text, remedy } = adviceFrom(error);
+    if (error !== daemon?.lastFailure) return advise(text, remedy);
+    // The cause may have passed, and the remedy may be as drastic as a restore.
+    return advise(
+      `the last start, at ${daemon.lastFailure.at}, failed: ${text}`,
+      `if ${startCommand(host)} still fails, ${remedy}`,
+    );
   },
 });
 
@@ -79,6 +87,11 @@ export const START_RULES: readonly Rule[] = [
         'omit --socket and unset BZZZ_CONTROL_SOCKET, or specify the correct socket',
       );
     },
+  },
+  {
+    id: 'host-data-missing',
+    explains: [...NOT_RUNNING, 'no-cluster', 'permissions'],
+    find: ({ host, node }) => (node === undefined && host.missingNode ? [host.missingNode] : NONE),
   },
   {
     id: 'read-only',
@@ -168,7 +181,7 @@ export const START_RULES: readonly Rule[] = [
       const remedy =
         'to create a hardened cluster, run `bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` (a trial needs only --cluster); ' +
         'to join one, run `bzzz join INVITATION`; to use a cluster from this machine, run `bzzz login LINK` instead';
-      return advise('this host is not a member of a cluster yet', remedy);
+      return advise('this host is not a member of a cluster yet', `${remedy}; ${IF_SET_UP_BEFORE}`);
     },
   },
 ];

@@ -42,6 +42,10 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [stopped(error('STORE_CORRUPT')), 'start-failed'],
   [stopped({ is: 'stale' }), 'daemon-killed'],
   [stopped(), 'daemon-down'],
+  [
+    stopped({ hasNode: false }, { missingNode: { text: 'a reason', remedy: 'a remedy' } }),
+    'host-data-missing',
+  ],
   [stopped({ is: 'mute' }), 'daemon-silent'],
   [stopped({ is: 'old' }), 'daemon-old'],
   [stopped({ hasNode: false }), 'no-cluster'],
@@ -97,6 +101,23 @@ describe('a diagnosis', () => {
     const host = { interfaces: [], mdns: { isEnabled: false } };
     const facts = running({ members: [member(2), away(3, 'silent')] }, host);
     expect(diagnose(facts).map(({ id }) => id)).toEqual(['member-away']);
+  });
+
+  it('advises a new start before the remedy for an earlier failure', () => {
+    const lastFailure = { ...error('STORE_CORRUPT').obstacle, at: '2026-01-01T00:00:00Z' };
+    expect(diagnose(stopped({ lastFailure }))).toMatchObject([
+      {
+        text: expect.stringContaining(lastFailure.at),
+        remedy: expect.stringMatching(/still fails, a remedy$/),
+      },
+    ]);
+  });
+
+  it('gives each offline voter its own remedy, with its real port', () => {
+    const members = [away(2, 'mute'), { ...away(3, 'silent'), there: at('silent', 'n3:9000') }];
+    expect(diagnose(running({ members }))[0]?.remedy).toMatch(
+      /n2: check the load.*n3: .*9000\/tcp/,
+    );
   });
 
   it('suggests another port only if one is free', () => {
