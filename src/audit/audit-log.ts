@@ -391,6 +391,8 @@ export class AuditLog {
 
   /** If the log is full, deletes its oldest rows and records that in a new row. */
   async #enforceCapacity(): Promise<void> {
+    // Finish a deletion that a failed write interrupted, or its rows would count as live.
+    if (this.#cleared < this.#floor) await this.#clearBelowFloor();
     if (this.#bytes <= this.#maxBytes) return;
     const { kv } = this.#deps;
     const target = this.#bytes - this.#maxBytes + this.#maxBytes / DROP_DIVISOR;
@@ -425,8 +427,12 @@ export class AuditLog {
     await kv.put(FLOOR_KEY, this.#sign(through, 'floor'), { sync: true });
     this.#floor = through.seq;
     if (event !== undefined) this.append(event);
-    const count = await this.#deleteRows(through.seq);
-    this.#cleared = through.seq;
+    return this.#clearBelowFloor();
+  }
+
+  async #clearBelowFloor(): Promise<number> {
+    const count = await this.#deleteRows(this.#floor);
+    this.#cleared = this.#floor;
     await this.#saveHead(this.#checkpointed, this.#checkpointedBytes);
     await this.#pruneCheckpoints();
     return count;
@@ -435,19 +441,23 @@ export class AuditLog {
   async #deleteRows(through: number): Promise<number> {
     const { kv } = this.#deps;
     let count = 0;
-    let ops: KeyValueOp[] = [];
+    let size = 0;
+    const ops: KeyValueOp[] = [];
+    const flush = async (): Promise<void> => {
+      await kv.batch(ops.splice(0));
+      // Subtract only now. After a failed write, the next call counts these rows again.
+      this.#bytes -= size;
+      this.#checkpointedBytes -= size;
+      size = 0;
+    };
     for await (const [seq, row] of entriesFrom(kv, 'r', 0)) {
       if (seq > through) break;
       ops.push({ type: 'del', key: rowKey(seq) });
-      const size = row.length + KEY_BYTES;
-      this.#bytes -= size;
-      this.#checkpointedBytes -= size;
+      size += row.length + KEY_BYTES;
       count++;
-      if (ops.length < BATCH_SIZE) continue;
-      await kv.batch(ops);
-      ops = [];
+      if (ops.length === BATCH_SIZE) await flush();
     }
-    if (ops.length > 0) await kv.batch(ops);
+    if (ops.length > 0) await flush();
     return count;
   }
 

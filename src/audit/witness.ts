@@ -171,10 +171,13 @@ export class Witness {
     const receivedAtMs = Math.max(clock.wallMs(), (stored.at(-1)?.receivedAtMs ?? 0) + 1);
     const key = `w/${peer}/${String(receivedAtMs).padStart(16, '0')}`;
     const old = checkpointsToPrune([...stored, { receivedAtMs, key, checkpoint }], receivedAtMs);
-    await kv.batch([
-      { type: 'put', key, value: checkpoint },
-      ...old.map((one) => ({ type: 'del' as const, key: one.key })),
-    ]);
+    await kv.batch(
+      [
+        { type: 'put', key, value: checkpoint },
+        ...old.map((one) => ({ type: 'del' as const, key: one.key })),
+      ],
+      { retry: true },
+    );
   }
 
   async #load(peer: PeerId): Promise<readonly StoredCheckpoint[]> {

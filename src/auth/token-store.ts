@@ -268,7 +268,12 @@ export class TokenStore {
       for (const one of old) one.undo = undefined;
       for (const one of kept) one.info = supersede(one.info);
       this.#expire();
-      await this.#remove(old.filter((one) => !kept.includes(one)));
+      const obsolete = old.filter((one) => !kept.includes(one));
+      // The rotation is committed, so the caller must get the new secret even if this write fails.
+      await this.#remove(obsolete).catch((err: unknown) => {
+        for (const { info } of obsolete) this.#entries.delete(info.id);
+        this.#deps.log.warn({ err }, 'failed to delete the old secrets of a token; retrying');
+      });
       return { ...issued, overlapEndMs: Math.min(current.expiresMs, endMs) };
     });
   }
@@ -462,10 +467,9 @@ export class TokenStore {
       entry.isRevoked = true;
       this.#end(entry);
     }
-    for (const { info } of entries) {
-      await this.#delete(info);
-      this.#entries.delete(info.id);
-    }
+    // Start all writes at once, so that the store retries every one if the disk is failing.
+    await Promise.all(entries.map(({ info }) => this.#delete(info)));
+    for (const { info } of entries) this.#entries.delete(info.id);
   }
 
   #find(
@@ -516,9 +520,8 @@ export class TokenStore {
 
   /** Deletes every row, because an interrupted resumption or rotation leaves two. */
   async #delete(token: TokenInfo, sync = true): Promise<void> {
-    await this.#deps.suspendedKv.del(token.id);
-    await this.#deps.rotatedKv.del(token.id);
-    await this.#kvOf(token).del(token.id, { sync });
+    const tables = [this.#deps.suspendedKv, this.#deps.rotatedKv, this.#kvOf(token)];
+    await Promise.all(tables.map((kv) => kv.del(token.id, { sync, retry: true })));
   }
 
   #kvOf(token: Pick<TokenInfo, 'may'>): KeyValue {
@@ -557,6 +560,7 @@ export class TokenStore {
     const writes = await Promise.allSettled(used.map((entry) => this.#save(entry, false)));
     const failed = writes.find((write) => write.status === 'rejected');
     if (failed === undefined) return;
+    for (const entry of used) entry.isDirty = true;
     this.#deps.log.warn({ err: failed.reason }, 'failed to save the last-used times of tokens');
   }
 

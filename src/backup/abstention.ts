@@ -113,7 +113,7 @@ export async function loadAbstention({
   const bytes = await store.get(MARKER);
   if (bytes === undefined) return undefined;
   const { createdAtMs } = decode('restore marker', schema, bytes, 64);
-  const forget = (): Promise<void> => store.del(MARKER, { sync: true });
+  const forget = (): Promise<void> => store.del(MARKER, { sync: true, retry: true });
   // A pending rollback has no voters, but it can be canceled, so it is no demotion.
   const voters = (): readonly string[] => storedChain(roster.chain).view.voters;
   if (!mustAbstain(voters(), roster.self)) {
@@ -132,17 +132,18 @@ export async function loadAbstention({
   const stop = roster.onChange(() => {
     if (mustAbstain(voters(), roster.self)) return;
     stop();
-    forget().then(
-      () => {
-        abstention.demoted();
-        log.info({}, 'this host was demoted; it can become a voter again after a restart');
-      },
-      (error: unknown) =>
+    // A failed write does not matter here: the next start sees the demotion, and deletes the marker.
+    void forget()
+      .catch((error: unknown) =>
         log.error(
           { error: errorText(error), hint: CHECK_DISK },
           'failed to delete the restore marker',
         ),
-    );
+      )
+      .then(() => {
+        abstention.demoted();
+        log.info({}, 'this host was demoted; it can become a voter again after a restart');
+      });
   });
   return abstention;
 }

@@ -34,6 +34,12 @@ export interface WriteOptions {
    * join it. The write then overlaps with the work that follows the call.
    */
   readonly immediate?: boolean;
+  /**
+   * For a change that is already in effect in memory. If the write fails, it still rejects, but the
+   * store repeats it with the next write that succeeds. Reads do not see it until then. It is lost if
+   * the process ends first, or if several megabytes of such writes are waiting.
+   */
+  readonly retry?: boolean;
 }
 
 export type KeyValueRow = readonly [key: string, value: Uint8Array];

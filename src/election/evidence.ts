@@ -64,7 +64,7 @@ export class EvidenceStore {
     const { voter, votes } = evidence;
     if (this.#known.has(voter) || this.#known.size >= MAX_PROOFS) return false;
     this.#known.set(voter, evidence);
-    this.#store.put(voter, encode({ voter, votes })).catch((error: unknown) => {
+    this.#store.put(voter, encode({ voter, votes }), { retry: true }).catch((error: unknown) => {
       const shape = toBzzzError(error).toShape();
       this.#log.warn(
         {

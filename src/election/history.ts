@@ -138,7 +138,7 @@ export class TermHistory {
     const record = this.#records[at];
     if (record === undefined || record.reported === reported) return;
     this.#records = this.#records.with(at, { ...record, reported });
-    this.#write(() => this.#deps.reported.put(keyOf(record), utf8Bytes(reported)));
+    this.#write(() => this.#deps.reported.put(keyOf(record), utf8Bytes(reported), { retry: true }));
   }
 
   /** Closes the last record, because there is no leader any more. */
@@ -161,7 +161,9 @@ export class TermHistory {
     const { reported: _reported, ...stored } = record;
     const dropped = evicted.map((old) => ({ type: 'del', key: keyOf(old) }) as const);
     this.#write(async () => {
-      await store.batch([...dropped, { type: 'put', key: keyOf(record), value: encode(stored) }]);
+      await store.batch([...dropped, { type: 'put', key: keyOf(record), value: encode(stored) }], {
+        retry: true,
+      });
       if (dropped.length > 0) await reported.batch(dropped);
     });
   }

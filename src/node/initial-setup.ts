@@ -69,8 +69,8 @@ export class InitialSetup {
 
   /** @throws if the cluster cannot be set up as requested. The node must not run then. */
   async start(): Promise<void> {
-    this.#unsubscribe = this.#node.roster.onChange(() => void this.#bindOrWarn());
-    await this.#bindOrWarn();
+    this.#unsubscribe = this.#node.roster.onChange(() => void this.bindWaitingLines());
+    await this.bindWaitingLines();
     await this.#queue.run(async () => {
       const pending = await loadPendingSetup(this.#paths);
       if (pending === undefined || pending.admins.length === 0) return;
@@ -162,7 +162,8 @@ export class InitialSetup {
       await node.endorsements.approve({ kind: 'harden' });
   }
 
-  async #bindOrWarn(): Promise<void> {
+  /** Adds the recovery lines whose hosts have joined. A failure becomes a warning. */
+  async bindWaitingLines(): Promise<void> {
     try {
       await this.#queue.run(() => this.#bind());
     } catch (thrown) {

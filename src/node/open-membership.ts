@@ -35,6 +35,7 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
     await pinAnchors(joining, given.invitation, roster);
   const files = await pinned();
   await guardHardenedRoster(
+    store,
     roster,
     () => raiseFormat(store.root, formatFile(files.paths.db), 'harden'),
     log,
@@ -100,21 +101,23 @@ async function openRoster(run: Run, { genesis, invitation }: NodeFiles): Promise
 
 /** Release 0.4 would take a hardened roster for a corrupt one. A newer data format tells it why. */
 async function guardHardenedRoster(
+  store: Run['store'],
   roster: RosterService,
   raise: () => Promise<void>,
   log: Logger,
 ): Promise<void> {
   if (roster.view.hardenedAt !== undefined) return raise();
-  const stop = roster.onChange(({ hardenedAt }) => {
-    if (hardenedAt === undefined) return;
-    stop();
+  let isRaised = false;
+  const check = (): void => {
+    if (isRaised || roster.view.hardenedAt === undefined) return;
+    isRaised = true;
     raise().catch((error: unknown) => {
-      log.warn(
-        { error: errorText(error) },
-        'failed to record the data format; retrying at the next start',
-      );
+      isRaised = false;
+      log.warn({ error: errorText(error) }, 'failed to record the data format; retrying');
     });
-  });
+  };
+  roster.onChange(check);
+  store.onRecovered(check);
 }
 
 /** Deletes the invitation file once the node is admitted, because it contains a secret. */

@@ -66,5 +66,6 @@ export async function unpinAnchors(
   const row = checkpointReached && status !== 'stranger' ? await store.get(ROW) : undefined;
   if (row === undefined) return;
   const removedAt = chain.membership.removed.get(self) ?? 0;
-  if (status === 'member' || removedAt > codec.decode(row).checkpoint.epoch) await store.del(ROW);
+  if (status === 'member' || removedAt > codec.decode(row).checkpoint.epoch)
+    await store.del(ROW, { retry: true });
 }

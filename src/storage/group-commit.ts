@@ -6,8 +6,10 @@
  * machine. One signature causes six writes on each host, most of them at the same time.
  * @module
  */
+import { systemCode } from '../base/errors.ts';
 import type { WriteOptions } from '../base/ports.ts';
 import type { Database } from './reopen-after-failure.ts';
+import { WriteBacklog } from './write-backlog.ts';
 
 /** Within a group, the last change to a key wins. */
 type Change =
@@ -20,6 +22,7 @@ interface Options {
 
 interface Request {
   readonly changes: readonly Change[];
+  readonly options: WriteOptions;
   readonly done: () => void;
   readonly failed: (error: unknown) => void;
 }
@@ -27,6 +30,7 @@ interface Request {
 /** Commits writes in groups, in arrival order. */
 class GroupCommitter {
   readonly #commit: (changes: readonly Change[], options: Options) => Promise<void>;
+  readonly #backlog = new WriteBacklog();
   #pending: Request[] = [];
   #sync = false;
   #running: Promise<void> | undefined;
@@ -38,21 +42,21 @@ class GroupCommitter {
   }
 
   /** Resolves when the changes are in the database and, with `sync`, fsynced. */
-  write(
-    changes: readonly Change[],
-    { sync = false, immediate = false }: WriteOptions,
-  ): Promise<void> {
+  write(changes: readonly Change[], options: WriteOptions): Promise<void> {
+    const { sync = false, immediate = false } = options;
     return new Promise((done, failed) => {
-      this.#pending.push({ changes, done, failed });
+      this.#pending.push({ changes, options, done, failed });
       this.#sync ||= sync;
       this.#running ??= this.#run(immediate);
       if (immediate) this.#endWait?.();
     });
   }
 
-  /** Resolves when no write is pending. */
+  /** Resolves when no write is pending, after one more attempt to write the backlog. */
   async idle(): Promise<void> {
     await this.#running;
+    // The callers of these writes have already received an error.
+    if (this.#backlog.changes.size > 0) await this.write([], {}).catch(() => {});
   }
 
   async #run(immediate: boolean): Promise<void> {
@@ -77,20 +81,28 @@ class GroupCommitter {
   }
 
   async #write(group: readonly Request[], options: Options): Promise<void> {
-    const last = new Map<string, Change>();
+    const last = new Map<string, Change>(this.#backlog.changes);
+    const hasBacklog = last.size > 0;
     for (const { changes } of group) for (const change of changes) last.set(change.key, change);
     try {
-      await this.#commit([...last.values()], options);
+      await this.#commit([...last.values()], hasBacklog ? { sync: true } : options);
     } catch (error) {
       if (group.length === 1) {
-        for (const { failed } of group) failed(error);
+        for (const request of group) this.#fail(request, error);
         return;
       }
       // A single write may have caused the failure, so retry each write separately.
       for (const request of group) await this.#write([request], options);
       return;
     }
+    if (hasBacklog) this.#backlog.clear();
     for (const { done } of group) done();
+  }
+
+  #fail({ changes, options: { retry, sync = false }, failed }: Request, error: unknown): void {
+    // An invalid write in the backlog would fail every later commit.
+    if (retry && !systemCode(error).startsWith('LEVEL_INVALID')) this.#backlog.add(changes, sync);
+    failed(error);
   }
 }
 

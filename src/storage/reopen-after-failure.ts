@@ -20,10 +20,11 @@ import { join } from 'node:path';
 import type { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { Listeners } from '../base/listeners.ts';
-import type { Cancel, Clock } from '../base/ports.ts';
+import type { Cancel, Clock, KeyValueOp } from '../base/ports.ts';
 import { systemClock } from '../system/system.ts';
 import { releaseBallast } from './ballast.ts';
 import { availableSpace, shortage, sizeOfFiles, spaceToOpen } from './disk-space.ts';
+import { UndoLog } from './undo-log.ts';
 
 /**
  * The file descriptors that must be free. If LevelDB cannot open a log during recovery, it skips the
@@ -51,6 +52,9 @@ export interface Reopening {
   onReopened(listener: () => void): Cancel;
   /** Ends all attempts to reopen. Call it before closing the database. */
   stop(): Promise<void>;
+  /** Calls `listener` at the first successful write after a failed write or read. */
+  onRecovered(listener: () => void): Cancel;
+  readFailed(): void;
 }
 
 /**
@@ -83,6 +87,18 @@ export function reopenAfterFailure(
   let reopening: Promise<void> | undefined;
   let isStopped = false;
   const reopened = new Listeners();
+  let isRecoveryDue = false;
+  const recovered = new Listeners();
+  const undoLog = new UndoLog((key) => db.getSync(key));
+  const undo = async (): Promise<void> => {
+    try {
+      await undoLog.rollBack((ops) => original.batch(ops, { sync: true }));
+    } catch (cause) {
+      // No read may see a row that the next attempt will undo.
+      await db.close();
+      throw cause;
+    }
+  };
 
   const settled = async (): Promise<void> => {
     // Ignore a failure here, because the write that triggered the reopening reports it.
@@ -91,7 +107,7 @@ export function reopenAfterFailure(
   const tryReopening = async (): Promise<void> => {
     try {
       await requireWritable(db, path, failure);
-      reopening = reopenNow(db);
+      reopening = reopenNow(db).then(undo);
       await reopening;
       failure = undefined;
     } catch (thrown) {
@@ -111,7 +127,7 @@ export function reopenAfterFailure(
     attempt = tryReopening();
     return attempt;
   };
-  const write = async (work: () => Promise<void>): Promise<void> => {
+  const write = async (work: () => Promise<void>, keys: () => readonly string[]): Promise<void> => {
     if (failure !== undefined) await reopen();
     const before = failures;
     try {
@@ -120,22 +136,38 @@ export function reopenAfterFailure(
       if (!HARMLESS.test(systemCode(thrown))) {
         failure = thrown;
         failures++;
+        isRecoveryDue = true;
+        undoLog.record(keys());
         throw thrown;
       }
       // Retry if the database was closed for reopening. Any other error goes to the caller.
       if (reopening === undefined) throw thrown;
-      return write(work);
+      return write(work, keys);
     }
     // The write may have landed after a torn record, so repeat it in the new log.
-    if (before !== failures) return write(work);
+    if (before !== failures) return write(work, keys);
+    if (!isRecoveryDue) return;
+    isRecoveryDue = false;
+    recovered.emit();
   };
 
-  db.put = ((...args: unknown[]) => write(() => original.put(...args))) as Database['put'];
-  db.del = ((...args: unknown[]) => write(() => original.del(...args))) as Database['del'];
+  db.put = ((...args: unknown[]) =>
+    write(
+      () => original.put(...args),
+      () => [args[0] as string],
+    )) as Database['put'];
+  db.del = ((...args: unknown[]) =>
+    write(
+      () => original.del(...args),
+      () => [args[0] as string],
+    )) as Database['del'];
   db.batch = ((...args: unknown[]) =>
     args.length === 0
       ? original.batch()
-      : write(() => original.batch(...args))) as unknown as Database['batch'];
+      : write(
+          () => original.batch(...args),
+          () => (args[0] as KeyValueOp[]).map(({ key }) => key),
+        )) as unknown as Database['batch'];
   db.get = (async (...args: unknown[]) => {
     if (reopening !== undefined) await settled();
     // A failed attempt has left the database closed.
@@ -154,6 +186,10 @@ export function reopenAfterFailure(
       triedAt = Number.NEGATIVE_INFINITY;
     },
     onReopened: (listener) => reopened.add(listener),
+    onRecovered: (listener) => recovered.add(listener),
+    readFailed() {
+      isRecoveryDue = true;
+    },
     async stop() {
       isStopped = true;
       await Promise.allSettled([attempt]);

@@ -12,7 +12,7 @@ import { dirname } from 'node:path';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import { RESTORE_COMMANDS } from '../base/hints.ts';
-import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
+import type { Cancel, KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { releaseBallast } from './ballast.ts';
 import { blockFiles } from './block-files.ts';
@@ -46,6 +46,10 @@ export interface Store {
    * accepted.
    */
   writeError(): string | undefined;
+  /**
+   * Calls `listener` at the first successful write after a failed write or read. It must not throw.
+   */
+  onRecovered(listener: () => void): Cancel;
   /** Speeds up reads of missing keys that have the given prefixes. May be called once. */
   filterKeys(options: KeyFilterOptions): void;
   readonly reserve: SpaceKeeper;
@@ -145,14 +149,14 @@ export async function openStore(
     throw openingError(thrown, path, lack);
   }
   const reopening = reopenAfterFailure(db, path);
-  const { settled, writeError } = reopening;
+  const { settled, writeError, onRecovered, readFailed } = reopening;
   const reserve = new SpaceKeeper(path, { database: reopening });
   await reserve.refresh();
   const filter = new KeyFilter(db);
   const written = commitInGroups(db);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, path, reopening);
-  const root = keyValueOf(db, '');
+  const root = keyValueOf(db, '', readFailed);
   return {
     db,
     root,
@@ -160,12 +164,15 @@ export async function openStore(
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
     writeError,
+    onRecovered,
     filterKeys: (options) => filter.enable(options),
     reserve,
     freeSpace: () => reserve.maintain(),
     async close() {
       await filter.close();
       await sweeps.idle();
+      // This is the last chance for the writes that wait for a retry.
+      reopening.retryNow();
       await written();
       await reopening.stop();
       await reserve.idle();
@@ -212,17 +219,18 @@ function openingError(thrown: unknown, path: string, lack: string | undefined): 
   return toBzzzError(cause, 'DISK_FAILED');
 }
 
-const guard = <T>(work: Promise<T>): Promise<T> =>
+const guard = <T>(work: Promise<T>, onFailure?: () => void): Promise<T> =>
   work.catch((thrown: unknown) => {
+    onFailure?.();
     throw toBzzzError(thrown, 'DISK_FAILED');
   });
 
 /**
  * Keys are `namespace!namespace!key`. `!` (0x21) sorts before every character in names and keys.
  */
-function keyValueOf(db: Database, prefix: string): KeyValue {
+function keyValueOf(db: Database, prefix: string, readFailed: () => void): KeyValue {
   return {
-    get: (key) => guard(db.get(prefix + key)),
+    get: (key) => guard(db.get(prefix + key), readFailed),
     put: (key, value, options: WriteOptions = {}) => guard(db.put(prefix + key, value, options)),
     del: (key, options: WriteOptions = {}) => guard(db.del(prefix + key, options)),
     batch: (ops, options: WriteOptions = {}) =>
@@ -234,10 +242,15 @@ function keyValueOf(db: Database, prefix: string): KeyValue {
       ),
     async *entries(begin = '', from = begin) {
       const range = { gte: prefix + (from > begin ? from : begin), lt: `${prefix + begin}\uffff` };
-      for await (const [key, value] of db.iterator(range)) {
-        yield [key.slice(prefix.length), value] as const;
+      try {
+        for await (const [key, value] of db.iterator(range)) {
+          yield [key.slice(prefix.length), value] as const;
+        }
+      } catch (thrown) {
+        readFailed();
+        throw thrown;
       }
     },
-    sub: (name) => keyValueOf(db, prefix + prefixOf(name)),
+    sub: (name) => keyValueOf(db, prefix + prefixOf(name), readFailed),
   };
 }

@@ -147,7 +147,10 @@ export class CaState {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     this.#listeners.emit('waiting');
-    await this.#deps.kv.put(ROWS.waiting(this.#key.keyId), encode(true), { sync: true });
+    await this.#deps.kv.put(ROWS.waiting(this.#key.keyId), encode(true), {
+      sync: true,
+      retry: true,
+    });
   }
 
   async resume(): Promise<void> {

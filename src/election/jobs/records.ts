@@ -128,7 +128,7 @@ export class JobRecords {
     if (record.state === 'done') {
       const settled = { ...record, settled: true };
       this.#records.set(id, settled);
-      await this.#deps.kv.put(id, encode(settled));
+      await this.#deps.kv.put(id, encode(settled), { retry: true });
     } else {
       this.#records.delete(id);
       await this.#deps.kv.del(id);
@@ -139,7 +139,7 @@ export class JobRecords {
     const record: JobRecord = { v: 1, ...fields, time: this.#deps.clock.wallMs() };
     this.#records.delete(id);
     this.#records.set(id, record);
-    await this.#deps.kv.put(id, encode(record), { sync: true });
+    await this.#deps.kv.put(id, encode(record), { sync: true, retry: true });
   }
 
   async #evict(): Promise<void> {

@@ -28,10 +28,14 @@ export async function stopKey(
   kinds: readonly SessionKind[],
 ): Promise<void> {
   const { keyId, name } = entry.key;
-  await shares.stop(entry, reason);
-  for (const kind of kinds) kind.onKeyStopped?.(keyId);
-  deps.log.warn({ keyId, name }, 'key stopped on this host');
-  deps.emit('key.stopped', { keyId, name });
+  try {
+    await shares.stop(entry, reason);
+  } finally {
+    // The key is stopped even if the write fails.
+    for (const kind of kinds) kind.onKeyStopped?.(keyId);
+    deps.log.warn({ keyId, name }, 'key stopped on this host');
+    deps.emit('key.stopped', { keyId, name });
+  }
 }
 
 /**

@@ -114,7 +114,7 @@ export class ChangeStore {
   async drop(id: ChangeId): Promise<void> {
     this.#pending.delete(id);
     this.#late.delete(id);
-    await this.#deps.kv.del(id);
+    await this.#deps.kv.del(id, { retry: true });
   }
 
   /**

@@ -34,6 +34,7 @@ export class Erasure {
    * Whether the most recently requested sweep has yet to start. If so, further requests share it.
    */
   #isSweepQueued = false;
+  #hasFailed = false;
 
   private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined) {
     this.#kv = kv;
@@ -69,9 +70,10 @@ export class Erasure {
 
   /**
    * Resolves when all shares destroyed before this call are gone from the files.
-   * @throws DISK_FAILED if some bytes may remain. The next startup sweeps again.
+   * @throws DISK_FAILED if some bytes may remain. The next call or startup sweeps again.
    */
   async swept(): Promise<void> {
+    if (this.#hasFailed && this.#sweep !== undefined) this.#scheduleSweep(this.#sweep);
     try {
       await this.#lastSweep;
     } catch (thrown) {
@@ -85,9 +87,13 @@ export class Erasure {
     // On failure, `sweep` logs the error, `swept` reports it, and the marker stays.
     this.#lastSweep = this.#sweeps.run(async () => {
       this.#isSweepQueued = false;
+      this.#hasFailed = false;
       await sweep();
       const isLast = this.#activeWrites === 0 && !this.#isSweepQueued;
       if (isLast) await this.#kv.del(SWEEP_MARKER_ROW, { sync: true });
+    });
+    this.#lastSweep.catch(() => {
+      this.#hasFailed = true;
     });
   }
 }

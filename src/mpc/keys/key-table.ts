@@ -50,6 +50,7 @@ export class KeyTable<T> {
 
   /** @throws DISK_FAILED. */
   async delete(keyId: KeyId): Promise<void> {
-    if (this.#rows.delete(this.#prefix + keyId)) await this.#kv.del(this.#prefix + keyId);
+    if (this.#rows.delete(this.#prefix + keyId))
+      await this.#kv.del(this.#prefix + keyId, { retry: true });
   }
 }

@@ -177,6 +177,14 @@ export class ShareStore {
     return this.#queue.run(keyId, () => this.#update(this.#deps.keyring.byId(keyId) ?? entry));
   }
 
+  /** Repeats {@link update} for every key whose share a failed read or write may have left behind. */
+  async retryUpdates(): Promise<void> {
+    for (const entry of this.#deps.keyring.list()) {
+      const { keyId, sid } = entry.key;
+      if (this.#linkOnDisk.get(keyId) !== sid || this.isStopped(keyId)) await this.update(entry);
+    }
+  }
+
   /** Calls `listener` when a share's status or condition changes, or retained shares are erased. */
   onChange(listener: (keyId: KeyId) => void): Cancel {
     return this.#listeners.add(listener);

@@ -74,7 +74,7 @@ export class StoppedKeys {
   async stop(keyId: KeyId, given: StopReason, atMs: number): Promise<void> {
     const reason = given === 'stopped' ? (this.reason(keyId) ?? given) : given;
     this.#reasons.set(keyId, reason);
-    await this.#kv.put(keyId, encode({ v: 1, reason, atMs }), { sync: true });
+    await this.#kv.put(keyId, encode({ v: 1, reason, atMs }), { sync: true, retry: true });
     await this.#keystore.disable(keyId);
   }
 

@@ -314,7 +314,7 @@ export class Protection {
     const { store, log } = this.#deps;
     this.close();
     try {
-      await store.sub(STORED_PASS).del(STORED_PASS);
+      await store.sub(STORED_PASS).del(STORED_PASS, { retry: true });
     } catch (err) {
       log.debug({ err }, 'could not delete an invalid pass; the next startup retries');
     }

@@ -203,7 +203,7 @@ export class HostSeals {
   /** A full disk must not prevent receipts or snapshots, which use the copy in memory. */
   async #write(op: KeyValueOp): Promise<void> {
     const { seals: kv, log } = this.#deps;
-    await kv.batch([op], { sync: true }).catch((thrown: unknown) => {
+    await kv.batch([op], { sync: true, retry: true }).catch((thrown: unknown) => {
       log.warn({ row: op.key, hint: CHECK_DISK }, `failed to store a seal: ${errorText(thrown)}`);
     });
   }

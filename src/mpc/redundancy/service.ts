@@ -97,11 +97,7 @@ export class Redundancy {
         else this.#askers.delete(peer);
         this.#step({ type: 'outdated', peer, keyIds: null });
       }),
-      every(clock, DAY_MS, () => {
-        this.#step({ type: 'daily' });
-        hosts.invalidate();
-        void hosts.exchange(this.#online());
-      }),
+      every(clock, DAY_MS, () => this.#recheckAll()),
     );
     this.#trackAll();
     void hosts.exchange(this.#online());
@@ -114,6 +110,12 @@ export class Redundancy {
     this.#wakeTimer.clear();
     for (const resolve of this.#checks.values()) resolve();
     this.#checks.clear();
+  }
+
+  /** Challenges all holders again, and asks them to do the same, because retries are limited. */
+  diskRecovered(): void {
+    this.#recheckAll();
+    this.#hint(null);
   }
 
   /** The number of armed timers, apart from the daily one. */
@@ -218,6 +220,13 @@ export class Redundancy {
     const done = new AbortController();
     void this.check(keyIds).then(() => done.abort());
     return pause(this.#deps.clock, DAY_MS, AbortSignal.any([done.signal, signal ?? done.signal]));
+  }
+
+  #recheckAll(): void {
+    const { hosts } = this.sealSets;
+    this.#step({ type: 'daily' });
+    hosts.invalidate();
+    void hosts.exchange(this.#online());
   }
 
   #trackAll(): void {

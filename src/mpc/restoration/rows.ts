@@ -37,7 +37,7 @@ export type StoredConsent = z.infer<typeof consentSchema>;
 export const putRestore = (kv: KeyValue, restore: Restore): Promise<void> =>
   kv.put(RESTORE, encode(restore));
 
-export const deleteRestore = (kv: KeyValue): Promise<void> => kv.del(RESTORE, { sync: true });
+export const deleteRestore = (kv: KeyValue): Promise<void> => kv.del(RESTORE, { sync: true, retry: true });
 
 export function putConsent(kv: KeyValue, { change, config, hash }: RecoveryPlan): Promise<void> {
   const consent: StoredConsent = {
@@ -50,7 +50,7 @@ export function putConsent(kv: KeyValue, { change, config, hash }: RecoveryPlan)
 }
 
 export const deleteConsent = (kv: KeyValue, keyId: KeyId): Promise<void> =>
-  kv.del(CONSENT + keyId, { sync: true });
+  kv.del(CONSENT + keyId, { sync: true, retry: true });
 
 /** @throws BAD_MESSAGE if a row is corrupt. */
 export async function loadRestore(

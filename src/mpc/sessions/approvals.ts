@@ -222,7 +222,7 @@ export class ApprovalStore {
           : { type: 'put', key: NAME_PREFIX + key, value: encode([by, row.atMs]) },
         ...evicted.flatMap(deleteOps),
       ],
-      { sync: true },
+      { sync: true, retry: true },
     );
   }
 
@@ -240,7 +240,7 @@ export class ApprovalStore {
   async #deleteWhere(matches: (key: string, row: Row) => boolean): Promise<void> {
     const keys = [...this.#rows].flatMap(([key, row]) => (matches(key, row) ? [key] : []));
     for (const key of keys) this.#rows.delete(key);
-    if (keys.length > 0) await this.#kv.batch(keys.flatMap(deleteOps));
+    if (keys.length > 0) await this.#kv.batch(keys.flatMap(deleteOps), { retry: true });
   }
 }
 

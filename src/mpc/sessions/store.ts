@@ -133,6 +133,7 @@ export class SessionStore {
   readonly #deps: SessionStoreDeps;
   readonly #entries = new Map<SessionId, Entry>();
   readonly #listeners = new Listeners<OpenedEvent>();
+  readonly #unstored = new WeakSet<OpenedEvent>();
   readonly #added = new Listeners<SignedProposal>();
 
   private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
@@ -223,7 +224,9 @@ export class SessionStore {
     const meta = before?.meta ?? options.meta;
     const client = before?.client ?? options.client;
     const storeMeta = (): Promise<void> | undefined =>
-      meta === before?.meta ? undefined : this.#deps.kv.put(`m/${sid}`, encode(meta));
+      meta === before?.meta
+        ? undefined
+        : this.#deps.kv.put(`m/${sid}`, encode(meta), { retry: true });
     if (before !== undefined && (before.record.taking || !options.participating)) {
       if (meta !== before.meta || client !== before.client) this.#set({ ...before, meta, client });
       const completed = options.evidence === true ? this.markCompleted(sid) : undefined;
@@ -279,7 +282,7 @@ export class SessionStore {
     kind: EventKind,
     data: EventData = {},
   ): Promise<OpenedEvent | undefined> {
-    const { signer, clusterId, clock, kv } = this.#deps;
+    const { signer, clusterId, clock } = this.#deps;
     const entry = this.#entries.get(sid);
     if (entry === undefined) throw new BzzzError('INTERNAL', `session ${sid} not found`);
     const chain = entry.chains.get(signer.peerId) ?? new Map();
@@ -294,9 +297,33 @@ export class SessionStore {
     const content = { kind, timeMs: clock.wallMs(), data };
     const opened = signEvent(clusterId, signer, sid, last, content);
     this.#insert(opened);
-    await kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope);
-    this.#listeners.emit(opened);
+    await this.#storeOwn(opened);
     return opened;
+  }
+
+  /**
+   * Stores the events for which {@link append} failed, and yields each once it may be sent.
+   * @throws DISK_FAILED.
+   */
+  async *retryAppends(): AsyncGenerator<OpenedEvent> {
+    for (const sid of [...this.#entries.keys()]) {
+      for (const opened of this.ownEvents(sid)) {
+        if (!this.#unstored.delete(opened)) continue;
+        await this.#storeOwn(opened);
+        yield opened;
+      }
+    }
+  }
+
+  async #storeOwn(opened: OpenedEvent): Promise<void> {
+    try {
+      // Without `retry`, a later event could be stored first, and leave a gap in the chain.
+      await this.#deps.kv.put(storageKey(opened), opened.envelope, { retry: true });
+    } catch (error) {
+      this.#unstored.add(opened);
+      throw error;
+    }
+    this.#listeners.emit(opened);
   }
 
   /** Calls `listener` when {@link register} adds a session, before its record is on disk. */
@@ -324,7 +351,9 @@ export class SessionStore {
   async addEvent(opened: OpenedEvent): Promise<boolean> {
     if (!this.#insert(opened)) return false;
     const { sid, author } = opened.event;
-    const stored = this.#deps.kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope);
+    const stored = this.#deps.kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope, {
+      retry: true,
+    });
     const own = author === this.#deps.signer.peerId;
     await Promise.all([
       stored,
@@ -344,7 +373,8 @@ export class SessionStore {
     if (entry === undefined || entry.record.evidence) return;
     const record: SessionRecord = { ...entry.record, evidence: true };
     this.#set({ ...entry, record });
-    if (!appendsEvent) await this.#deps.kv.put(recordKey(entry.signed), encode(record));
+    if (!appendsEvent)
+      await this.#deps.kv.put(recordKey(entry.signed), encode(record), { retry: true });
   }
 
   /** Durably stores this node's attestation for a session that leaves it no share on disk. */
@@ -364,7 +394,7 @@ export class SessionStore {
   }
 
   async dropAttestation(sid: SessionId): Promise<void> {
-    await this.#deps.kv.del(`k/${sid}`, { sync: true });
+    await this.#deps.kv.del(`k/${sid}`, { sync: true, retry: true });
   }
 
   /**
@@ -501,7 +531,7 @@ export class SessionStore {
         for (const opened of [...chain.values()].flat()) ops.push(deleteEventOp(opened));
       }
     }
-    if (ops.length > 0) await this.#deps.kv.batch(ops);
+    if (ops.length > 0) await this.#deps.kv.batch(ops, { retry: true });
   }
 }
 

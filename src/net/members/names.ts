@@ -140,7 +140,7 @@ export class MemberNames {
     }
     const others = [...this.#announced].filter(([peer]) => peer !== self);
     const names = others.map(([peer, name]) => ({ peer, name }));
-    this.#saving = store.put(KEY, encode(names)).catch((thrown: unknown) => {
+    this.#saving = store.put(KEY, encode(names), { retry: true }).catch((thrown: unknown) => {
       log.warn({ error: errorText(thrown), hint: CHECK_DISK }, 'failed to store host names');
     });
   }

@@ -413,12 +413,14 @@ export class Discovery {
     });
     const known = hosts.filter(({ addrs }) => addrs.length > 0).slice(0, LIMITS.rosterMembers);
     if (known.length === 0) return;
-    this.#saving = this.#deps.store.put(KEY, encode(known)).catch((thrown: unknown) => {
-      this.#deps.log.warn(
-        { error: errorText(thrown), hint: CHECK_DISK },
-        'failed to store host addresses',
-      );
-    });
+    this.#saving = this.#deps.store
+      .put(KEY, encode(known), { retry: true })
+      .catch((thrown: unknown) => {
+        this.#deps.log.warn(
+          { error: errorText(thrown), hint: CHECK_DISK },
+          'failed to store host addresses',
+        );
+      });
   }
 
   #isMember(peer: PeerId): boolean {

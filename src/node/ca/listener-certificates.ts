@@ -124,7 +124,7 @@ export class ListenerCertificates implements CaSites {
       else {
         this.#sites.delete(name);
         await task.stop();
-        await kv.del(name);
+        await kv.del(name, { retry: true });
       }
     }
     const idOf = ({ state }: Authority): Uint8Array => utf8Bytes(state.key.keyId);
@@ -138,7 +138,7 @@ export class ListenerCertificates implements CaSites {
       const site = new Site(name, owner, this.#deps);
       this.#sites.set(name, site);
       site.task.start();
-      if (earlier === undefined) await kv.put(name, idOf(owner), { sync: true });
+      if (earlier === undefined) await kv.put(name, idOf(owner), { sync: true, retry: true });
     }
   }
 }

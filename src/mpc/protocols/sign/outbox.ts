@@ -105,7 +105,7 @@ export class ResultOutbox {
     this.#held.set(seriesId(address), result);
     // The author's client waits for this write, so it must start before the result is sent to the
     // other hosts.
-    const options = { immediate: role === 'author' };
+    const options = { immediate: role === 'author', retry: true };
     this.#write(address, () =>
       this.#deps.kv.put(address, encode({ v: VERSION, role, record }), options),
     );
@@ -114,7 +114,7 @@ export class ResultOutbox {
   /** Deletes a result after it has been published. */
   drop(address: string): void {
     this.#held.delete(seriesId(address));
-    this.#write(address, () => this.#deps.kv.del(address));
+    this.#write(address, () => this.#deps.kv.del(address, { retry: true }));
   }
 
   /** Ignores a result that this version cannot parse, but keeps its row for a version that can. */

@@ -14,7 +14,7 @@
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
-import { errorText } from '../../../base/errors.ts';
+import { errorText, toBzzzError } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import type { Clock, Logger } from '../../../base/ports.ts';
 import { Timer } from '../../../base/task.ts';
@@ -45,6 +45,8 @@ export const MAX_BACKLOG = 1_024;
 export const URGENT_BACKLOG = 384;
 /** Covers the time that a result waits in its author's queue, and the time to detect a failure. */
 const RECENT_MS = 60_000;
+/** The delay before a result is published again after a disk error. */
+const RETRY_MS = 30_000;
 
 interface Result {
   readonly address: string;
@@ -83,16 +85,20 @@ export class ResultPublisher {
   #newest = Number.NEGATIVE_INFINITY;
   readonly #pause: Timer;
   readonly #keepTimer: Timer;
+  readonly #failed: Result[] = [];
+  readonly #retryTimer: Timer;
   #closed = false;
 
   constructor(deps: PublisherDeps) {
     this.#deps = deps;
     this.#pause = new Timer(deps.clock);
+    this.#retryTimer = new Timer(deps.clock);
     this.#keepTimer = new Timer(deps.clock);
   }
 
   get timers(): number {
-    return [this.#pause, this.#keepTimer].filter((timer) => timer.isPending).length;
+    return [this.#pause, this.#keepTimer, this.#retryTimer].filter((timer) => timer.isPending)
+      .length;
   }
 
   /** Publishes a result that this host signed, or whose author may have failed. */
@@ -136,6 +142,7 @@ export class ResultPublisher {
     this.#closed = true;
     this.#pause.clear();
     this.#keepTimer.clear();
+    this.#retryTimer.clear();
     this.#watched.length = 0;
   }
 
@@ -184,7 +191,18 @@ export class ResultPublisher {
       // A full store keeps only newer results. Give up on this result, or it would be retried and
       // rejected after every restart.
       if (refusalOf(error) === 'quota') await done(address);
+      else if (toBzzzError(error).code === 'DISK_FAILED') this.#retryLater({ address, record });
     }
+  }
+
+  /** A result that does not fit stays in the outbox, and is published after the next start. */
+  #retryLater(result: Result): void {
+    if (this.#closed || this.#failed.length >= MAX_BACKLOG) return;
+    this.#failed.push(result);
+    if (this.#retryTimer.isPending) return;
+    this.#retryTimer.set(RETRY_MS, () => {
+      for (const one of this.#failed.splice(0)) this.author(one);
+    });
   }
 
   /**

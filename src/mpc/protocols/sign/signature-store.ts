@@ -62,8 +62,11 @@ export class SignatureStore {
     try {
       const newest = await this.#newest;
       const row = encode({ v: VERSION, signature, sid, signers });
-      const [oldest] = await Promise.all([newest.add(requestId), kv.put(requestId, row)]);
-      if (oldest !== undefined && oldest !== requestId) await kv.del(oldest);
+      const [oldest] = await Promise.all([
+        newest.add(requestId),
+        kv.put(requestId, row, { retry: true }),
+      ]);
+      if (oldest !== undefined && oldest !== requestId) await kv.del(oldest, { retry: true });
     } catch (err) {
       log.warn(
         { err, requestId, hint: CHECK_DISK },
