@@ -48,6 +48,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     sessions: { summary: 'Key generation and signing, against noble' },
     snapshot: { summary: 'Time and memory for saving, verifying and restoring a snapshot' },
     soak: { summary: 'Mixed requests over a long period, with restarts and faults' },
+    'store-verify': { summary: 'Verifying a large database' },
     'store-size': { summary: 'Scaling with the number of stored signatures' },
     streams: { summary: 'Event loop delay during a flood of streams, against plain libp2p' },
     succession: { summary: 'Simulated elections at different round-trip times' },

@@ -25,6 +25,7 @@ const QUICK_FILE = { cpu: 2, wall: 8 };
 export const ALWAYS_QUICK: readonly string[] = [
   'daemons/main-job',
   'sim/mutant-snippets',
+  'storage/damage/trials',
   'structure/structure',
   'structure/tiers',
 ];
@@ -33,6 +34,7 @@ export const ALWAYS_QUICK: readonly string[] = [
 export const RELEASE_ONLY: readonly string[] = [
   'backup/snapshot/files.long',
   'budget/budget.long',
+  'storage/damage/trials.long',
   'cli/offline/commands',
   'cluster/abuse',
   'cluster/acme-abuse',
@@ -53,6 +55,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/content',
   'cluster/credentials',
   'cluster/deb',
+  'cluster/damaged-log',
   'cluster/damaged-share',
   'cluster/dev',
   'cluster/disk-rollback',

@@ -48,7 +48,7 @@ export const markRestored = (node: KeyValue, createdAtMs: number): Promise<void>
  * Whether a restored node must abstain. A sole voter need not, because no other voter has seen its
  * votes, and none could demote it.
  */
-const mustAbstain = (voters: readonly string[], self: string): boolean =>
+export const mustAbstain = (voters: readonly string[], self: string): boolean =>
   voters.length > 1 && voters.includes(self);
 
 /** The abstention of a restored voter. It lasts until the first restart after its demotion. */

@@ -18,6 +18,8 @@ import { taggedHashHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../storage/datadir.ts';
 import { formatFile } from '../storage/format.ts';
+import { requireUnlocked } from '../storage/integrity.ts';
+import { clearFailure } from '../storage/last-failure.ts';
 import { openStore, type Store } from '../storage/store.ts';
 import { syncDir } from '../system/atomic-write.ts';
 
@@ -81,6 +83,7 @@ export async function installDataDir(
   }).catch((thrown: unknown) => {
     throw explain(toBzzzError(thrown, 'DISK_FAILED'), paths.dir);
   });
+  await clearFailure(paths.dir);
   await remove(built);
   return aside;
 }
@@ -124,7 +127,7 @@ async function discardInterrupted(paths: DataDirPaths): Promise<void> {
   }
 }
 
-/** @param checkForDaemon whether to test the lock by opening the store, which rewrites its log. */
+/** @param checkForDaemon whether to test the lock of the store, which rotates LevelDB's file `LOG`. */
 async function checkReplaceable(
   paths: DataDirPaths,
   force: boolean,
@@ -137,14 +140,7 @@ async function checkReplaceable(
       hint: 'restore into an empty directory, or use --force to move the existing files aside',
     });
   }
-  if (!checkForDaemon || !found.includes(paths.db)) return;
-  try {
-    await (await openStore(paths.db, 'existing')).close();
-  } catch (thrown) {
-    // A corrupt store is fine, since it will be moved aside.
-    const { code } = toBzzzError(thrown);
-    if (code !== 'STORE_CORRUPT' && code !== 'STORE_MISSING') throw thrown;
-  }
+  if (checkForDaemon && found.includes(paths.db)) await requireUnlocked(paths.db);
 }
 
 /** Moves the old files aside and the staged ones in. If a rename fails, undoes the earlier ones. */

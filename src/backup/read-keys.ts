@@ -22,7 +22,7 @@ import type { KeyInfo } from '../mpc/types.ts';
 import { loadRoster } from '../roster/store.ts';
 import { suiteOf } from '../threshold/suites/index.ts';
 import type { KeyShare, Sharing } from '../threshold/types.ts';
-import type { BackupShare, DecryptedBackup } from './contents.ts';
+import type { BackupHead, BackupShare, DecryptedBackup } from './contents.ts';
 import { scratchStore } from './scratch-store.ts';
 
 /** An active, disabled, pending or retained share. It has not been matched with a link yet. */
@@ -69,7 +69,9 @@ type Rows = Map<string, Uint8Array>;
  * @throws BAD_MESSAGE if the file changes while it is read.
  */
 export async function readBackupKeys(
-  backup: Pick<DecryptedBackup, 'head' | 'items'>,
+  backup: Pick<DecryptedBackup, 'items'> & {
+    readonly head: Pick<BackupHead, 'self' | 'clusterId' | 'createdAtMs'>;
+  },
   { only, certificates = {} }: ReadOptions = {},
 ): Promise<SavedKeys> {
   const { self, clusterId, createdAtMs } = backup.head;

@@ -57,7 +57,7 @@ export const ERRORS = {
   ]),
   STORE_CORRUPT: kind(1, 500, [
     'files in the data directory are corrupt or truncated',
-    `do not delete the data directory; run ${RESTORE_COMMANDS}`,
+    `do not delete the data directory; run \`bzzz salvage\`, ${RESTORE_COMMANDS}`,
   ]),
   SCHEMA_TOO_NEW: kind(1, 500, [
     'the data was written by a newer version of bzzz',

@@ -44,6 +44,7 @@ import { programVersion } from '../system/version.ts';
 import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
 import { saveMemoryWhileIdle } from './memory-saver.ts';
 import { applyNewPassphrase, withNewPassphrase } from './new-passphrase.ts';
+import { startScrubbing } from './scrubber.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -155,6 +156,8 @@ async function run(
     if (access !== undefined) await control.listen(access);
     accessDeps.log.info({ at: access?.listener.endpoints }, 'listening for API clients');
   };
+  let stopScrubbing: Cancel | undefined;
+  let damage: BzzzError | undefined;
   let stopNotifications: Cancel | undefined;
   let isWaiting = host instanceof WaitingHost;
   void joinFromFile(config.invitationFile, {
@@ -201,6 +204,12 @@ async function run(
         },
         listenOnPeerPort: config.httpListen === 'auto' ? () => listenOnPeerPort(files) : undefined,
       });
+      stopScrubbing?.();
+      stopScrubbing = startScrubbing(node.store, daemon, (error) => {
+        damage = error;
+        log.error({ code: error.code, hint: error.hint }, error.message);
+        if (!end.signal.aborted) end.now();
+      });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());
       const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));
@@ -218,6 +227,7 @@ async function run(
       files = await loadFiles(effective);
     }
     log.info({}, 'stopping');
+    if (damage !== undefined) throw damage;
   } finally {
     const forced = setTimeout(() => {
       const hint = 'check the CPU load and the disk of this host';
@@ -225,6 +235,7 @@ async function run(
       process.exit(1);
     }, STOP_MS);
     stopSaving();
+    stopScrubbing?.();
     stopWatching();
     stopSampling();
     stopNotifications?.();

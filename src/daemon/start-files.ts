@@ -15,6 +15,7 @@ import { checkSocketPath } from '../node/control-socket/socket.ts';
 import { loadGenesis, loadInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../storage/datadir.ts';
 import { loadIdentity, loadPeerId } from '../storage/identity.ts';
+import { loadPendingSetup } from '../storage/pending-setup.ts';
 import { keySource } from '../storage/shares.ts';
 import { checkPolicyProgram } from '../system/policy-program-check.ts';
 import { systemRandom } from '../system/system.ts';
@@ -69,5 +70,6 @@ async function loadNodeFiles(dir: string): Promise<PublicFiles | undefined> {
   const paths = dataDirPaths(dir);
   const [peerId, genesis] = [await loadPeerId(paths), await loadGenesis(paths)];
   if (peerId === undefined || genesis === undefined) return undefined;
+  await loadPendingSetup(paths);
   return { paths, genesis, invitation: await loadInvitation(paths) };
 }

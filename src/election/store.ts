@@ -9,7 +9,7 @@ import { z } from 'zod';
 import type { Term } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import { RESTORE_OR_JOIN } from '../base/hints.ts';
+import { RESTORE_OR_SALVAGE } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
 import { isImpossibleTerm } from './machine/rules.ts';
@@ -68,7 +68,7 @@ export async function loadHardState(store: KeyValue): Promise<HardState> {
     if (error.code === 'SCHEMA_TOO_NEW') throw error;
     throw new BzzzError('DISK_FAILED', 'the stored election state is corrupt', {
       why: `this host could vote twice if it started without that state (${error.message})`,
-      hint: RESTORE_OR_JOIN,
+      hint: RESTORE_OR_SALVAGE,
       cause: thrown,
     });
   }

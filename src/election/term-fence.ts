@@ -10,7 +10,7 @@ import { z } from 'zod';
 import type { Term } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import { RESTORE_OR_JOIN } from '../base/hints.ts';
+import { RESTORE_OR_SALVAGE } from '../base/hints.ts';
 import type { KeyValue } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { isImpossibleTerm, isNearTerm } from './machine/rules.ts';
@@ -46,7 +46,7 @@ export class TermFence {
     } catch (cause) {
       throw new BzzzError('DISK_FAILED', 'the stored election term is corrupt', {
         why: toBzzzError(cause).message,
-        hint: RESTORE_OR_JOIN,
+        hint: RESTORE_OR_SALVAGE,
         cause,
       });
     }

@@ -6,6 +6,7 @@ import { statfs } from 'node:fs/promises';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
 import { anchorOf } from '../backup/roster-anchor.ts';
+import { isSnapshotIntact } from '../backup/snapshot/format.ts';
 import { readRestorable } from '../backup/snapshot/read.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
@@ -77,6 +78,7 @@ export async function openBackups(
     restorable: readRestorable,
     defaultDir,
     locate,
+    isIntact: isSnapshotIntact,
     ...snapshotTriggers({ roster, keyring, party, authorities, settings, defaultDir }),
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,

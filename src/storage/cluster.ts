@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
-import { BzzzError } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { pastedValue } from '../base/pasted.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
@@ -128,7 +128,15 @@ export async function acceptInvitation(paths: DataDirPaths, text: string): Promi
  */
 export async function loadInvitation(paths: DataDirPaths): Promise<Invitation | undefined> {
   const bytes = await readPrivateFile(paths.invitation, INVITATION_TEXT_BYTES);
-  return bytes === undefined ? undefined : parseInvitation(new TextDecoder().decode(bytes));
+  try {
+    return bytes && parseInvitation(new TextDecoder().decode(bytes));
+  } catch (cause) {
+    throw new BzzzError('INVALID_INVITATION', `${paths.invitation} is corrupt or truncated`, {
+      why: errorText(cause),
+      hint: 'move the file aside, and run `bzzz join INVITATION` again',
+      cause,
+    });
+  }
 }
 
 /** Deletes the invitation once the node is admitted, because it contains a secret. */

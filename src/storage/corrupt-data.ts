@@ -5,12 +5,12 @@
  */
 
 import { BzzzError, errorText } from '../base/errors.ts';
-import { RESTORE_COMMANDS } from '../base/hints.ts';
+import { RESTORE_OR_SALVAGE } from '../base/hints.ts';
 
 /** @param what the name of the file or database row. */
-export const corruptData = (what: string, cause: unknown): BzzzError =>
+export const corruptData = (what: string, cause: unknown, hint = RESTORE_OR_SALVAGE): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${what} is corrupt or truncated`, {
     why: `cannot decode a file in the data directory: ${errorText(cause)}`,
     cause,
-    hint: `do not delete the data directory; run ${RESTORE_COMMANDS} to restore a backup`,
+    hint,
   });

@@ -10,6 +10,7 @@
  */
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
+import { equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { KeyValue } from '../base/ports.ts';
 import { systemRandom } from '../system/system.ts';
@@ -116,5 +117,17 @@ export async function openNodeStore(files: NodeFiles, hasPassphrase: boolean): P
   const hadStore =
     hasPassphrase || (await exists(paths.shareKey)) || (await exists(formatFile(paths.db)));
   const mayCreate = invitation !== undefined || (genesis.founder === peerIdOf(key) && !hadStore);
-  return openStore(paths.db, mayCreate ? 'create' : 'existing');
+  const store = await openStore(paths.db, mayCreate ? 'create' : 'existing', { willScrub: true });
+  try {
+    // The genesis file has no checksum, but the database and the invitation each have a copy.
+    const copy = (await store.root.sub('roster').get('genesis')) ?? invitation?.genesis.bytes;
+    if (copy === undefined || equalBytes(copy, genesis.bytes)) return store;
+    throw new BzzzError('STORE_CORRUPT', `${paths.genesis} is corrupt, or from another cluster`, {
+      why: 'it differs from the copy in the database or the invitation',
+      hint: 'replace it with the same file from another host of the cluster, or run `bzzz salvage`',
+    });
+  } catch (thrown) {
+    await store.close();
+    throw thrown;
+  }
 }

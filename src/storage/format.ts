@@ -86,7 +86,11 @@ export async function readFormat(file: string): Promise<number> {
       hint: 'move the file aside; the format version is also stored in the database',
     });
   }
-  return requireKnownFormat(Number(number), file);
+  return requireKnownFormat(
+    Number(number),
+    file,
+    'upgrade bzzz on this host; if no newer version has used this directory, the file is corrupt, so move it aside',
+  );
 }
 
 /**
@@ -195,9 +199,10 @@ function read<T>(row: string, schema: z.ZodType<T>, bytes: Uint8Array): T {
   }
 }
 
-function requireKnownFormat(format: number, where: string): number {
+function requireKnownFormat(format: number, where: string, hint?: string): number {
   if (format <= NEWEST_FORMAT) return format;
   throw new BzzzError('SCHEMA_TOO_NEW', `${where} uses unsupported data format ${format}`, {
     why: `this version of bzzz supports formats up to ${NEWEST_FORMAT}`,
+    ...(hint && { hint }),
   });
 }

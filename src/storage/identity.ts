@@ -4,10 +4,12 @@
  * @module
  */
 
+import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey, PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { RESTORE_OR_SALVAGE } from '../base/hints.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { writePrivateFile } from './datadir.ts';
@@ -56,20 +58,32 @@ export async function loadIdentity(
 ): Promise<Ed25519PrivateKey | undefined> {
   const bytes = await readHostKey(paths, 'identityKey', source);
   if (bytes === undefined) return undefined;
+  const key = decodeIdentity(bytes);
+  bytes.fill(0);
+  if (key !== undefined) return key;
+  throw new BzzzError('DISK_FAILED', `${paths.identityKey} is not a valid Ed25519 key`, {
+    why: 'the file is corrupt, and a new key would give this host a new identity',
+    hint: RESTORE_OR_SALVAGE,
+  });
+}
+
+/** The PKCS #8 encoding of an Ed25519 key, up to its seed (RFC 8410). */
+const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
+
+/** The file has both the seed and the public key. libp2p does not check that they match. */
+export function decodeIdentity(bytes: Uint8Array): Ed25519PrivateKey | undefined {
   let key: PrivateKey;
   try {
     key = privateKeyFromProtobuf(bytes);
   } catch {
     // Omit the cause, because the parser's message may contain key bytes.
-    throw invalidKey(paths);
-  } finally {
-    bytes.fill(0);
+    return undefined;
   }
-  if (key.type !== 'Ed25519') throw invalidKey(paths);
-  return key;
+  if (key.type !== 'Ed25519') return undefined;
+  const der = Buffer.concat([PKCS8_PREFIX, key.raw.subarray(0, 32)]);
+  const { x = '' } = createPublicKey(
+    createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }),
+  ).export({ format: 'jwk' });
+  der.fill(0);
+  return Buffer.from(x, 'base64url').equals(key.publicKey.raw) ? key : undefined;
 }
-
-const invalidKey = (paths: DataDirPaths): BzzzError =>
-  new BzzzError('DISK_FAILED', `${paths.identityKey} is not a valid Ed25519 key`, {
-    hint: 'restore the file from a backup, because a new key would give this host a new identity',
-  });

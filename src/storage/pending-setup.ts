@@ -48,7 +48,9 @@ const MAX_BYTES = 262_144;
 
 const adminsSchema = z.array(z.object({ name: z.string(), sshKeys: z.array(z.string()) }));
 
-const fileSchema = z.object({
+const fileSchema = z.strictObject({
+  /** Covers the other fields. Release 0.5 ignores it, and omits it when it writes the file. */
+  checksum: z.string().optional(),
   digest: z.string(),
   admins: adminsSchema.default([]),
   expected: z.object({ admins: adminsSchema, hosts: z.array(z.string()) }).exactOptional(),
@@ -111,13 +113,24 @@ export function forJoining(setup: PendingSetup): PendingSetup {
   return { ...setup, admins: [], expected: { admins, hosts: recovery.map(({ host }) => host) } };
 }
 
+/** Hashes the setup as it is read back, without any fields that the schema drops. */
+const checksumOf = (setup: object): string =>
+  taggedHashHex('bzzz/setup-file/1', encode(fileSchema.parse(setup)));
+
 /** @throws BAD_MESSAGE if the file is corrupt; DISK_FAILED. */
 export async function loadPendingSetup(paths: DataDirPaths): Promise<PendingSetup | undefined> {
   const bytes = await readPrivateFile(paths.setup, MAX_BYTES);
   try {
-    return bytes && decode('pending setup', fileSchema, bytes, MAX_BYTES);
+    if (bytes === undefined) return undefined;
+    const { checksum, ...setup } = decode('pending setup', fileSchema, bytes, MAX_BYTES);
+    if (checksum === undefined || checksum === checksumOf(setup)) return setup;
+    throw new BzzzError('BAD_MESSAGE', 'checksum mismatch');
   } catch (thrown) {
-    throw corruptData(paths.setup, thrown);
+    throw corruptData(
+      paths.setup,
+      thrown,
+      'if this host already has its administrators and recovery list, move the file aside; otherwise move the data directory aside, and set up the host again',
+    );
   }
 }
 
@@ -136,7 +149,12 @@ export async function ownPendingKey(
 /** Release 0.5 would ignore `expected` and join unchecked, but does not start without `admins`. */
 export function savePendingSetup(paths: DataDirPaths, setup: PendingSetup): Promise<void> {
   const { admins: _, ...rest } = setup;
-  return writePrivateFile(paths.setup, encode(setup.expected ? rest : setup), 'replace');
+  const fields = setup.expected ? rest : setup;
+  return writePrivateFile(
+    paths.setup,
+    encode({ ...fields, checksum: checksumOf(fields) }),
+    'replace',
+  );
 }
 
 /** Loads the setup of an admitted host, and deletes the part that applied only to its admission. */

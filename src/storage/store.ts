@@ -11,7 +11,7 @@ import { readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
-import { RESTORE_COMMANDS } from '../base/hints.ts';
+import { RESTORE_COMMANDS, RESTORE_OR_SALVAGE } from '../base/hints.ts';
 import type { Cancel, KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { releaseBallast } from './ballast.ts';
@@ -19,6 +19,13 @@ import { blockFiles } from './block-files.ts';
 import { availableSpace, type Space, shortage, spaceToOpen } from './disk-space.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
+import {
+  guardIntegrity,
+  type Integrity,
+  lockedError,
+  startupTables,
+  verifyBeforeOpening,
+} from './integrity.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
 import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
@@ -28,7 +35,7 @@ import { sweeper } from './sweep.ts';
 /** The prefix of all database keys of a namespace. */
 export const prefixOf = (namespace: string): string => `${namespace}!`;
 
-export interface Store {
+export interface Store extends Integrity {
   readonly db: Database;
   readonly root: KeyValue;
   readonly blockFiles: BlockFiles;
@@ -122,19 +129,21 @@ async function storeState(path: string): Promise<StoreState> {
  * Opens the store of a data directory.
  * @param mode `create` creates an empty store if there is none. Use it only for a new identity.
  * @param isBulkLoad whether the store is opened to import a large amount of data in key order.
- * @throws SCHEMA_TOO_NEW or STORE_MISSING, before changing anything; STORE_CORRUPT; STORE_LOCKED if
+ * @param willScrub whether the caller runs `scrub`, so that not every table must be verified now.
+ * @throws SCHEMA_TOO_NEW, STORE_MISSING or STORE_CORRUPT, before changing any data; STORE_LOCKED if
  * another process has the store open; DISK_FAILED otherwise.
  */
 export async function openStore(
   path: string,
   mode: 'create' | 'existing',
-  { isBulkLoad = false } = {},
+  { isBulkLoad = false, willScrub = false } = {},
 ): Promise<Store> {
   await readFormat(formatFile(path));
   const state = await storeState(path);
   if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
     throw missing(path, state);
   }
+  await verifyBeforeOpening(path, willScrub ? startupTables : undefined);
   const lack = await makeRoomToOpen(path);
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
   const options = {
@@ -148,6 +157,7 @@ export async function openStore(
   } catch (thrown) {
     throw openingError(thrown, path, lack);
   }
+  const integrity = await guardIntegrity(db, path);
   const reopening = reopenAfterFailure(db, path);
   const { settled, writeError, onRecovered, readFailed } = reopening;
   const reserve = new SpaceKeeper(path, { database: reopening });
@@ -158,6 +168,7 @@ export async function openStore(
   const sweeps = sweeper(db, path, reopening);
   const root = keyValueOf(db, '', readFailed);
   return {
+    ...integrity,
     db,
     root,
     blockFiles: blockFiles(path, root, reserve),
@@ -190,7 +201,7 @@ function missing(path: string, state: StoreState): BzzzError {
       : `database ${path} not found`;
   return new BzzzError('STORE_MISSING', message, {
     why: "the database contains this host's key shares and roster, so it is never recreated automatically",
-    hint: `put the missing files back, or ${RESTORE}`,
+    hint: `put the missing files back, ${state === 'headless' ? 'run `bzzz salvage`, ' : ''}or ${RESTORE}`,
   });
 }
 
@@ -198,15 +209,10 @@ function openingError(thrown: unknown, path: string, lack: string | undefined): 
   const cause = thrown instanceof Error && thrown.cause !== undefined ? thrown.cause : thrown;
   const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
   const why = cause instanceof Error ? cause.message : String(cause);
-  if (code === 'LEVEL_LOCKED') {
-    return new BzzzError('STORE_LOCKED', `${path} is locked by another process`, {
-      why: 'a daemon or another bzzz command is using the data directory',
-      cause,
-    });
-  }
+  if (code === 'LEVEL_LOCKED') return lockedError(path, cause);
   // The directory exists, so "No such file" refers to one of the database's files.
   if (code === 'LEVEL_CORRUPTION' || why.includes('No such file')) {
-    const hint = `keep the directory, because its key shares may be intact, and ${RESTORE}`;
+    const hint = RESTORE_OR_SALVAGE;
     return new BzzzError('STORE_CORRUPT', `database ${path} is corrupt`, { why, hint, cause });
   }
   if (lack !== undefined && why.includes('No space left')) {

@@ -22,7 +22,7 @@ import { SerialQueue } from '../base/serial-queue.ts';
 import type { Database, Reopening } from './reopen-after-failure.ts';
 
 /** The database has this method, but its type does not declare it. */
-interface Compactable {
+export interface Compactable {
   compactRange(first: string, last: string): Promise<void>;
 }
 

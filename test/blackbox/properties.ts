@@ -56,7 +56,7 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   'removed-user-refused': { check: cluster.removedUserRefused, invariants: [] },
   'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'], isNew: true },
   'no-crash': { check: cluster.noCrash, invariants: ['P4'] },
-  recovers: { check: cluster.recovers, invariants: ['E6', 'P2', 'P5'] },
+  recovers: { check: cluster.recovers, invariants: ['E6', 'P2', 'P5', 'P6'] },
 };
 
 export interface Violation extends Contradiction {

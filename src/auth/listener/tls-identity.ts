@@ -7,9 +7,12 @@
 
 import {
   createPrivateKey,
+  createPublicKey,
   generateKeyPairSync,
   type KeyObject,
   randomBytes,
+  sign,
+  verify,
   X509Certificate,
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -77,7 +80,14 @@ async function ownKey({ dataDir, source }: TlsFiles): Promise<KeyObject> {
   const paths = dataDirPaths(dataDir);
   const path = paths.httpKey;
   const stored = await readHostKey(paths, 'httpKey', source);
-  if (stored !== undefined) return readKey(Buffer.from(stored), path);
+  if (stored !== undefined) {
+    const key = parseOwnTlsKey(stored);
+    if (key !== undefined) return key;
+    throw new BzzzError('BAD_CONFIG', `${path} does not contain a PEM private key`, {
+      why: 'the file is corrupt or truncated',
+      hint: 'run `bzzz salvage`, or move the file aside and create new API tokens',
+    });
+  }
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   // A new key is encrypted if the identity is.
   const peerId = await encryptedFor(paths, 'identityKey');
@@ -85,6 +95,25 @@ async function ownKey({ dataDir, source }: TlsFiles): Promise<KeyObject> {
   const file = await encodeHostKey('httpKey', Buffer.from(pemOf(privateKey)), encryption);
   await writePrivateFile(path, file, 'create');
   return privateKey;
+}
+
+/** Runs a pairwise consistency test, because OpenSSL trusts the public key in the file. */
+export function parseOwnTlsKey(pem: Uint8Array): KeyObject | undefined {
+  try {
+    const key = createPrivateKey(Buffer.from(pem));
+    const message = Buffer.from('bzzz key check');
+    // A flipped bit can also select the hybrid encoding of the same point, which changes the pin.
+    const jwk = createPublicKey(key).export({ format: 'jwk' });
+    const publicKey = createPublicKey({ key: jwk, format: 'jwk' });
+    const der = { type: 'spki', format: 'der' } as const;
+    const isCanonical = publicKey.export(der).equals(createPublicKey(key).export(der));
+    return isCanonical && verify(null, message, publicKey, sign(null, message, key))
+      ? key
+      : undefined;
+  } catch {
+    // The parser's message may quote the key.
+    return undefined;
+  }
 }
 
 function readKey(pem: Buffer, path: string): KeyObject {

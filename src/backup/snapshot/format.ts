@@ -8,6 +8,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
 import { z } from 'zod';
 import type { ClusterId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
@@ -253,6 +254,18 @@ export class ArchiveReader implements AsyncDisposable {
       const why = thrown instanceof SyntaxError ? `${name} is not valid JSON` : errorText(thrown);
       throw damagedSnapshot(this.#file, why);
     }
+  }
+}
+
+/** Whether a file still matches its signature. */
+export async function isSnapshotIntact(path: string, signal: AbortSignal): Promise<boolean> {
+  await using reader = new ArchiveReader(createReadStream(path, { signal }), path);
+  try {
+    await reader.manifest();
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) return false;
+    throw thrown;
   }
 }
 

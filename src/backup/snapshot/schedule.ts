@@ -3,7 +3,7 @@
  * cluster's fingerprint differs from that of the last complete snapshot, or if that is a day old.
  * A restart therefore loses no change and causes no extra snapshot. Every check also looks for the
  * file of that snapshot, and replaces one that is gone or has changed its size, unless the
- * directory's disk is missing (destination.ts).
+ * directory's disk is missing (destination.ts). The first check of a file also verifies it.
  * @module
  */
 import { mkdir, rm, stat } from 'node:fs/promises';
@@ -51,6 +51,7 @@ export interface ScheduleDeps extends Env {
     signal: AbortSignal,
   ) => Promise<{ readonly problems: readonly string[] }>;
   readonly restorable: (path: string, signal: AbortSignal) => Promise<Restorable>;
+  readonly isIntact: (path: string, signal: AbortSignal) => Promise<boolean>;
 }
 
 const DAY_MS = 86_400_000;
@@ -95,6 +96,8 @@ export class SnapshotSchedule {
   #subscriptions: readonly Cancel[] = [];
   /** What each file can restore, by name. A file does not change, and reading it is expensive. */
   readonly #restorable = new Map<string, Restorable>();
+  /** The name of the last file that was verified. */
+  #verified: string | undefined;
   #hasEvents = false;
   /** The time of the first event that no finished check has covered. */
   #dueSince: number | undefined;
@@ -162,7 +165,7 @@ export class SnapshotSchedule {
       const backoffMs = this.#retry?.of === attempt ? this.#retry.atMs - clock.now() : 0;
       if (backoffMs > 0) return backoffMs;
       let row = await this.#load();
-      const isIntact = await this.#isIntact(dir, row);
+      const isIntact = await this.#isIntact(dir, row, signal);
       if (row.last?.dir === dir && dir !== this.#deps.defaultDir) {
         const [usual, location] = [row.last.location, await this.#deps.locate(dir)];
         const wrong = isIntact ? undefined : await wrongDestination(dir, usual, location);
@@ -196,10 +199,13 @@ export class SnapshotSchedule {
     }
   }
 
-  async #isIntact(dir: string, { names, last }: Row): Promise<boolean> {
+  async #isIntact(dir: string, { names, last }: Row, signal: AbortSignal): Promise<boolean> {
     const name = last && names.findLast((one) => one.includes(`-${timeOf(last.atMs)}-`));
     const file = name ? await stat(join(dir, name)).catch(ignoreMissing) : undefined;
-    return file !== undefined && file.size === (last?.bytes ?? file.size);
+    if (!name || file === undefined || file.size !== (last?.bytes ?? file.size)) return false;
+    if (this.#verified !== name && (await this.#deps.isIntact(join(dir, name), signal)))
+      this.#verified = name;
+    return this.#verified === name;
   }
 
   #waitForDisk(advice: Advice): number {

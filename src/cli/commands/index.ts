@@ -47,6 +47,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['job'], async () => (await import('./jobs.ts')).addJobs],
   [['backend', 'isolate', 'metrics'], async () => (await import('./backends.ts')).addBackends],
   [['backup', 'restore'], async () => (await import('./backup.ts')).addBackup],
+  [['salvage'], async () => (await import('./salvage.ts')).addSalvage],
   [['offline'], async () => (await import('./offline.ts')).addOffline],
   [['snapshot'], async () => (await import('./snapshot.ts')).addSnapshot],
   [['audit'], async () => (await import('./audit.ts')).addAudit],

@@ -24,6 +24,7 @@ import { badSettings, diagnose } from '../../status/doctor/diagnose.ts';
 import { hostFacts } from '../../status/doctor/host-facts.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import { lastFailure } from '../../storage/last-failure.ts';
+import { verifyDatabase } from '../../storage/leveldb/verify.ts';
 import type { Context } from '../terminal/context.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
 import { DAEMON_MS } from './examine-hosts.ts';
@@ -139,7 +140,9 @@ function stateOf(error: BzzzError): DaemonFacts['is'] {
 async function startFacts(
   effective: EffectiveConfig,
 ): Promise<Pick<DaemonFacts, 'obstacle' | 'lastFailure'>> {
-  const obstacle = await checkStartFiles(effective).then(() => undefined, shapeOf);
+  const obstacle = await checkStartFiles(effective)
+    .then((files) => files && verifyDatabase(files.paths.db))
+    .then(() => undefined, shapeOf);
   const last = await lastFailure(effective.config.dataDir);
   return {
     ...(obstacle === undefined ? {} : { obstacle }),

@@ -64,7 +64,7 @@ export const GROUPS = {
     'notify',
     'bundle',
   ],
-  'Back up and recover': ['recovery', 'snapshot', 'resume', 'offline'],
+  'Back up and recover': ['recovery', 'snapshot', 'salvage', 'resume', 'offline'],
   Compatibility: ['token', 'backup', 'restore'],
   'Other commands': ['mcp', 'queue', 'completion', 'version'],
 } as const satisfies HelpGroups;

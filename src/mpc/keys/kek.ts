@@ -168,7 +168,8 @@ function wrongKey(source: KeySource): BzzzError {
         'KEYSTORE_LOCKED',
         `cannot decrypt the key shares with the key file ${source.path}`,
         {
-          hint: 'restore the key file that belongs to this data directory',
+          why: 'the file is corrupt, or belongs to another host',
+          hint: 'restore the key file that belongs to this data directory, or run `bzzz salvage`, which corrects a single flipped bit',
         },
       );
 }

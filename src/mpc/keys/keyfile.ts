@@ -96,7 +96,7 @@ export function keyFile(path: string, random: Random): KeySource {
       if (found !== undefined && !isEmpty) {
         throw new BzzzError('KEYSTORE_LOCKED', `${path} is not a valid key file`, {
           why: `expected ${KEY_BYTES} bytes, found ${found.length}`,
-          hint: 'restore the key file that belongs to this data directory',
+          hint: `restore the key file that belongs to this data directory, or run ${RESTORE_COMMANDS}`,
         });
       }
       if (!create) {

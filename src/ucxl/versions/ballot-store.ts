@@ -30,7 +30,8 @@ const rowSchema = z.strictObject({
   promised: field.uint,
   accepted: acceptedSchema.exactOptional(),
 });
-const readRow = (row: Uint8Array): z.output<typeof rowSchema> =>
+/** @throws BAD_MESSAGE. Skipping the row could break a promise. */
+export const decodeBallot = (row: Uint8Array): z.output<typeof rowSchema> =>
   decode('ballot', rowSchema, row, 2 * LIMITS.contentBytes);
 const keyOf = (at: string): string => BALLOT_PREFIX + seriesId(at);
 
@@ -59,7 +60,7 @@ export class BallotStore {
   static async open(kv: KeyValue, nowMs: number): Promise<BallotStore> {
     const store = new BallotStore(kv);
     for await (const [, row] of kv.entries(BALLOT_PREFIX)) {
-      const { at, seq, owner, accepted } = readRow(row);
+      const { at, seq, owner, accepted } = decodeBallot(row);
       store.#open.set(at, { at, seq, owner, hasProposal: accepted !== undefined, sinceMs: nowMs });
     }
     return store;
@@ -75,7 +76,7 @@ export class BallotStore {
 
   async get(at: string, seq: number): Promise<Ballot<WireProposal>> {
     const bytes = this.has(at) ? await this.#kv.get(keyOf(at)) : undefined;
-    const row = bytes && readRow(bytes);
+    const row = bytes && decodeBallot(bytes);
     if (row?.seq !== seq) return EMPTY_BALLOT;
     return { promised: row.promised, ...(row.accepted && { accepted: row.accepted }) };
   }

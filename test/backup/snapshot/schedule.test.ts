@@ -75,6 +75,7 @@ class Host {
         this.wake = listener;
         return [];
       },
+      isIntact: async (path) => readFileSync(path, 'utf8') !== '?',
       restorable: async (path) => {
         const holders = this.holders[Number(readFileSync(path, 'utf8')) - 1] ?? 2;
         const keys = new Map([['ca' as KeyId, { name: 'ca', threshold: 2, holders }]]);
@@ -142,6 +143,7 @@ it('keeps at most four better snapshots, and reports the one that it deletes', a
 it.each([
   ['deleted', (path: string) => rmSync(path)],
   ['truncated', (path: string) => writeFileSync(path, '')],
+  ['corrupted', (path: string) => writeFileSync(path, '?')],
 ])('replaces the last snapshot within an hour if its file was %s', async (_, damage) => {
   const host = await started();
   damage(join(host.dir, readdirSync(host.dir)[0]!));

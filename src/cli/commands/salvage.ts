@@ -1,0 +1,49 @@
+/**
+ * The `salvage` command.
+ * @module
+ */
+import { checkPrivateDir, dataDirPaths } from '../../storage/datadir.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { fields } from '../terminal/text.ts';
+import { restoreTarget } from './local-node.ts';
+
+const OUTDATED =
+  'changes may be lost, including disabled keys and their rules; check each key with `bzzz key show NAME`';
+
+async function salvage(context: Context): Promise<void> {
+  const { salvageDataDir } = await import('../../backup/salvage/salvage.ts');
+  const { config, becomeOwner } = await restoreTarget(context, 'salvage');
+  const { dataDir } = config;
+  becomeOwner();
+  await checkPrivateDir(dataDir);
+  const salvaged = await salvageDataDir(dataDirPaths(dataDir), Date.now());
+  const warnings = [OUTDATED, ...salvaged.warnings];
+  context.result(
+    { ...salvaged, dataDir, warnings },
+    ({ peerId, cluster, shares, replaced }) =>
+      fields([
+        ['peer id', peerId],
+        ['cluster', cluster],
+        ['shares', String(shares)],
+        ['old data moved to', replaced ?? '-'],
+      ]),
+    () => [dataDir],
+  );
+  context.warn(warnings);
+  context.inform('next: start the daemon, then run `bzzz status` for the remaining steps');
+}
+
+export function addSalvage(program: Command, act: Act): void {
+  program
+    .command('salvage')
+    .description("Rebuild a stopped host's damaged data directory")
+    .examples('bzzz salvage')
+    .addHelpText(
+      'after',
+      '\nCopies all readable data, and moves the old files aside. As after a restore,\n' +
+        'tokens, users and CAs are suspended, and the host does not vote at first.',
+    )
+    .action(act((context) => salvage(context)));
+}

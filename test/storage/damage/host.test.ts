@@ -1,0 +1,84 @@
+/** A host with a damaged data directory refuses to start, and returns as a restored host. */
+import { mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { salvageDataDir } from '../../../src/backup/salvage/salvage.ts';
+import { resumablesOf } from '../../../src/node/resumable.ts';
+import { dataDirPaths } from '../../../src/storage/datadir.ts';
+import { lastRun } from '../../../src/storage/format.ts';
+import { decodeIdentity } from '../../../src/storage/identity.ts';
+import { withFlippedBit } from '../../../src/storage/leveldb/crc32c.ts';
+import { contentsOf, copyDir, fileLike, withStore } from './files.ts';
+import { createHosts, untilReady, withHost } from './stopped-host.ts';
+
+const top = mkdtempSync(join(tmpdir(), 'bzzz-damage-'));
+const original = join(top, 'attic');
+const paths = dataDirPaths(join(top, 'copy', 'attic'));
+const start = (): Promise<void> => withHost(paths.dir, async () => {});
+const salvage = () => salvageDataDir(paths, Date.now());
+
+beforeAll(() => createHosts(top), 120_000);
+beforeEach(() => copyDir(original, paths.dir));
+afterAll(() => rmSync(top, { recursive: true }));
+
+it('signs after losing a revocation, but neither votes nor honors tokens', {
+  timeout: 60_000,
+}, async () => {
+  const log = fileLike(paths.db, /\.log$/);
+  truncateSync(log, readFileSync(log).indexOf('tokens!'));
+  await expect(start()).rejects.toMatchObject({ code: 'STORE_CORRUPT' });
+  const damaged = contentsOf(paths.db);
+  expect(await salvage()).toMatchObject({ shares: 2 });
+  expect(contentsOf(join(paths.dir, 'replaced-1/db'))).toEqual(damaged);
+  expect(await withStore(paths.db, lastRun)).toBeGreaterThan(1_000_000);
+  await withHost(paths.dir, async (host) => {
+    const { node, call } = host;
+    const suspended = resumablesOf(node).flatMap((kind) => kind.suspended());
+    expect(suspended.map(({ name }) => name).sort()).toEqual(['ca', 'kept', 'list', 'stolen']);
+    expect(node.abstention?.stage).toBe('voter');
+    await expect(salvage()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+    const signed = await withHost(
+      join(top, 'cellar'),
+      async (peer) => {
+        await untilReady(host, peer);
+        const sign = () => call('POST', '/v1/sign', { key: 'release', message: 'abcd' });
+        await expect(sign()).rejects.toThrow('was restored');
+        const { configHash } = await peer.call<{ configHash: string }>('GET', '/v1/keys/release');
+        await call('POST', '/v1/keys/release/trust', { configHash });
+        return sign();
+      },
+      { BZZZ_DHT_BOOTSTRAP_NODES: node.network.addresses().join(',') },
+    );
+    expect(signed).toHaveProperty('signature');
+  });
+});
+
+it.each(['versions!v/00', 'election!hard', 'tokens!00', 'access!log/0000000000'])(
+  'starts with the undecodable row %s only after a salvage',
+  { timeout: 30_000 },
+  async (key) => {
+    await withStore(paths.db, (root) => root.put(key, Uint8Array.of(255)));
+    await expect(start()).rejects.toHaveProperty('hint', expect.stringContaining('bzzz salvage'));
+    await salvage();
+    await start();
+  },
+);
+
+it.each([
+  ['identity.key', async () => truncateSync(paths.identityKey, 9)],
+  ['share.key', async () => truncateSync(paths.shareKey, 9)],
+  ['the roster', () => withStore(paths.db, (root) => root.del('roster!entry/0000000001'))],
+])('changes nothing if %s cannot be salvaged', async (name, damage) => {
+  await damage();
+  const before = contentsOf(paths.dir);
+  await expect(salvage()).rejects.toThrow(`${name} is corrupt and cannot be salvaged`);
+  expect(contentsOf(paths.dir)).toEqual(before);
+});
+
+it('gets no other identity from any flipped bit', () => {
+  const file = readFileSync(paths.identityKey);
+  const raw = decodeIdentity(file)?.raw;
+  for (let bit = 0; bit < 8 * file.length; bit++)
+    expect([undefined, raw]).toContainEqual(decodeIdentity(withFlippedBit(file, bit))?.raw);
+});
