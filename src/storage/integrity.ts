@@ -109,7 +109,7 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
     try {
       await batch(ops, options);
     } catch (thrown) {
-      mark.failed();
+      if (systemCode(thrown) !== 'LEVEL_DATABASE_NOT_OPEN') mark.failed();
       throw thrown;
     }
     if (ops.length === 0 || mark.wrote(options?.sync === true)) return;
@@ -117,8 +117,8 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
     await (db as Database & Compactable).compactRange('\0', '\0');
   }) as Database['batch'];
   db.close = async () => {
-    await mark.stop();
     await close();
+    await mark.stop();
   };
   db.open = async (options: Parameters<typeof open>[0] = {}) => {
     if (db.status !== 'closed' || options.passive) return open(options);

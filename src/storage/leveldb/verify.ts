@@ -120,8 +120,8 @@ async function verifyLog(dir: string, name: string, synced: number): Promise<voi
   const file = (await readFile(join(dir, name)).catch(ignoreMissing)) ?? Buffer.alloc(0);
   const { validBytes, isDamaged } = readLog(file, 'verify');
   if (!isDamaged && validBytes >= synced) return;
-  const readable = `only the first ${validBytes} of ${Math.max(synced, file.length)} bytes are readable`;
-  throw damaged(dir, name, `${readable}, so this host has lost writes that it had acknowledged`);
+  const extent = `it is unreadable from byte ${validBytes} of ${Math.max(synced, file.length)}`;
+  throw damaged(dir, name, `${extent}, so this host has lost writes that it had acknowledged`);
 }
 
 /** Returns the number of the first damaged table. Skips tables that a compaction has deleted. */

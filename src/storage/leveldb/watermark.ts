@@ -114,7 +114,7 @@ export class WatermarkWriter {
     return this.#save();
   }
 
-  /** Makes the mark exact. Call it after the last write, while the database is still locked. */
+  /** Makes the mark exact. Call it after the database has closed. */
   async stop(): Promise<void> {
     for (const log of this.#logs.filter(({ written, synced }) => written > synced)) {
       try {
