@@ -65,6 +65,8 @@ export const LIMITS = {
   /** The plaintext of a host seal. Tokens that do not fit are left out. */
   hostStateBytes: 524_288,
   invitationAddresses: 8,
+  /** Members that an invitation names besides its issuer. */
+  invitationMembers: 3,
   /**
    * The highest valid election term. At one election per ms, it would be reached after 9,000 years.
    */

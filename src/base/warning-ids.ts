@@ -190,6 +190,7 @@ const TABLE = {
   'user-expired': { severity: 'note', clusterWide: true },
   'access-stale-key': { severity: 'note', clusterWide: true },
   'access-no-listener': { severity: 'note', clusterWide: true },
+  'addresses-omitted': { severity: 'note' },
   'fixed-timing': { severity: 'note' },
   'not-ready': { severity: 'note', releasedBare: true },
   'approval-pending': { severity: 'note' },

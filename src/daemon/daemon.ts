@@ -124,6 +124,7 @@ async function run(
       keySource(dataDirPaths(config.dataDir), config.keyPassphraseFile, systemRandom),
     check: async (bearer, queuedBy) =>
       authenticate(requireNode(await context()).node, bearer, queuedBy),
+    reached: () => node?.network.own.reached(),
     hostsDigest: () => node && hostsDigest(hostsOf(node)),
     caSites: () => node?.listenerCertificates,
   };

@@ -18,14 +18,13 @@ import type {
   Ed25519PrivateKey,
   PeerId as LibPeerId,
   Libp2p,
-  Listener,
   MultiaddrConnection,
   PeerDiscoveryEvents,
   TypedEventTarget,
 } from '@libp2p/interface';
 import { type KadDHT, type KadDHTInit, kadDHT } from '@libp2p/kad-dht';
 import { tcp } from '@libp2p/tcp';
-import { CODE_P2P, type Multiaddr } from '@multiformats/multiaddr';
+import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import type { PeerId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
@@ -39,8 +38,7 @@ import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
 import type { MemoryNetwork } from './memory-network.ts';
-import { normalise } from './peering/address-book.ts';
-import { isLoopback } from './peering/dial-order.ts';
+import type { OwnAddresses } from './own-addresses.ts';
 import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
@@ -61,6 +59,7 @@ export interface HostOptions {
 
 export interface HostDeps extends NetEnv {
   readonly gate: MemberGate;
+  readonly own: OwnAddresses;
   /** The DHT's protocol id, validators and timeouts. */
   readonly kad: KadDHTInit;
   /**
@@ -118,10 +117,8 @@ function limitHandshakes(): ConnectionGater {
 
 /** Creates the node without starting it, so that handlers can be registered first. */
 export async function createHost(options: HostOptions, deps: HostDeps): Promise<Host> {
-  const { listen, announceAddrs, maxConnections } = deps.settings.current;
-  const announce = announceAddrs.flatMap((addr) => normalise(addr) ?? []);
-  const listeners = new Set<Listener>();
-  const { sandbox, onHttp } = deps;
+  const { listen, maxConnections } = deps.settings.current;
+  const { sandbox, onHttp, own } = deps;
   const encrypter = noise({ crypto: noiseCrypto() });
   const host = await createLibp2p<HostServices>({
     start: false,
@@ -129,9 +126,8 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
     nodeInfo: { name: 'bzzz', version: options.version },
     addresses: {
       listen: [...listen],
-      announce,
-      announceFilter: (checked) =>
-        withoutLoopback(announce.length > 0 ? checked : withListenAddresses(listeners, checked)),
+      announceFilter: () =>
+        own.announced().map((addr) => multiaddr(`${addr}/p2p/${options.key.publicKey}`)),
     },
     transports: [
       sandbox?.transport ?? (onHttp === undefined ? tcp() : sharedPort(tcp(), onHttp)),
@@ -162,8 +158,8 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
     connectionMonitor: { enabled: false },
     services: services(options, deps),
   });
-  host.addEventListener('transport:listening', ({ detail }) => void listeners.add(detail));
-  host.addEventListener('transport:close', ({ detail }) => void listeners.delete(detail));
+  host.addEventListener('transport:listening', ({ detail }) => void own.listeners.add(detail));
+  host.addEventListener('transport:close', ({ detail }) => void own.listeners.delete(detail));
   return host;
 }
 
@@ -235,7 +231,7 @@ function services(options: HostOptions, deps: HostDeps): Factories {
 }
 
 function mdns(service: string, components: Components, deps: HostDeps): MdnsService {
-  const { addressManager, events, peerId } = components;
+  const { events, peerId } = components;
   const found = new MdnsService(
     { self: idOf(peerId), service },
     {
@@ -244,7 +240,7 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
       settings: deps.settings,
       members: deps.connectivity,
       jitter: jitterSource(systemRandom),
-      addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),
+      addrs: () => deps.own.all(),
       onPeerFound: (peer, addrs) => deps.onPeerFound('mdns', peer, addrs),
     },
   );
@@ -319,24 +315,4 @@ function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
-}
-
-/**
- * Adds the listen addresses that libp2p withholds. libp2p announces a public IP address only after
- * a host on the internet has confirmed it. On a LAN that uses public addresses, that confirmation
- * never comes.
- */
-function withListenAddresses(
-  listeners: ReadonlySet<Listener>,
-  checked: readonly Multiaddr[],
-): Multiaddr[] {
-  const known = new Set(checked.map((addr) => addr.decapsulateCode(CODE_P2P).toString()));
-  const others = [...listeners].flatMap((listener) => listener.getAddrs());
-  return [...checked, ...others.filter((addr) => !known.has(addr.toString()))];
-}
-
-/** Omits loopback addresses, unless the node has no others, as in tests and the demo. */
-function withoutLoopback(addrs: Multiaddr[]): Multiaddr[] {
-  const outside = addrs.filter((addr) => !isLoopback(addr.toString()));
-  return (outside.length > 0 ? outside : addrs).slice(0, LIMITS.addressesPerPeer);
 }

@@ -18,7 +18,7 @@ import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, KeyValue, Random, Signer } from '../base/ports.ts';
 import { rosterField } from './fields.ts';
-import { encodeInvitation } from './invitation.ts';
+import { encodeInvitation, type Invitation } from './invitation.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import type { RosterService } from './service.ts';
 import { issueTickets, seriesOf } from './tickets.ts';
@@ -37,7 +37,7 @@ export interface IssuedInvitation {
   readonly usedBy?: PeerId;
 }
 
-export interface IssueOptions {
+export interface IssueOptions extends Pick<Invitation, 'issuerName' | 'members'> {
   readonly role: Role;
   readonly noVoter: boolean;
   readonly ttlMs: number;
@@ -149,6 +149,8 @@ export class InvitationStore {
           genesis,
           checkpoint,
           addresses,
+          issuerName: options.issuerName,
+          members: options.members,
           accessList,
           hardened: view.hardenedAt !== undefined,
         },

@@ -7,10 +7,10 @@
  * a double click.
  *
  * The payload is the DAG-CBOR map `{v, genesis, token, secret, checkpoint, addresses, further?,
- * accessList?, hardened?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
+ * accessList?, hardened?, name?, members?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
  * identifies the log's newest entry. The token, signed by the inviting host, and its secret form a
  * ticket, which admits one host. `further` holds one signature for each additional ticket (see
- * tickets.ts).
+ * tickets.ts). `name` and `members` only help to find the cluster, and release 0.5 ignores them.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
@@ -28,6 +28,12 @@ import { decodeGenesis, type Genesis } from './genesis.ts';
 import { openToken, publicKeyOf } from './invitation-token.ts';
 import { openFurther, type Ticket, ticketSignature } from './tickets.ts';
 
+/** A member and its multiaddrs, best first and without the peer id. */
+export interface Contact {
+  readonly peerId: PeerId;
+  readonly addrs: readonly string[];
+}
+
 /**
  * A decoded invitation whose parts are known to be consistent. It is also the first host's ticket.
  */
@@ -43,6 +49,10 @@ export interface Invitation extends Ticket {
   readonly checkpoint: Checkpoint;
   /** The issuer's multiaddrs, best first. */
   readonly addresses: readonly string[];
+  /** For messages only, because nothing authenticates it. */
+  readonly issuerName?: string | undefined;
+  /** Other members, which forward the join request if the new host cannot reach the issuer. */
+  readonly members?: readonly Contact[] | undefined;
   /** The hash of the issuer's access list, which the joining host takes as its first. */
   readonly accessList?: string | undefined;
   /** Whether the new host needs the approval of two hosts. */
@@ -52,6 +62,11 @@ export interface Invitation extends Ticket {
 const PREFIX = 'bzzz1';
 const CHECKSUM_BYTES = 4;
 const ADDRESS_BYTES = 256;
+const ADDRESSES_PER_MEMBER = 2;
+/** Members choose their own addresses, which must not make an invitation invalid or long. */
+const MEMBER_ADDRESS = /^\/(?:ip[46]|dns[46]?)\/[\w.:-]{1,100}\/tcp\/\d+$/;
+/** A Linux terminal cuts a pasted line after this many characters. */
+const LINE_CHARACTERS = 4_095;
 
 const invitationSchema = wireObject({
   v: z.literal(1),
@@ -67,23 +82,36 @@ const invitationSchema = wireObject({
     .exactOptional(),
   accessList: field.hash().exactOptional(),
   hardened: z.literal(true).exactOptional(),
+  name: rosterField.memberName.exactOptional(),
+  members: z
+    .array(
+      z.tuple([
+        rosterField.peerId,
+        z.array(field.bytesUpTo(ADDRESS_BYTES)).max(ADDRESSES_PER_MEMBER),
+      ]),
+    )
+    .max(LIMITS.invitationMembers)
+    .exactOptional(),
 });
 
 const checksum = (bytes: Uint8Array): Uint8Array =>
   taggedHash('bzzz/invitation-checksum/1', bytes).subarray(0, CHECKSUM_BYTES);
 
 /**
- * Encodes an invitation, with at most {@link LIMITS.invitationAddresses} distinct addresses.
+ * Encodes an invitation, with at most {@link LIMITS.invitationAddresses} distinct addresses. Other
+ * members are omitted if the string would not fit in a terminal's line.
  * @throws BAD_USAGE if an address is invalid.
  */
 export function encodeInvitation(
-  parts: Pick<
-    Invitation,
-    'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses' | 'accessList' | 'hardened'
-  >,
+  parts: Omit<Invitation, 'token' | 'issuer' | 'further'>,
   further: readonly Ticket[] = [],
 ): string {
   const addresses = [...new Set(parts.addresses)].slice(0, LIMITS.invitationAddresses);
+  const name = rosterField.memberName.safeParse(parts.issuerName).data;
+  const members = usableContacts(parts.members ?? []).map(({ peerId, addrs }) => [
+    peerId,
+    addrs.map(addressBytes),
+  ]);
   const bytes = encode({
     v: 1,
     genesis: parts.genesis.bytes,
@@ -92,13 +120,28 @@ export function encodeInvitation(
     checkpoint: parts.checkpoint,
     addresses: addresses.map(addressBytes),
     ...(further.length === 0 ? {} : { further: further.map(ticketSignature) }),
+    ...(name && { name }),
+    ...(members.length > 0 && { members }),
     // `must` makes release 0.3 refuse the invitation, because it would not enforce the list.
     ...(parts.accessList && { accessList: parts.accessList, must: ['accessList'] }),
     // Likewise release 0.4, which could not read the roster.
     ...(parts.hardened && { hardened: true, must: ['hardened'] }),
   });
-  return PREFIX + toBase32(Buffer.concat([bytes, checksum(bytes)]));
+  const text = PREFIX + toBase32(Buffer.concat([bytes, checksum(bytes)]));
+  if (text.length <= LINE_CHARACTERS || members.length === 0) return text;
+  return encodeInvitation({ ...parts, members: [] }, further);
 }
+
+const usableContacts = (all: readonly Contact[]): readonly Contact[] =>
+  all
+    .map(({ peerId, addrs }) => ({
+      peerId,
+      addrs: addrs.filter((addr) => MEMBER_ADDRESS.test(addr)).slice(0, ADDRESSES_PER_MEMBER),
+    }))
+    .filter(({ addrs }) => addrs.length > 0)
+    .slice(0, LIMITS.invitationMembers);
+
+const addressText = (bytes: Uint8Array): string => multiaddr(bytes).toString();
 
 function addressBytes(address: string): Uint8Array {
   try {
@@ -171,8 +214,23 @@ function readInvitation(bytes: Uint8Array): Invitation {
   const { checkpoint, secret, accessList, hardened } = parts;
   const ticket = { token, signedToken: parts.token, secret };
   const further = openFurther(genesis.clusterId, ticket, parts.further ?? []);
-  const addresses = parts.addresses.map((address) => multiaddr(address).toString());
-  return { ...ticket, genesis, issuer, checkpoint, addresses, further, accessList, hardened };
+  const addresses = parts.addresses.map(addressText);
+  const members = parts.members?.map(([peerId, addrs]) => ({
+    peerId,
+    addrs: addrs.map(addressText),
+  }));
+  return {
+    ...ticket,
+    genesis,
+    issuer,
+    checkpoint,
+    addresses,
+    further,
+    accessList,
+    hardened,
+    issuerName: parts.name,
+    members: members && usableContacts(members),
+  };
 }
 
 const invalid = (why: string): BzzzError =>

@@ -8,7 +8,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
 import type { WarningId } from '../base/warning-ids.ts';
-import { bestOf, dial } from '../net/diagnostics/dial.ts';
+import { bestOf, dial, hostPortOf } from '../net/diagnostics/dial.ts';
 import type { DialResult, HostGap, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
@@ -47,6 +47,8 @@ export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
     standing: roster.status,
     ...(roster.status === 'removed' ? { removalRemedy: node.removalRemedy() } : {}),
     ...(node.network.needsApproval && { needsApproval: true }),
+    joinWait: network.joinWait(),
+    omittedAddresses: network.own.omitted().map(hostPortOf),
     missingAddresses,
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),
@@ -123,7 +125,6 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
  */
 async function dialMember({ network }: Node, peer: PeerId): Promise<DialResult | null> {
   const known = { ...network.discovery.addressBook.byTrust(peer), listed: [] };
-  const own = new Set(network.addresses().map((addr) => addr.replace(/\/p2p\/.*/, '')));
-  const addrs = addressesToDial(known, 0, (addr) => own.has(addr));
+  const addrs = addressesToDial(known, 0, (addr) => network.own.includes(addr));
   return bestOf(await Promise.all(addrs.map((addr) => dial(addr, DIAL_MS))));
 }

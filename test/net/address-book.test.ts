@@ -18,8 +18,36 @@ describe('AddressBook', () => {
     expect(book.record('mdns', ada, [A], 1)).toEqual([A]);
     expect(book.record('announce', ada, [`${A}/p2p/${ada}`, B], 2)).toEqual([B]);
     expect(book.record('dht', ada, [A], 3)).toEqual([]);
-    expect(book.addrs(ada)).toEqual([B, A]);
+    expect(book.addrs(ada)).toEqual([A, B]);
     expect(book.sources(ada)).toEqual(['mdns', 'dht', 'announce']);
+  });
+
+  describe('for a host with many addresses', () => {
+    const bridges = Array.from({ length: 15 }, (_, i) => `/ip4/192.168.${20 + i}.1/tcp/4750`);
+
+    it.each(SOURCES)('keeps the order that %s reports', (source) => {
+      const book = new AddressBook();
+      book.record(source, ada, [A, ...bridges], 1);
+      expect(book.addrs(ada).slice(0, 4)).toEqual([A, ...bridges.slice(0, 3)]);
+    });
+
+    it('keeps the dialled address first, although the host does not announce it', () => {
+      const book = new AddressBook();
+      book.record(undefined, ada, [B], 1);
+      book.prefer(ada, B, 1);
+      for (const now of [2, 3]) book.record('announce', ada, [A, ...bridges], now);
+      expect(book.addrs(ada)).toEqual([B, A, ...bridges.slice(0, 14)]);
+    });
+
+    it('stops preferring the dialled address when the host withdraws it', () => {
+      const book = new AddressBook();
+      book.record('announce', ada, [A, B], 1);
+      book.prefer(ada, B, 2);
+      book.record('announce', ada, [A, B], 3);
+      expect(book.addrs(ada)).toEqual([B, A]);
+      book.record('announce', ada, [A], 4);
+      expect(book.addrs(ada)).toEqual([A, B]);
+    });
   });
 
   it('learns a peer from any single source', () => {

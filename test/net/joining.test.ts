@@ -1,6 +1,8 @@
 /** Tests joining with unresponsive peers, wrong clocks and multi-host invitations. */
+
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, describe, expect, it } from 'vitest';
+import { hostPortOf } from '../../src/net/diagnostics/dial.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {
@@ -9,6 +11,7 @@ import {
   genesisOf,
   invite,
   meshed,
+  recordingLog,
   sleep,
   TestNetwork,
   until,
@@ -53,6 +56,36 @@ describe('a joining host', () => {
     const ada = await back();
     await until('dov is in', () => meshed([ada, dov]));
     expect(requestCount).toBeLessThan(10);
+  });
+
+  async function invitedByOneOfTwo() {
+    const ada = await lab.start('ada', []);
+    const ben = await lab.start('ben', [], { invitation: await invite(ada) });
+    await until('ben is in', () => meshed([ada, ben]));
+    return { ada, ben, invitation: await invite(ada) };
+  }
+
+  it('joins through another member if it has no working address of the inviter', async () => {
+    const { invitation } = await invitedByOneOfTwo();
+    const dov = await lab.start('dov', [], { invitation: { ...invitation, addresses: [] } });
+    await until('dov is in', () => dov.roster.status === 'member', 30_000);
+    await until('dov stops waiting', () => dov.network.joinWait() === undefined);
+  });
+
+  it('names its inviter and the addresses while the inviter is down', async () => {
+    const { ada, ben, invitation } = await invitedByOneOfTwo();
+    const [atAda, atBen] = [ada, ben].map((node) => hostPortOf(bootstrapPeerOf(node).addr));
+    await ada.network.stop();
+    const lines: Parameters<typeof recordingLog>[0] = [];
+    const dov = await lab.make('dov', [], { invitation, log: recordingLog(lines) });
+    const waiting = `waiting for its inviter ada at ${atAda}`;
+    expect(dov.network.joinWait()?.text).toBe(
+      `${waiting}, and has no connection to the other members at ${atBen}`,
+    );
+    await dov.network.start();
+    const answered = `${waiting} (last attempt: all voters are unreachable)`;
+    await until('ben responds', () => dov.network.joinWait()?.text === answered, 30_000);
+    await until('dov logs it', () => JSON.stringify(lines).includes(waiting), 30_000);
   });
 
   it('still tries to join if its clock is three hours ahead', async () => {

@@ -209,6 +209,8 @@ export async function invite(node: Node, ttlMs = 60_000, hosts = 1): Promise<Inv
     ttlMs,
     hosts,
     addresses: node.network.addresses(),
+    issuerName: node.name,
+    members: node.network.contacts(),
   });
   return parseInvitation(text);
 }

@@ -74,6 +74,21 @@ describe('an invitation string', () => {
     expect(parseInvitation(text.toUpperCase()).token).toEqual(token);
   });
 
+  test('names three other members with two usable addresses each, in optional fields', () => {
+    const addrs = [1, 2, 3].map((i) => `/ip4/10.0.0.${i}/tcp/4750`);
+    const unusable = [`/dns/${'a'.repeat(300)}/tcp/1`, '/dns/a\u001bb/tcp/1'];
+    const members = Array(5).fill({ peerId: ada.peerId, addrs: [...unusable, ...addrs] });
+    const named = encodeInvitation({ ...parts, issuerName: 'attic', members });
+    expect(parseInvitation(named)).toMatchObject({
+      issuerName: 'attic',
+      members: Array(3).fill({ peerId: ada.peerId, addrs: addrs.slice(0, 2) }),
+    });
+    expect(named.length - text.length).toBeLessThan(400);
+    expect(decode(base32.baseDecode(named.slice(5)).subarray(0, -4))).not.toHaveProperty('must');
+    const tickets = Array(31).fill({ ...parts, token });
+    expect(encodeInvitation({ ...parts, members }, tickets)).toBe(encodeInvitation(parts, tickets));
+  });
+
   test('contains at most 8 different addresses', () => {
     const many = [...addresses, ...addresses, '/ip4/10.0.0.1/tcp/1'];
     expect(parseInvitation(encodeInvitation({ ...parts, addresses: many })).addresses).toEqual(

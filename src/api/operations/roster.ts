@@ -173,6 +173,8 @@ const createInvitation = operation({
       ...body,
       notAfter: login?.user.expires,
       addresses,
+      issuerName: node.network.names.of(node.roster.self).name,
+      members: node.network.contacts(),
       accessList,
     });
     if (login !== undefined) {

@@ -4,9 +4,12 @@
  * served.
  * @module
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { BzzzError } from '../../base/errors.ts';
+import { rankAddresses } from '../../system/address-ranking.ts';
+import { localAddresses } from '../../system/local-addresses.ts';
 
 /** How long the list of names is cached. Interface addresses can change at any time. */
 const CACHE_MS = 2_000;
@@ -18,24 +21,25 @@ const localNames = (): readonly string[] => {
   return [...new Set([full, short, `${short}.local`, 'localhost'])];
 };
 
-const addresses = (): readonly string[] =>
-  Object.values(networkInterfaces()).flatMap((all = []) =>
-    // Drop the IPv6 zone, which has no meaning on other hosts.
-    all.map(({ address }) => address.split('%')[0] ?? address),
-  );
-
-/** The host's current names and addresses. */
+/** The host's current names, and its addresses by rank. */
 export class HostNames {
   readonly #configured: () => readonly string[];
   readonly #now: () => number;
+  readonly #reached: (() => ReadonlySet<string> | undefined) | undefined;
   #list: readonly string[] = [];
   #atMs = Number.NEGATIVE_INFINITY;
 
   /**
    * @param configured returns additional names.
    * @param now monotonic time in ms.
+   * @param reached returns the addresses at which members have seen this host.
    */
-  constructor(configured: () => readonly string[], now: () => number) {
+  constructor(
+    configured: () => readonly string[],
+    now: () => number,
+    reached?: () => ReadonlySet<string> | undefined,
+  ) {
+    this.#reached = reached;
     this.#configured = configured;
     this.#now = now;
   }
@@ -44,7 +48,8 @@ export class HostNames {
     if (this.#now() - this.#atMs < CACHE_MS) return this.#list;
     this.#atMs = this.#now();
     const configured = this.#configured().map((name) => name.toLowerCase());
-    this.#list = [...new Set([...configured, ...localNames(), ...addresses()])];
+    const addresses = rankAddresses(localAddresses(), this.#reached?.());
+    this.#list = [...new Set([...configured, ...localNames(), ...addresses])];
     return this.#list;
   }
 

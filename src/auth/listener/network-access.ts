@@ -34,6 +34,8 @@ export interface NetworkAccessDeps
   readonly source?: KeySource;
   readonly limits?: ConnectionRateLimits;
   readonly setupMs?: number | undefined;
+  /** Returns the IP addresses at which members have seen this host. */
+  readonly reached?: () => ReadonlySet<string> | undefined;
   /** Returns libp2p's multiaddrs. If it is given, the API is served there, whatever the setting. */
   readonly peerAddresses?: (() => readonly string[]) | undefined;
 }
@@ -78,6 +80,7 @@ export async function openNetworkAccess(
   const names = new HostNames(
     () => [...config.httpNames, ...(identity().names ?? []), ...shared().map(({ host }) => host)],
     () => clock.now(),
+    deps.reached,
   );
   const rateLimiter = new ConnectionRateLimiter(limits);
   const isShared = peerAddresses !== undefined || sharesPort(listenAddress, config.listen);

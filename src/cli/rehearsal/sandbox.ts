@@ -20,7 +20,6 @@ import type { EffectiveConfig } from '../../config/config.ts';
 import { resolveConfig } from '../../config/resolve.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
 import { MemoryNetwork } from '../../net/memory-network.ts';
-import { ownAddresses } from '../../net/own-host.ts';
 import { Node } from '../../node/node.ts';
 import { loadGenesis, type NodeFiles } from '../../storage/cluster.ts';
 import { prepareDataDir } from '../../storage/datadir.ts';
@@ -124,7 +123,7 @@ export class Sandbox implements AsyncDisposable {
       this.#cleanup.defer(() => node.stop(() => true));
       await node.start();
       for (const { roster, network } of this.nodes)
-        node.network.discovery.record('bootstrap', roster.self, ownAddresses(network.host));
+        node.network.discovery.record('bootstrap', roster.self, network.own.announced());
       this.nodes.push(node);
     }
   }

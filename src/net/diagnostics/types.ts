@@ -167,6 +167,10 @@ export interface NodeFacts {
   readonly refusal?: ErrorShape;
   /** Whether the request to join waits for an operator of a hardened cluster. */
   readonly needsApproval?: boolean;
+  /** What a joining host is waiting for. The text follows "this host is". */
+  readonly joinWait?: Advice | undefined;
+  /** The listen addresses that exceed the limit of an announcement, as `host:port`. */
+  readonly omittedAddresses?: readonly string[];
   /** Configured listen addresses that no interface has yet. */
   readonly missingAddresses: readonly string[];
   /** Peer ids that are in use by two processes. */

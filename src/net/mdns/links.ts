@@ -10,9 +10,11 @@
  * their interface and need no such rule.
  * @module
  */
+
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { BlockList } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
+import { inRankOrder } from '../../system/address-ranking.ts';
 
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
@@ -32,7 +34,10 @@ export interface Link {
   readonly isInSubnet: (address: string) => boolean;
 }
 
-/** The most links used. A host that runs many containers may have more. */
+/**
+ * The most links used. A host that runs many containers may have more. Linux allows only 20 multicast
+ * memberships, but per socket, and each link has its own.
+ */
 const MAX_LINKS = 32;
 const GROUPS = { IPv4: '224.0.0.251', IPv6: 'ff02::fb' } as const;
 const LINK_LOCAL = /^fe[89ab]/i;
@@ -45,12 +50,18 @@ export const withoutZone = (address: string): string => address.split('%', 1)[0]
 /**
  * Lists a host's links. Loopback is used only if there is no other interface. An interface with
  * only a link-local IPv6 address gets no IPv6 link, because hosts do not announce such addresses.
+ * @param ranked returns the host's IP addresses, best first. They decide which links to keep.
  */
-export function linksOf(interfaces: Interfaces): readonly Link[] {
+export function linksOf(
+  interfaces: Interfaces,
+  ranked: () => readonly string[] = () => [],
+): readonly Link[] {
   const all = Object.entries(interfaces).map(([name, infos = []]) => ({ name, infos }));
   const outside = all.filter(({ infos }) => infos.some((info) => !info.internal));
   const used = outside.length > 0 ? outside : all;
-  return used.flatMap(({ name, infos }) => linksAt(name, infos)).slice(0, MAX_LINKS);
+  const links = used.flatMap(({ name, infos }) => linksAt(name, infos));
+  if (links.length <= MAX_LINKS) return links;
+  return inRankOrder(links, ranked(), ({ addresses }) => addresses).slice(0, MAX_LINKS);
 }
 
 function linksAt(name: string, infos: readonly NetworkInterfaceInfo[]): readonly Link[] {

@@ -9,8 +9,11 @@
 import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
+import { rankAddresses } from '../../system/address-ranking.ts';
+import { localAddresses } from '../../system/local-addresses.ts';
 import type { NetEnv } from '../common/env.ts';
 import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
 import {
@@ -47,7 +50,7 @@ export interface MemberConnectivity {
 
 export interface MdnsServiceDeps extends NetEnv {
   readonly jitter: () => number;
-  /** This host's multiaddrs, without the peer id. */
+  /** All of this host's multiaddrs, best first and without the peer id. */
   readonly addrs: () => readonly string[];
   readonly members: () => MemberConnectivity;
   readonly onPeerFound: (peer: PeerId, addrs: readonly string[]) => void;
@@ -70,6 +73,8 @@ const LOOPBACK_MS = 1_000;
  * Rate limit for unicast responses. All senders share it, because source addresses can be spoofed.
  */
 const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
+
+const ipOf = (addr: string): string => addr.split('/')[2] ?? '';
 
 /** Runs the effects of `stepMdns`, with one socket per link. */
 export class MdnsService {
@@ -118,7 +123,11 @@ export class MdnsService {
   #scan(): void {
     this.#scanTimer.set(SCAN_MS, () => this.#scan());
     this.membersChanged();
-    const found = linksOf((this.#deps.interfaces ?? networkInterfaces)());
+    const interfaces = (this.#deps.interfaces ?? networkInterfaces)();
+    // Behind a NAT, no link has an announced address.
+    const found = linksOf(interfaces, () => [
+      ...new Set([...this.#deps.addrs().map(ipOf), ...rankAddresses(localAddresses(interfaces))]),
+    ]);
     this.#own = new Set(found.flatMap((link) => link.addresses));
     const ids = new Set(found.map((link) => link.id));
     for (const [id, at] of this.#broken) {
@@ -267,12 +276,13 @@ export class MdnsService {
   }
 
   /**
-   * Returns the announced addresses that belong to the link. If there are none, as behind a NAT,
-   * returns all announced addresses.
+   * Returns this host's addresses that belong to the link. If there are none, as behind a NAT,
+   * returns the announced addresses.
    */
   #advertised(link: Link): Advertised {
     const all = this.#deps.addrs();
-    const near = all.filter((addr) => link.addresses.includes(addr.split('/')[2] ?? ''));
-    return { peer: this.#options.self, addrs: near.length > 0 ? near : all };
+    const near = all.filter((addr) => link.addresses.includes(ipOf(addr)));
+    const addrs = (near.length > 0 ? near : all).slice(0, LIMITS.addressesPerPeer);
+    return { peer: this.#options.self, addrs };
   }
 }

@@ -42,6 +42,8 @@ export interface JoiningDeps extends NetEnv {
   readonly isAdmitted: () => boolean;
   /** Only a member's refusal is final. */
   readonly isMember: (peer: PeerId) => boolean;
+  /** Describes the wait while the inviter is not connected. */
+  readonly missingInviter: () => { readonly text: string; readonly remedy: string } | undefined;
   /** Called once, on a final refusal. */
   readonly onRefused: (reason: BzzzError) => void;
 }
@@ -57,6 +59,8 @@ const MAX_UNKNOWN_PEERS = 4;
 const RETRY_MS = { first: 500, longest: 15_000 };
 /** While operators have yet to approve this host, the back-off stays at this round. */
 const APPROVAL_ROUND = 2;
+/** When to log that the inviter is missing. */
+const REMINDER_MS = { first: 3_000, every: 300_000 };
 const REQUEST_BYTES = 16_384;
 
 /** From `start` on, serves join requests and sends this node's own if it has one. */
@@ -72,6 +76,8 @@ export class Joining {
   #requests = 0;
   #warned = false;
   #round = 0;
+  #remindAt: number | undefined;
+  #failure: string | undefined;
   #done = false;
   #needsApproval = false;
 
@@ -89,6 +95,11 @@ export class Joining {
   /** Whether the request waits for operators of a hardened cluster to approve this host. */
   get needsApproval(): boolean {
     return this.#needsApproval && this.isJoining;
+  }
+
+  /** Why the last request to a member, or to a peer that this node dialled, failed. */
+  get failure(): string | undefined {
+    return this.#failure;
   }
 
   async start(): Promise<void> {
@@ -144,9 +155,20 @@ export class Joining {
       return;
     }
     this.#checkClock(own);
+    this.#remind();
     for (const connection of this.#pickPeers()) void this.#request(own, connection);
     const pause = backoff(this.#round++, RETRY_MS.first, RETRY_MS.longest);
     this.#schedule(pause * (0.5 + jitter() / 2));
+  }
+
+  #remind(): void {
+    const { clock, log, missingInviter } = this.#deps;
+    this.#remindAt ??= clock.now() + REMINDER_MS.first;
+    if (clock.now() < this.#remindAt || this.#needsApproval) return;
+    const wait = missingInviter();
+    if (wait === undefined) return;
+    this.#remindAt = clock.now() + REMINDER_MS.every;
+    log.warn({ reason: wait.text, hint: wait.remedy }, 'this host has not joined the cluster yet');
   }
 
   /** Picks the peers to ask in this round, and returns one connection to each. */
@@ -203,6 +225,7 @@ export class Joining {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE');
       const { code, message, why } = error;
       if (this.#done || this.#deps.isAdmitted()) return;
+      if (this.#deps.isMember(peer) || connection.direction === 'outbound') this.#failure = message;
       const isFinal = isFinalRefusal(code) && this.#deps.isMember(peer);
       if (isFinal && code === 'INVITATION_USED' && own.skip(ticket)) this.#schedule(0);
       else if (isFinal) this.#refuse(this.#withLocalTime(error));

@@ -7,13 +7,15 @@
  * - A *claimed* address came from mDNS or the DHT, which are unauthenticated. The newest 4 per
  *   source are kept, and they never displace a proven address.
  *
+ * The addresses of one report keep their order, because hosts list their best address first. The
+ * address of the last successful dial precedes them until the peer withdraws it.
+ *
  * Members are never evicted, while the number of non-members is bounded. A false address cannot
  * impersonate a peer, because the Noise handshake authenticates the remote host.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
 import type { PeerId } from '../../base/brands.ts';
-import { compareText } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 /**
@@ -38,9 +40,13 @@ interface PeerRecord {
   readonly claims: Readonly<Record<UntrustedSource, LastSeen>>;
   readonly sources: Set<Source>;
   lastSeenAt: number;
+  /** The last successful dial. A peer behind NAT never lists that address itself. */
+  dialled: string | undefined;
+  /** The addresses in the peer's last announcement. */
+  announced: readonly string[];
 }
 
-/** A peer's known addresses, newest first. */
+/** A peer's known addresses, best first. */
 export interface Addresses {
   readonly proven: readonly string[];
   readonly claimed: readonly string[];
@@ -80,12 +86,26 @@ export class AddressBook {
       const unproven = usable.filter((addr) => !known.proven.has(addr));
       keepNewest(known.claims[source], unproven, nowMs, MAX_CLAIMS);
     } else {
-      keepNewest(known.proven, usable, nowMs, LIMITS.addressesPerPeer);
+      if (source === 'announce') noteAnnounced(known, usable);
+      const ranked = known.dialled ? [known.dialled, ...usable] : usable;
+      keepNewest(known.proven, ranked, nowMs, LIMITS.addressesPerPeer);
       for (const name of UNTRUSTED_SOURCES)
         for (const addr of usable) known.claims[name].delete(addr);
     }
     const after = all(known);
     return [...new Set(usable)].filter((addr) => !before.has(addr) && after.has(addr));
+  }
+
+  /**
+   * Moves a proven address to the front after a successful dial.
+   * @returns whether it differs from the address of the previous dial.
+   */
+  prefer(peer: PeerId, text: string, nowMs: number): boolean {
+    const [known, addr] = [this.#known.get(peer), normalise(text, peer)];
+    if (known === undefined || addr === undefined || known.dialled === addr) return false;
+    known.dialled = addr;
+    keepNewest(known.proven, [addr], nowMs, LIMITS.addressesPerPeer);
+    return true;
   }
 
   /** All addresses of a peer, best first. */
@@ -124,10 +144,18 @@ const emptyRecord = (): PeerRecord => ({
   claims: { mdns: new Map(), dht: new Map() },
   sources: new Set(),
   lastSeenAt: 0,
+  dialled: undefined,
+  announced: [],
 });
 
 const all = ({ proven, claims: { mdns, dht } }: PeerRecord): ReadonlySet<string> =>
   new Set([...proven.keys(), ...mdns.keys(), ...dht.keys()]);
+
+function noteAnnounced(known: PeerRecord, addrs: readonly string[]): void {
+  const { dialled = '', announced } = known;
+  if (announced.includes(dialled) && !addrs.includes(dialled)) known.dialled = undefined;
+  known.announced = addrs;
+}
 
 function keepNewest(
   lastSeen: LastSeen,
@@ -135,12 +163,16 @@ function keepNewest(
   nowMs: number,
   limit: number,
 ): void {
+  const older = [...lastSeen];
+  lastSeen.clear();
+  // The insertion order breaks ties.
   for (const addr of addrs) lastSeen.set(addr, nowMs);
+  for (const [addr, at] of older) if (!lastSeen.has(addr)) lastSeen.set(addr, at);
   for (const addr of newestFirst(lastSeen).slice(limit)) lastSeen.delete(addr);
 }
 
 const newestFirst = (addrs: ReadonlyMap<string, number>): readonly string[] =>
-  [...addrs].sort(([a, t], [b, u]) => u - t || compareText(b, a)).map(([addr]) => addr);
+  [...addrs].sort(([, a], [, b]) => b - a).map(([addr]) => addr);
 
 /**
  * Normalizes a TCP multiaddr and strips its peer id.

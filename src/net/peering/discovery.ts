@@ -185,6 +185,12 @@ export class Discovery {
     this.#record(source, peer, addrs);
   }
 
+  /** Records the address of an outbound connection, which the next dial then tries first. */
+  recordDialled(peer: PeerId, addr: string): void {
+    this.#record(undefined, peer, [addr]);
+    if (this.addressBook.prefer(peer, addr, this.#deps.clock.now())) this.#saveSoon();
+  }
+
   #record(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
     if (peer === this.#deps.self || this.#stopped) return;
     if (isLive(source)) this.#changed(this.live.record());

@@ -32,7 +32,16 @@ export function diagnose(all: Facts, ignored: readonly string[] = []): readonly 
     return advice.map(({ text, remedy }) => ({ id, level, text, remedy }));
   });
   const explained = new Set(found.flatMap(({ id }) => ruleOf(id)?.explains ?? []));
-  return found.filter(({ id }) => !explained.has(id) && !isIgnored(id, ignored));
+  return found
+    .filter(({ id }) => !explained.has(id) && !isIgnored(id, ignored))
+    .map((one) => withJoinWait(one, facts));
+}
+
+/** A network fault that hides `not-admitted` must still say whom this host is waiting for. */
+function withJoinWait(finding: Finding, { node }: Facts): Finding {
+  const rule = NETWORK_RULES.find(({ id }) => id === finding.id);
+  if (node?.joinWait === undefined || !rule?.explains?.includes('not-admitted')) return finding;
+  return { ...finding, text: `${finding.text}; this host is ${node.joinWait.text}` };
 }
 
 /**

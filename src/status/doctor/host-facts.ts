@@ -26,6 +26,7 @@ import { loadInvitation } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { availableSpace, freeSpace } from '../../storage/disk-space.ts';
 import { whyNodeIsMissing } from '../../storage/missing-node.ts';
+import { localAddresses } from '../../system/local-addresses.ts';
 import { hasAddress } from '../../system/own-address.ts';
 import { findListener, freePortAfter } from './listeners.ts';
 
@@ -158,7 +159,7 @@ async function listenFacts(address: string): Promise<ListenFacts> {
 }
 
 async function bootstrapPeerFacts(
-  { bootstrapNodes, bootstrapFile, dataDir }: Config,
+  { bootstrapNodes, bootstrapFile, dataDir, listen }: Config,
   log: Logger,
 ): Promise<readonly BootstrapPeerFacts[]> {
   const { peers: bootstrapPeers } = await loadPeers(
@@ -166,7 +167,10 @@ async function bootstrapPeerFacts(
     { log },
   );
   const invitation = await loadInvitation(dataDirPaths(dataDir)).catch(() => undefined);
-  const invited = (invitation?.addresses ?? []).map((text) => ({ addr: withoutPeer(text) }));
+  const { addresses = [], members = [] } = invitation ?? {};
+  const invited = [...addresses.map(withoutPeer), ...members.flatMap(({ addrs }) => addrs)]
+    .filter((addr) => !isOwn(addr, listen))
+    .map((addr) => ({ addr }));
   const dialled = async (
     { addr }: Pick<BootstrapPeer, 'addr'>,
     from: BootstrapPeerFacts['from'],
@@ -175,6 +179,13 @@ async function bootstrapPeerFacts(
     ...bootstrapPeers.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'settings')),
     ...invited.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'invitation')),
   ]);
+}
+
+/** The inviter's container bridge can have this host's address, where this daemon would respond. */
+function isOwn(addr: string, listen: readonly string[]): boolean {
+  const [, family, ip, , port] = addr.split('/');
+  const wildcard = `/${family}/${family === 'ip6' ? '::' : '0.0.0.0'}/tcp/${port}`;
+  return listen.includes(wildcard) && localAddresses().some((own) => own.ip === ip);
 }
 
 const withoutPeer = (addr: string): string => addr.split('/').slice(0, 5).join('/');

@@ -135,6 +135,7 @@ export const NETWORK_RULES: readonly Rule[] = [
       // Hosts on one machine can be connected through the loopback interface alone.
       needsDiscovery(facts) &&
       !hasAddress(facts.host) &&
+      !facts.host.entrances.some(({ reach }) => reach === 'open' || reach === 'refused') &&
       !facts.node?.members.some(({ isConnected }) => isConnected)
         ? advise(
             'this host has no network connection: no interface is up and has an address',
@@ -267,11 +268,12 @@ export const NETWORK_RULES: readonly Rule[] = [
       if (node.needsApproval)
         return advise('this host is waiting for approval', joinerRemedy(node.peerId));
       const known = host.entrances.map((bootstrapPeer) => reasonOf(bootstrapPeer));
-      const text = `this host has not been admitted to the cluster yet: ${listOf(known)}`;
-      const remedy = 'start the host that issued the invitation and run `bzzz doctor` on it';
+      const wait = node.joinWait ? ` and is ${node.joinWait.text}` : '';
+      const probes = known.length > 0 ? `: ${listOf(known)}` : '';
       return advise(
-        known.length === 0 ? 'this host has not been admitted to the cluster yet' : text,
-        remedy,
+        `this host has not been admitted to the cluster yet${wait}${probes}`,
+        node.joinWait?.remedy ??
+          'start the host that issued the invitation and run `bzzz doctor` on it',
       );
     },
   },

@@ -3,7 +3,9 @@
  * intended or temporary. Unlike a finding, it does not affect the exit code. Pure.
  * @module
  */
-import { joinNames } from '../../base/counted.ts';
+
+import { joinNames, truncatedList } from '../../base/counted.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { isIgnored, isNote } from '../../base/warning-ids.ts';
 import { SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
@@ -19,6 +21,7 @@ export const notesOf = (node: NodeFacts, ignored: readonly string[] = []): reado
 const allNotes = (node: NodeFacts): readonly Note[] => [
   ...(node.checklistNotes ?? []),
   ...overloadNotes(node),
+  ...addressNotes(node),
   ...restNotes(node),
   ...ruleNotes(node),
   ...node.warnings.flatMap(({ id, text, remedy }) => (isNote(id) ? { id, text, remedy } : [])),
@@ -41,6 +44,19 @@ function overloadNotes({ graceMs }: NodeFacts): readonly Note[] {
       id: 'overloaded',
       text: `this host is short of CPU time and has extended its timeouts by ${seconds} s`,
       remedy: 'if this persists, give the daemon more CPU time or reduce the load',
+    },
+  ];
+}
+
+function addressNotes({ omittedAddresses: omitted = [] }: NodeFacts): readonly Note[] {
+  if (omitted.length === 0) return [];
+  const limit = LIMITS.addressesPerPeer;
+  return [
+    {
+      id: 'addresses-omitted',
+      text: `this host announces only ${limit} of its ${limit + omitted.length} addresses, and leaves out ${truncatedList(omitted, 4)}`,
+      remedy:
+        'if other hosts or users need one of these, list the addresses to use in BZZZ_ANNOUNCE_ADDRS',
     },
   ];
 }

@@ -159,6 +159,15 @@ describe('a diagnosis', () => {
     }
   });
 
+  it('names the inviter of a joining host, also if a network fault is the cause', () => {
+    const joinWait = { text: 'waiting for its inviter attic', remedy: 'start attic' };
+    const facts = running({ ...late, joinWait });
+    const text = expect.stringContaining(joinWait.text);
+    expect(diagnose(facts)).toMatchObject([{ id: 'not-admitted', text, remedy: 'start attic' }]);
+    const host = { ...facts.host, interfaces: [], entrances: [] };
+    expect(diagnose({ ...facts, host })).toMatchObject([{ id: 'no-network', text }]);
+  });
+
   it('reports a host that waits for approval once', () => {
     const facts = running({ ...late, needsApproval: true, ...warned('awaiting-approval') });
     expect(diagnose(facts)).toMatchObject([{ id: 'not-admitted' }]);

@@ -95,3 +95,11 @@ it('reports overload, and nothing on a healthy host', () => {
     'overloaded: this host is short of CPU time and has extended its timeouts by 2.3 s',
   ]);
 });
+
+it('notes the addresses that this host does not announce', () => {
+  const omittedAddresses = ['172.17.0.1:4750'];
+  const text = 'this host announces only 16 of its 17 addresses, and leaves out 172.17.0.1:4750';
+  expect(notesOf(running({ omittedAddresses }).node!)).toMatchObject([
+    { id: 'addresses-omitted', text },
+  ]);
+});
