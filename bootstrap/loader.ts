@@ -80,9 +80,17 @@ export async function loadPeers(options: LoadOptions, deps: LoadDeps): Promise<P
     .filter(({ text }) => !text.startsWith(SRV_PREFIX))
     .flatMap((line) => parseEntry(line, deps.log) ?? []);
   const unique = new Map(found.map((peer) => [`${peer.addr} ${peer.peerId}`, peer]));
+  const names = [...new Set(services)];
+  const ignored = Math.max(0, unique.size - MAX_PEERS) + Math.max(0, names.length - MAX_SRV_NAMES);
+  if (ignored > 0) {
+    deps.log.warn(
+      { ignored, hint: `list at most ${MAX_PEERS} addresses and ${MAX_SRV_NAMES} SRV names` },
+      'too many bootstrap addresses; ignored the last ones',
+    );
+  }
   return {
     peers: [...unique.values()].slice(0, MAX_PEERS),
-    services: [...new Set(services)].slice(0, MAX_SRV_NAMES),
+    services: names.slice(0, MAX_SRV_NAMES),
   };
 }
 

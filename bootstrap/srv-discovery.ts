@@ -14,10 +14,15 @@ import type { Clock, Logger } from '../src/base/ports.ts';
 import { Task, type TaskContext } from '../src/base/task.ts';
 import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
+interface SrvRecord {
+  readonly name: string;
+  readonly port: number;
+  readonly priority?: number;
+  readonly weight?: number;
+}
+
 /** The signature of `resolveSrv` in `node:dns`. */
-export type ResolveSrv = (
-  name: string,
-) => Promise<readonly { readonly name: string; readonly port: number }[]>;
+export type ResolveSrv = (name: string) => Promise<readonly SrvRecord[]>;
 
 export interface SrvDiscoveryDeps {
   readonly clock: Clock;
@@ -34,12 +39,18 @@ const INTERVAL_MS = 10_000;
 /** Maximum number of records per name. */
 const MAX_RECORDS = 64;
 
+/** A lower priority and a higher weight are better (RFC 2782). */
+const byPreference = (a: SrvRecord, b: SrvRecord): number =>
+  (a.priority ?? 0) - (b.priority ?? 0) || (b.weight ?? 0) - (a.weight ?? 0);
+
 export class SrvDiscovery {
   readonly #names: readonly string[];
   readonly #deps: SrvDiscoveryDeps;
   readonly #found = new Map<string, readonly BootstrapPeer[]>();
   /** Names whose failure has already been logged. */
   readonly #failing = new Set<string>();
+  /** Names whose excess records have already been logged. */
+  readonly #truncated = new Set<string>();
   readonly #task: Task;
 
   constructor(names: readonly string[], deps: SrvDiscoveryDeps) {
@@ -69,7 +80,19 @@ export class SrvDiscovery {
   async #lookUp(name: string): Promise<void> {
     const { log, resolve = resolveSrv } = this.#deps;
     try {
-      const records = (await resolve(`_bzzz._tcp.${name}`)).slice(0, MAX_RECORDS);
+      const all = await resolve(`_bzzz._tcp.${name}`);
+      const records = all.toSorted(byPreference).slice(0, MAX_RECORDS);
+      if (all.length > MAX_RECORDS && !this.#truncated.has(name)) {
+        this.#truncated.add(name);
+        log.warn(
+          {
+            entry: `srv:${name}`,
+            ignored: all.length - MAX_RECORDS,
+            hint: `publish at most ${MAX_RECORDS} records`,
+          },
+          'too many SRV records; ignored the least preferred ones',
+        );
+      }
       const peers = records.map((record) =>
         parseBootstrapPeer(`${record.name.replace(/\.$/, '')}:${record.port}`),
       );

@@ -106,7 +106,7 @@ export function encodeRow(
   return { row, bytes: encode(row) };
 }
 
-/** Drops trailing details that would make the row too large. */
+/** Cuts long lists, drops trailing details that would make the row too large, and marks the cut. */
 function bounded(details: Readonly<Record<string, Detail>>): Record<string, Detail> {
   const out: Record<string, Detail> = {};
   let remaining = ROW_BYTES / 2;
@@ -114,10 +114,13 @@ function bounded(details: Readonly<Record<string, Detail>>): Record<string, Deta
     const truncated = truncateDetail(value);
     const headers = 4 * (2 + (Array.isArray(truncated) ? truncated.length : 0));
     remaining -= Buffer.byteLength(name) + Buffer.byteLength(String(truncated)) + headers;
-    if (remaining < 0) return out;
+    if (remaining < 0) break;
     out[name] = truncated;
   }
-  return out;
+  const isCut = Object.entries(details).some(
+    ([name, value]) => !(name in out) || (Array.isArray(value) && value.length > MAX_ITEMS),
+  );
+  return isCut ? { ...out, truncated: true } : out;
 }
 
 /** @throws BAD_MESSAGE if the row is corrupt. */

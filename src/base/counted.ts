@@ -15,5 +15,6 @@ export const joinNames = (names: readonly string[], word: 'and' | 'or' = 'and'):
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${word} ${names.at(-1)}`;
 
 /** Lists at most `max` names, as in `attic, cellar and 3 more`. */
-export const truncatedList = (names: readonly string[], max: number): string =>
-  names.slice(0, max).join(', ') + (names.length > max ? ` and ${names.length - max} more` : '');
+export const truncatedList = (names: readonly string[], max: number, separator = ', '): string =>
+  names.slice(0, max).join(separator) +
+  (names.length > max ? ` and ${names.length - max} more` : '');

@@ -145,3 +145,11 @@ describe('an audit row', () => {
     expect(decodeRow(bytes).key).not.toContain('\uFFFD');
   });
 });
+
+it('marks a row whose list was cut', () => {
+  const marks = [16, 17].map((length) => {
+    const details = { hosts: Array<string>(length).fill('attic') };
+    return encodeRow({ seq: 0, hash: '' }, event('a', { details }), TIME).row.details?.truncated;
+  });
+  expect(marks).toEqual([undefined, true]);
+});

@@ -148,7 +148,9 @@ describe('the loader', () => {
 
   it('removes duplicates and limits the number of peers', async () => {
     const many = Array.from({ length: 1_000 }, (_, i) => `h${i}`).join('\n');
-    expect((await load({ text: many })).peers).toHaveLength(256);
+    const { peers, log } = await load({ text: many });
+    expect(peers).toHaveLength(256);
+    expect(log).toMatchObject([{ level: 'warn', fields: { ignored: 744 } }]);
     expect((await load({ nodes: ['a', 'a:4750'] })).peers).toHaveLength(1);
   });
 });

@@ -51,3 +51,20 @@ it('repeats the lookup while a member is unreachable, and logs a failure once', 
   await pass();
   expect(asked).toHaveLength(4);
 });
+
+it('keeps the preferred records of a long answer, and logs the cut', async () => {
+  const lines: Parameters<typeof recordingLog>[0] = [];
+  const found = Promise.withResolvers<readonly BootstrapPeer[]>();
+  const services = new SrvDiscovery(['lab.example'], {
+    clock: testClock(),
+    log: recordingLog(lines),
+    isNeeded: () => true,
+    onPeers: found.resolve,
+    resolve: async () =>
+      Array.from({ length: 70 }, (_, i) => ({ name: `h${i}`, port: 1, priority: 70 - i })),
+  });
+  services.start();
+  expect((await found.promise)[0]).toEqual({ addr: '/dns/h69/tcp/1' });
+  expect(lines).toMatchObject([{ level: 'warn', fields: { ignored: 6 } }]);
+  services.stop();
+});

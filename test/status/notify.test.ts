@@ -9,7 +9,13 @@ import { type Warning, warning } from '../../src/base/warning.ts';
 import { WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type BodyFormat, encodeBody, formatFor } from '../../src/status/notify/formats.ts';
-import { approvalNotification, inert, RISK_EVENTS } from '../../src/status/notify/messages.ts';
+import {
+  approvalNotification,
+  inert,
+  RISK_EVENTS,
+  riskNotification,
+  warningNotification,
+} from '../../src/status/notify/messages.ts';
 import { OutageTracker } from '../../src/status/notify/notifier.ts';
 import { WarningTracker } from '../../src/status/notify/warning-tracker.ts';
 import { post, WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
@@ -336,4 +342,11 @@ describe('delivery', () => {
     await until('delivery', () => stats.delivered === 3);
     expect([ids(), stats.dropped]).toEqual([[997, 998, 999], 997]);
   });
+});
+
+it('keeps the errors of a long notification, and counts the rest', () => {
+  const minor = Array<Warning>(25).fill(warning('detour', 'relayed', 'open the port'));
+  const all = [...minor, warning('not-admitted', 'not joined', 'wait')];
+  expect(warningNotification('raised', all, 'attic').text).toMatch(/^attic reports: not joined/);
+  expect(riskNotification('ca.list', all, 'attic').text).toContain('and 6 more');
 });

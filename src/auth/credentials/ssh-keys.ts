@@ -106,6 +106,21 @@ async function readPrivateKey(file: string, onSkipped?: OnSkipped): Promise<KeyF
   return publicKey && { file, publicKey, isEncrypted: text.includes('ENCRYPTED') };
 }
 
+/** Control sockets and other files must not displace the keys. The result is sorted by name. */
+function filesToSearch(names: readonly string[]): readonly string[] {
+  const all = new Set(names);
+  const rankOf = (name: string): number => {
+    if (name.endsWith('.pub')) return 3;
+    if (name.startsWith('id_')) return 0;
+    return all.has(`${name}.pub`) ? 1 : 2;
+  };
+  return names
+    .toSorted()
+    .sort((a, b) => rankOf(a) - rankOf(b))
+    .slice(0, FILES_SEARCHED)
+    .sort();
+}
+
 /**
  * Lists the keys that can be credentials, starting with those that sign without a prompt.
  * @param also a file and an agent to search too. `SSH_AUTH_SOCK` may have changed since a login.
@@ -134,7 +149,7 @@ export async function findSshKeys(
   const dir = join(homeDirectory(env) ?? '/', '.ssh');
   // A user with keys only in an agent may have no such directory.
   const files = await readdir(dir).catch((thrown) => reportUnreadable(dir, thrown, onSkipped));
-  const names = (files ?? []).sort().slice(0, FILES_SEARCHED);
+  const names = filesToSearch(files ?? []);
   for (const path of [also.file ?? [], names.map((name) => join(dir, name))].flat()) {
     const key = await readPrivateKey(path, onSkipped);
     if (key !== undefined) add(key);

@@ -103,12 +103,14 @@ class Findings {
   }
 
   sentences(): string[] {
+    const more = this.#found.size - LISTED_FINDINGS;
     return [...this.#found]
       .slice(0, LISTED_FINDINGS)
       .map(
         ([text, { noun, names }]) =>
           `${noun}${names.length > 1 ? 's' : ''} ${someOf(names)}: ${text}`,
-      );
+      )
+      .concat(more > 0 ? [`and ${more} more`] : []);
   }
 }
 

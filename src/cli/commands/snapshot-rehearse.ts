@@ -149,7 +149,7 @@ function keysFailed(file: string, failed: readonly KeyReport[]): BzzzError {
     'INSUFFICIENT_PARTIES',
     `these recovery keys cannot restore ${counted(failed.length, 'key')} from ${file}`,
     {
-      why: causes.slice(0, LISTED_NAMES).join('; '),
+      why: truncatedList(causes, LISTED_NAMES, '; '),
       hint: `add recovery keys with -i ${OFF_CLUSTER}, or use another snapshot; \`bzzz snapshot verify ${file}\` lists those that each key needs`,
     },
   );

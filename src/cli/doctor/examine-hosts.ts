@@ -26,7 +26,7 @@ export interface Diagnosis extends DiagnosisResponse {
 }
 
 type Finding = DiagnosisResponse['findings'][number];
-type Entry = Omit<Finding, 'level'>;
+type Entry = Omit<Finding, 'level'> & { readonly level?: Finding['level'] | undefined };
 
 const line = z.string().transform((text) => text.slice(0, MAX_CHARS));
 const entry = z.object({ id: line, text: line, remedy: line });
@@ -90,6 +90,21 @@ function failureOf(error: BzzzError): Finding {
 const isAboutHost = (id: string): boolean =>
   !traitsOf(id)?.clusterWide && id !== 'no-access' && id !== 'settings';
 
+/** Cuts a long report. Errors are kept first, and the last entry counts the omitted ones. */
+function mostSevere<T extends Entry>(entries: readonly T[]): readonly T[] {
+  if (entries.length <= MAX_ENTRIES) return entries;
+  const rankOf = ({ level }: T): number => (level ? LEVELS.indexOf(level) : LEVELS.length);
+  const more = ` (and ${entries.length - MAX_ENTRIES} more, which \`bzzz doctor\` on that host shows)`;
+  return entries
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
+    .slice(0, MAX_ENTRIES)
+    .map((one, i) =>
+      i === MAX_ENTRIES - 1
+        ? { ...one, text: one.text.slice(0, MAX_CHARS - more.length) + more }
+        : one,
+    );
+}
+
 /**
  * Merges equal entries. Entries that differ are all kept, even under one id, because a faulty host
  * could send a milder text. An entry starts with its hosts if it is about them, or if not all agree.
@@ -99,7 +114,7 @@ function union<T extends Entry>(
 ): T[] {
   const merged = new Map<string, { readonly entry: T; readonly reporters: Set<number> }>();
   for (const [index, [, entries]] of reports.entries()) {
-    for (const one of entries.slice(0, MAX_ENTRIES)) {
+    for (const one of mostSevere(entries)) {
       const key = JSON.stringify(one);
       const reporters = merged.get(key)?.reporters ?? new Set();
       merged.set(key, { entry: one, reporters: reporters.add(index) });

@@ -134,7 +134,10 @@ export function refreshReminders(
   intervalMs = Infinity,
 ): readonly Warning[] {
   const due = dueKeys(keys, intervalMs);
-  const named = due.length <= MAX_LISTED_KEYS ? due : due.slice(0, NAMED_KEYS);
+  const named =
+    due.length <= MAX_LISTED_KEYS
+      ? due
+      : due.toSorted((a, b) => b.ageMs - a.ageMs).slice(0, NAMED_KEYS);
   const messages = named.map(({ name, ageMs }) =>
     warning(
       'key-refresh-due',

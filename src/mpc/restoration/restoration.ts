@@ -105,7 +105,13 @@ export class Restoration {
       left,
       (entry) => this.#blocker(entry, online) ?? this.#jobs.get(entry.key.keyId)?.obstacle,
     );
-    return [...groups].slice(0, MAX_WARNINGS).map(([text = 'is in progress', [first, ...more]]) => {
+    // Keys that are blocked come before those in progress.
+    const ranked = [...groups].sort(
+      ([a], [b]) => Number(a === undefined) - Number(b === undefined),
+    );
+    const rest = ranked.splice(MAX_WARNINGS).flatMap(([, entries]) => entries);
+    if (rest.length > 0) ranked.push(['is not complete either', rest]);
+    return ranked.map(([text = 'is in progress', [first, ...more]]) => {
       const keys = more.length === 0 ? `key ${first?.key.name}` : counted(more.length + 1, 'key');
       return `the restore of ${keys} ${text}`;
     });

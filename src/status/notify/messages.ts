@@ -13,6 +13,7 @@ import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
 import { publicFields, sentenceOf, type Warning } from '../../base/warning.ts';
+import { SEVERITIES } from '../../base/warning-ids.ts';
 import type { CaProblem } from '../../ca/health.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
@@ -267,11 +268,10 @@ export function riskNotification(
   risks: readonly Warning[],
   observer: string,
 ): Notification {
+  const texts = risks.slice(0, MAX_LISTED).map(({ text }) => text);
+  if (risks.length > texts.length) texts.push(`and ${risks.length - texts.length} more`);
   // The cause of a failure can contain the names of stored files.
-  const problem =
-    event === 'snapshot.failed'
-      ? 'the automatic snapshot failed'
-      : risks.map(({ text }) => text).join('; ');
+  const problem = event === 'snapshot.failed' ? 'the automatic snapshot failed' : texts.join('; ');
   const text = `${inert(problem)}. For details, run \`bzzz doctor\` on ${inert(observer)}`;
   return { event, text, count: 1 };
 }
@@ -284,6 +284,7 @@ export function warningNotification(
 ): Notification {
   // A text can quote an error message.
   const warnings = all
+    .toSorted((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity))
     .slice(0, MAX_LISTED)
     .map((one) => ({ ...publicFields(one), text: redactText(one.text) }));
   const lines = warnings

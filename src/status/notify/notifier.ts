@@ -193,7 +193,7 @@ export class OutageTracker {
       ...ofRisks,
       ...ofUsers,
       ...this.#observeCas(facts, nowMs, delayMs, sends).map(([kind, found]) =>
-        riskNotification(`ca.${kind}`, found.slice(0, MAX_LISTED), self),
+        riskNotification(`ca.${kind}`, found, self),
       ),
     ].filter(({ count }) => count > 0);
   }

@@ -70,6 +70,11 @@ describe('key maintenance', () => {
     ]);
   });
 
+  it('names the oldest of many overdue keys', () => {
+    const many = Array.from({ length: 20 }, (_, i) => key({ name: `key-${i}`, ageMs: 1_000 + i }));
+    expect(refreshReminders(many, 1_000)[0]?.text).toContain('key-19');
+  });
+
   it('reads only the oldest key until a key is due', () => {
     let [nowMs, reads] = [0, 0];
     const keys = [5, 9, 7].map((ageMs) => ({

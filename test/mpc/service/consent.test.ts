@@ -7,7 +7,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { createChange } from '../../../src/mpc/certificate/consents.ts';
-import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { CHANGE_TOPIC, CHANGES_PER_MESSAGE, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { dkgParticipants } from '../../../src/mpc/proposal.ts';
@@ -457,4 +457,26 @@ describe('a key that is stopped on one host', () => {
     expect((await c.party.startKey('release')).status).toBe('active');
     expect((await sign(a, 'with c')).signers).toContain(c.peerId);
   });
+});
+
+it('tells a new holder the agreed change although undecided ones would fill the message', async () => {
+  const nodes = await startWithKey(
+    { count: 3, holders: 2, threshold: 2 },
+    { consents: () => false },
+  );
+  const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+  cluster.net.tamper = ({ to, topic }) =>
+    to === c.peerId && topic === CHANGE_TOPIC ? 'drop' : 'pass';
+  for (let i = 0; i < CHANGES_PER_MESSAGE; i++) {
+    const name = `key${i}`;
+    await a.party.createKey(
+      { name, suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) },
+      forever(),
+    );
+    await failure(a.party.changeRules({ key: name, policy: 'approve', timeoutMs: 1 }, forever()));
+  }
+  const resharing = reshare(a, nodes, 2, 20_000);
+  await until('b is asked', () => (b.party.key('release').changes ?? []).length > 0);
+  await b.party.sessions.approve(b.party.key('release').changes?.[0]?.sessionId ?? '');
+  expect((await resharing).epoch).toBe(1);
 });
