@@ -20,6 +20,8 @@ interface Deps extends Pick<NetEnv, 'clock' | 'settings'> {
 
 /** How long routes and address flags are cached. A new address refreshes them at once. */
 const CACHE_MS = 10_000;
+/** Listing many interfaces takes milliseconds, and a dial checks each of a peer's addresses. */
+const LISTING_MS = 250;
 
 const ipOf = (addr: string): string => addr.split('/')[2] ?? '';
 const portOf = (addr: string): string | undefined => /\/tcp\/(\d+)/.exec(addr)?.[1];
@@ -34,6 +36,7 @@ export class OwnAddresses {
   readonly #configured: readonly string[];
   /** The IP address at which each peer last saw this host. */
   readonly #observed = new Map<PeerId, string>();
+  #listed: { listeners: number; at: number; addrs: readonly string[] } | undefined;
   #cache: { key: string; at: number; local: readonly LocalAddress[] } | undefined;
 
   constructor(deps: Deps) {
@@ -90,8 +93,14 @@ export class OwnAddresses {
   }
 
   #listening(): readonly string[] {
-    const addrs = [...this.listeners].flatMap((listener) => listener.getAddrs());
-    return [...new Set(addrs.flatMap((addr) => normalise(String(addr)) ?? []))];
+    const { clock } = this.#deps;
+    const listeners = this.listeners.size;
+    if (this.#listed?.listeners !== listeners || clock.now() - this.#listed.at >= LISTING_MS) {
+      const all = [...this.listeners].flatMap((listener) => listener.getAddrs());
+      const addrs = [...new Set(all.flatMap((addr) => normalise(String(addr)) ?? []))];
+      this.#listed = { listeners, at: clock.now(), addrs };
+    }
+    return this.#listed.addrs;
   }
 
   #ranked(addrs: readonly string[]): readonly string[] {
