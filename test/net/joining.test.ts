@@ -65,6 +65,11 @@ describe('a joining host', () => {
     return { ada, ben, invitation: await invite(ada) };
   }
 
+  it('learns the address at which its inviter sees it, and so does the inviter', async () => {
+    const { ada, ben } = await invitedByOneOfTwo();
+    for (const { network } of [ada, ben]) expect([...network.own.reached()]).toEqual(['127.0.0.1']);
+  });
+
   it('joins through another member if it has no working address of the inviter', async () => {
     const { invitation } = await invitedByOneOfTwo();
     const dov = await lab.start('dov', [], { invitation: { ...invitation, addresses: [] } });

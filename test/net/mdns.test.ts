@@ -70,7 +70,11 @@ describe('mDNS services on one link', () => {
         settings: testSettings(),
         jitter: Math.random,
         members,
-        addrs: () => [`/ip4/127.0.0.1/tcp/${1_000 + name.length}`],
+        // The link's own address comes after more addresses than a host announces.
+        addrs: () => [
+          ...Array.from({ length: 20 }, (_, i) => `/ip4/10.0.${i}.1/tcp/1`),
+          `/ip4/127.0.0.1/tcp/${1_000 + name.length}`,
+        ],
         onPeerFound: (peer, addrs) => void seen.set(peer, addrs),
         interfaces: interfaces ?? lo,
       },
