@@ -23,6 +23,7 @@ import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Env, KeyValue } from '../base/ports.ts';
 import { shellQuote } from '../base/shell-quote.ts';
+import { isOutOfDescriptors } from '../base/system-reason.ts';
 import type { Config } from '../config/config.ts';
 import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
 import { RECOVERY_TABLE, readRecoveryList } from '../mpc/protection/protection.ts';
@@ -206,6 +207,8 @@ export class HostStateReader {
     const { files, config, log } = this.#deps;
     const tlsKey = await readHostKey(files.paths, 'httpKey', files.source).catch(
       (error: unknown) => {
+        // The file is intact, so a later attempt can include it.
+        if (error instanceof Error && isOutOfDescriptors(error.cause)) throw error;
         const hint =
           'repair http.key in the data directory, or delete it if no API client uses this host';
         log.warn(

@@ -74,3 +74,7 @@ export function systemReason(thrown: unknown, context = ''): string | undefined 
 
 export const systemAdvice = (thrown: unknown): string | undefined =>
   isKnown(thrown) ? ADVICE[thrown.code] : undefined;
+
+/** Whether an operation failed because the process or the system has too many open files. */
+export const isOutOfDescriptors = (thrown: unknown): boolean =>
+  isKnown(thrown) && (thrown.code === 'EMFILE' || thrown.code === 'ENFILE');

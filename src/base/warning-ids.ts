@@ -35,6 +35,7 @@ const TABLE = {
   'no-access': { severity: 'error' },
   'other-socket': { severity: 'error' },
   'host-data-missing': { severity: 'error' },
+  'socket-removed': { severity: 'error' },
   'read-only': { severity: 'error' },
   'disk-full': { severity: 'error' },
   passphrase: { severity: 'error' },
@@ -47,6 +48,9 @@ const TABLE = {
   'daemon-silent': { severity: 'error' },
   'daemon-old': { severity: 'warning' },
   'no-cluster': { severity: 'warning' },
+  'open-files': { severity: 'error', notify: 'each' },
+  'file-missing': { severity: 'warning', ignorable: true, notify: 'each' },
+  'address-missing': { severity: 'warning', notify: 'each' },
   disk: { severity: 'error', notify: 'each', releasedBare: true },
   'election-stopped': { severity: 'error', notify: 'each', joiner: '; ' },
 

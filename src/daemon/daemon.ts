@@ -26,6 +26,7 @@ import { watchStalls } from '../base/stall-detector.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
+import { ageSealer } from '../mpc/protection/seal.ts';
 import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
 import type { SocketAddress } from '../node/control-socket/socket.ts';
@@ -39,12 +40,14 @@ import { whyNodeIsMissing } from '../storage/missing-node.ts';
 import { keySource } from '../storage/shares.ts';
 import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
+import { rememberInterfaces } from '../system/open-files.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
 import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
 import { saveMemoryWhileIdle } from './memory-saver.ts';
 import { applyNewPassphrase, withNewPassphrase } from './new-passphrase.ts';
 import { startScrubbing } from './scrubber.ts';
+import { ResourceWatcher } from './resource-watcher.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -81,7 +84,7 @@ export async function runDaemon(
 
 async function run(
   effective: EffectiveConfig,
-  reload: () => Promise<EffectiveConfig>,
+  reload: (fileText?: string) => Promise<EffectiveConfig>,
   wait: boolean,
   party: NonNullable<NodeDeps['party']>,
 ): Promise<void> {
@@ -92,13 +95,15 @@ async function run(
     clock,
   );
   dieOnUnhandled(log);
+  rememberInterfaces();
   const hangup = new HangupHandler();
   // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
-  // Import the YAML parser now, although only a configuration reload may need it. A package upgrade
-  // can delete this release's files while the daemon runs, and a later import would fail.
-  await import('yaml');
+  // Import these now, although only a reload or a new recovery list may need them. A later import
+  // fails if an upgrade has deleted this release's files or no descriptor is free, and Node caches
+  // the failure.
+  await Promise.all([import('yaml'), ageSealer.load?.()]);
   // Node keeps the compile cache of every loaded file in memory until it is flushed.
   flushCompileCache();
   const events = new EventLog(clock);
@@ -139,6 +144,7 @@ async function run(
       api,
       clock,
       log: log.child({ component: 'control' }),
+      dataDir: config.dataDir,
       network: access,
     },
   );
@@ -147,7 +153,11 @@ async function run(
     events,
     clock,
     log: log.child({ component: 'agent' }),
+    dataDir: config.dataDir,
   });
+  const resources = new ResourceWatcher(config, { clock, log });
+  const load = (fileText?: string): Promise<EffectiveConfig> =>
+    resources.requireConfigFile().then(() => reload(fileText));
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
   let node: Node | undefined;
@@ -200,6 +210,7 @@ async function run(
         events,
         recorder,
         party,
+        missingResources: () => resources.warnings(),
         get access() {
           return access;
         },
@@ -211,11 +222,12 @@ async function run(
         log.error({ code: error.code, hint: error.hint }, error.message);
         if (!end.signal.aborted) end.now();
       });
-      const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
+      const reloader = new ConfigReloader(effective, { load, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());
       const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));
       running.resolve(context);
       await openControl();
+      resources.start();
       if (wait) await waitToListen(node, config.listen, end.signal);
       stopNotifications = startNotifications(context);
       if (!end.signal.aborted) await start(node, effective);
@@ -235,6 +247,7 @@ async function run(
       log.error({ timeoutMs: STOP_MS, hint }, 'the shutdown timed out; exiting now');
       process.exit(1);
     }, STOP_MS);
+    resources.stop();
     stopSaving();
     stopScrubbing?.();
     stopWatching();

@@ -10,6 +10,7 @@ import { performance } from 'node:perf_hooks';
 import { keysWithoutBackup } from '../backup/last-backup.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import { graceMs } from '../base/overload.ts';
+import { isOutOfDescriptors } from '../base/system-reason.ts';
 import { CA_PROBLEMS } from '../ca/health.ts';
 import { type KeyAge, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
 import type { Node } from '../node/node.ts';
@@ -60,7 +61,15 @@ const processGauge = (name: string, help: string, read: () => number): MetricDef
   type: 'gauge',
   name,
   help,
-  read,
+  read() {
+    try {
+      return read();
+    } catch (thrown) {
+      // These values come from /proc. The other metrics must still be served.
+      if (isOutOfDescriptors(thrown)) return undefined;
+      throw thrown;
+    }
+  },
 });
 
 const counts = (all: object): Samples => new Map(Object.entries(all));

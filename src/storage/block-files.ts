@@ -7,7 +7,7 @@
 import { mkdir, open, readdir, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DiskReserve } from '../base/disk-reserve.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
@@ -30,7 +30,10 @@ export function blockFiles(
   let prepared: Promise<void> | undefined;
   const prepare = async (): Promise<void> => {
     await raiseFormat(root, formatFile(db), 'blocks');
-    await mkdir(dir, { mode: 0o700, recursive: true });
+    // Not recursive: a data directory that was moved away must not be created again.
+    await mkdir(dir, { mode: 0o700 }).catch((thrown: unknown) => {
+      if (systemCode(thrown) !== 'EEXIST') throw thrown;
+    });
     await syncDir(db);
   };
   return {
@@ -43,19 +46,24 @@ export function blockFiles(
       try {
         prepared ??= prepare();
         await prepared;
-        await create(pathOf(id), parts);
+        await create(pathOf(id), parts).catch(async (thrown: unknown) => {
+          // The folder has been removed.
+          ignoreMissing(thrown);
+          await prepare();
+          await create(pathOf(id), parts);
+        });
         await syncDir(dir);
       } catch (thrown) {
-        // The folder may be gone.
         prepared = undefined;
         throw thrown;
       }
     }),
     read: onDisk(async (id, at, into) => {
       await using file = await open(pathOf(id), 'r').catch(ignoreMissing);
+      if (file === undefined) return undefined;
       for (let done = 0; done < into.length; ) {
-        const part = await file?.read(into, done, into.length - done, at + done);
-        if (part === undefined || part.bytesRead === 0) return false;
+        const part = await file.read(into, done, into.length - done, at + done);
+        if (part.bytesRead === 0) return false;
         done += part.bytesRead;
       }
       return true;

@@ -233,6 +233,7 @@ async function abandonedBytes(db: Database, path: string): Promise<number> {
 /** LevelDB reports system errors only as text. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/inodes free/, 'delete unneeded files on the disk of the data directory (see `df -i`)'],
+  [/was removed|no such file/i, 'if this persists, put the missing file or directory back'],
   [/open files/i, 'raise the limit on open files, or close unneeded connections'],
   [/read-only file/i, 'check `dmesg` for disk errors, then remount the file system read-write'],
   [/quota exceeded/i, "raise the disk quota of the daemon's user, or delete some of its files"],

@@ -28,6 +28,7 @@ import {
 } from './integrity.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
+import { RemovedFilesGuard } from './removed-files.ts';
 import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
 import { SpaceKeeper } from './space-keeper.ts';
 import { sweeper } from './sweep.ts';
@@ -57,6 +58,8 @@ export interface Store extends Integrity {
    * Calls `listener` at the first successful write after a failed write or read. It must not throw.
    */
   onRecovered(listener: () => void): Cancel;
+  /** Says which of the database's files someone else has removed, which also stops writes. */
+  removal(): string | undefined;
   /** Speeds up reads of missing keys that have the given prefixes. May be called once. */
   filterKeys(options: KeyFilterOptions): void;
   readonly reserve: SpaceKeeper;
@@ -158,6 +161,7 @@ export async function openStore(
     throw openingError(thrown, path, lack);
   }
   const integrity = await guardIntegrity(db, path);
+  const removed = new RemovedFilesGuard(db, path);
   const reopening = reopenAfterFailure(db, path);
   const { settled, writeError, onRecovered, readFailed } = reopening;
   const reserve = new SpaceKeeper(path, { database: reopening });
@@ -174,8 +178,9 @@ export async function openStore(
     blockFiles: blockFiles(path, root, reserve),
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
-    writeError,
     onRecovered,
+    writeError: () => removed.problem() ?? writeError(),
+    removal: () => removed.problem(),
     filterKeys: (options) => filter.enable(options),
     reserve,
     freeSpace: () => reserve.maintain(),
@@ -187,6 +192,7 @@ export async function openStore(
       await written();
       await reopening.stop();
       await reserve.idle();
+      removed.allowClose();
       await db.close();
     },
   };

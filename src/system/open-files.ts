@@ -1,9 +1,12 @@
 /**
- * Scales connection limits to the process's open-file limit, so that clients cannot exhaust the
- * descriptors that the database and the peers need.
+ * The process's open-file limit. Connection limits scale with it, so that clients cannot exhaust the
+ * descriptors that the database and the peers need. If they run out anyway, the process must survive.
  * @module
  */
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import { isOutOfDescriptors, systemReason } from '../base/system-reason.ts';
 
 /**
  * The kernel's accept queue for a listening socket. Node's default of 511 is too small for a burst.
@@ -28,5 +31,38 @@ function processLimits(): string {
   } catch {
     // Without /proc, assume a high limit. Node raises the soft limit to the hard limit at startup.
     return '';
+  }
+}
+
+/** @returns why this process cannot open another file or socket, or undefined if it can. */
+export function descriptorShortage(): string | undefined {
+  try {
+    closeSync(openSync(os.devNull, 'r'));
+    return undefined;
+  } catch (thrown) {
+    return isOutOfDescriptors(thrown) ? systemReason(thrown, os.devNull) : undefined;
+  }
+}
+
+/**
+ * Patches `os.networkInterfaces` to repeat its last result if it fails. It needs a free descriptor,
+ * and libp2p calls it from timers and event handlers, where an error would end the process.
+ */
+export function rememberInterfaces(): void {
+  const read = os.networkInterfaces;
+  let last: ReturnType<typeof read> | undefined;
+  os.networkInterfaces = () => {
+    try {
+      last = read();
+    } catch (thrown) {
+      if (last === undefined) throw thrown;
+    }
+    return last;
+  };
+  syncBuiltinESMExports();
+  try {
+    last = read();
+  } catch {
+    // A sandbox forbids the call. That is an error only for a caller that needs the result.
   }
 }

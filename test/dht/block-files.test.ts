@@ -1,6 +1,14 @@
 /** The block store with blocks in files: durability, deletion, damage and the data format. */
 
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -198,6 +206,37 @@ describe('a block file', () => {
     expect(after.missing(after.pinned(root)!)).toHaveLength(5);
     await add(after, FIVE);
     expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it('that is moved away counts again when it is back, except for deleted blocks', async () => {
+    const store = await opened();
+    const [root, deleted] = [await add(store, FIVE), await add(store, [1, 2, 3, 4, 5, 6])];
+    expect(await store.checkFiles()).toBe(false);
+    renameSync(join(db, 'blocks'), join(db, 'aside'));
+    expect(await readable(store, [1, 6])).toEqual([false, false]);
+    expect(store.complete(root)).toBe(false);
+    await store.unpin(deleted);
+    renameSync(join(db, 'aside'), join(db, 'blocks'));
+    expect(await store.checkFiles()).toBe(true);
+    expect([store.complete(root), store.has(block(6).cid)]).toEqual([true, false]);
+    expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it('is missed without a read if its folder is removed, and can be stored again', async () => {
+    const store = await opened();
+    const root = await add(store, FIVE);
+    rmSync(join(db, 'blocks'), { recursive: true });
+    expect([await store.checkFiles(), store.complete(root)]).toEqual([true, false]);
+    await add(store, FIVE);
+    expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it('does not recreate a database directory that was moved away', async () => {
+    await add(await opened(), FIVE);
+    renameSync(db, `${db}.aside`);
+    for (const id of [8, 9])
+      await expect(level.blockFiles.write(id, [block(id).bytes])).rejects.toMatchObject(FAILED);
+    expect(existsSync(db)).toBe(false);
   });
 
   it('is kept after a read error', async () => {

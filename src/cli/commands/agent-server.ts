@@ -4,7 +4,6 @@
  */
 
 import { once } from 'node:events';
-import { toBzzzError } from '../../base/errors.ts';
 import { connectCluster } from '../../client/node/connect-cluster.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
@@ -31,14 +30,10 @@ export async function serveAgent(
   const agent = new RemoteAgent(cluster, { clock, report });
   const ended = new AbortController();
   const stop = (): void => ended.abort();
-  let failure: Error | undefined;
   const sockets = new AgentSockets({
     clock,
     onDrop: () => report('rejected a connection: too many connections'),
-    onError: (error) => {
-      failure = error;
-      stop();
-    },
+    report,
   });
   for (const name of STOP_SIGNALS) process.on(name, stop);
   context.signal.addEventListener('abort', stop);
@@ -53,7 +48,6 @@ export async function serveAgent(
     }
     context.inform('the agent is running; press Ctrl-C to stop it');
     if (!ended.signal.aborted) await once(ended.signal, 'abort');
-    if (failure !== undefined) throw toBzzzError(failure, 'DISK_FAILED');
   } finally {
     await sockets.close();
     await cluster.close();

@@ -3,6 +3,7 @@
  * program or until a signal stops it.
  * @module
  */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +16,7 @@ import { agentApp, tokenCheck } from '../../frontends/transit-agent/app.ts';
 import { clusterCalls } from '../../frontends/transit-agent/cluster-calls.ts';
 import { listen } from '../../frontends/transit-agent/listener.ts';
 import { type AgentState, openAgentState } from '../../frontends/transit-agent/state.ts';
+import { rememberInterfaces } from '../../system/open-files.ts';
 import { failureOf, Program } from '../../system/program.ts';
 import { systemClock as clock } from '../../system/system.ts';
 import { programVersion } from '../../system/version.ts';
@@ -143,6 +145,7 @@ export async function serveTransit(
       calls: clusterCalls(limits, { connector, clock }),
       metrics: (host, signal) => metricsOf(context, host, signal),
     });
+    rememberInterfaces();
     const { url, close } = await listen({ ...address, key: state.key }, { ...deps, serve });
     const running = hasProgram
       ? runWrapped(program, environmentOf(context, url, state))

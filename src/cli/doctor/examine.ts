@@ -7,7 +7,12 @@ import { stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BzzzError, type ErrorShape, systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
-import { isBusyOrStarting, isListening } from '../../client/node/busy-daemon.ts';
+import {
+  descriptorShortageOf,
+  isBound,
+  isBusyOrStarting,
+  isListening,
+} from '../../client/node/busy-daemon.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import { checkStartFiles } from '../../daemon/start-files.ts';
@@ -122,11 +127,19 @@ async function withoutDaemon(
     ...(typeof group === 'string' ? { group } : {}),
     ...(is === 'mute' && error.code !== 'TIMEOUT' ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),
+    descriptors: is === 'mute' ? await descriptorShortageOf(dataDir) : undefined,
+    removed: is === 'none' ? await removedPath(socket, dataDir) : undefined,
     // If this user may not enter the directory, assume that it holds a node.
     hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
     ...files,
   };
   return [...diagnose({ host, daemon })];
+}
+
+async function removedPath(socket: string, dataDir: string): Promise<string | undefined> {
+  if (!(await isBound(socket))) return undefined;
+  // If this user may not look, assume that the directory exists.
+  return (await exists(dataDir).catch(() => true)) ? socket : dataDir;
 }
 
 function stateOf(error: BzzzError): DaemonFacts['is'] {

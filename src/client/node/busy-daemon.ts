@@ -14,11 +14,13 @@
  * |                                                          | from a stale socket         |
  * @module
  */
+
 import { readdir, readFile, readlink, stat } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { RAISE_FILE_LIMIT } from '../../base/hints.ts';
 
 /**
  * The delay before probing the socket. An exiting daemon closes its connections just before its
@@ -61,6 +63,16 @@ export async function busyError(failed: FailedRequest): Promise<BzzzError | unde
       cause,
     });
   }
+  const isRunning = state === 'connected' || state === 'EAGAIN';
+  const shortage = isRunning && dataDir !== undefined && (await descriptorShortageOf(dataDir));
+  if (shortage) {
+    return new BzzzError('BUSY', `the daemon on ${socket} is running but busy`, {
+      why: shortage,
+      hint: RAISE_FILE_LIMIT,
+      details,
+      cause,
+    });
+  }
   if (state === 'connected' && sent) {
     return new BzzzError('BUSY', `the daemon on ${socket} is running but busy`, {
       why: 'the daemon closed the connection without responding, probably because it reached its limit of connections or open files',
@@ -69,7 +81,7 @@ export async function busyError(failed: FailedRequest): Promise<BzzzError | unde
       cause,
     });
   }
-  if (state === 'connected' || state === 'EAGAIN') {
+  if (isRunning) {
     return new BzzzError('BUSY', `the daemon on ${socket} is running but busy`, {
       why: 'the daemon is not accepting connections because it is overloaded, stalled or suspended',
       hint: 'try again; use `top` to check whether the daemon is waiting for CPU or disk, or is stopped (state T)',
@@ -81,6 +93,13 @@ export async function busyError(failed: FailedRequest): Promise<BzzzError | unde
     return undefined;
   const pid = await startingDaemon(dataDir, socket);
   if (pid === undefined) return undefined;
+  if (state === 'ENOENT' && (await isBound(socket))) {
+    return new BzzzError('DAEMON_UNREACHABLE', `the daemon is running, but ${socket} was removed`, {
+      hint: 'try again, because the daemon recreates the socket; if this persists, check its log',
+      details: { ...details, starting: true, pid },
+      cause,
+    });
+  }
   return new BzzzError('DAEMON_UNREACHABLE', `the daemon for ${dataDir} is still starting`, {
     why: `process ${pid} has opened the data directory but is not listening on ${socket} yet`,
     hint: 'try again later; if this persists, check the daemon log',
@@ -105,12 +124,41 @@ function probe(path: string): Promise<string> {
   });
 }
 
+/** Returns the process id of a daemon that holds the lock and is not listening on another socket. */
+const startingDaemon = (dataDir: string, socket: string): Promise<number | undefined> =>
+  inspectDaemon(dataDir, async (pid, fds) => {
+    const links = await fulfilled(fds.map((fd) => readlink(fd)));
+    const paths = listeningPaths(await readFile(`/proc/${pid}/net/unix`, 'utf8'), links);
+    return paths.length === 0 || paths.includes(socket) ? pid : undefined;
+  });
+
+/** Describes a daemon that has reached its open-file limit, and so cannot report that itself. */
+export const descriptorShortageOf = (dataDir: string): Promise<string | undefined> =>
+  inspectDaemon(dataDir, async (pid, fds) => {
+    const limits = await readFile(`/proc/${pid}/limits`, 'utf8');
+    const limit = Number(/^Max open files +(\d+)/m.exec(limits)?.[1]);
+    // libuv briefly frees one spare descriptor to refuse a connection.
+    return fds.length + 1 >= limit
+      ? `the daemon is out of file descriptors (process ${pid} has ${fds.length} open files, and its limit is ${limit})`
+      : undefined;
+  });
+
+/** Whether a process has created a socket at this path and still listens, even if the file is gone. */
+export async function isBound(socket: string): Promise<boolean> {
+  // Without /proc, that cannot be known.
+  const table = await readFile('/proc/net/unix', 'utf8').catch(() => '');
+  return [...table.matchAll(LISTENING)].some(([, , path]) => path === socket);
+}
+
 /**
- * Returns the process id of a daemon that holds the database lock and is not listening on another
- * socket. The lock is looked up in /proc (see proc(5)), because trying to take the lock could make
+ * Calls `inspect` for the daemon that holds the database lock, with the paths of its descriptors.
+ * The lock is looked up in /proc (see proc(5)), because trying to take the lock could make
  * that daemon fail to start.
  */
-async function startingDaemon(dataDir: string, socket: string): Promise<number | undefined> {
+async function inspectDaemon<T>(
+  dataDir: string,
+  inspect: (pid: number, fds: readonly string[]) => Promise<T>,
+): Promise<T | undefined> {
   try {
     const lock = await stat(join(dataDir, 'db', 'LOCK'), { bigint: true });
     const locks = await readFile('/proc/locks', 'utf8');
@@ -124,9 +172,7 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
       const fds = (await readdir(`/proc/${pid}/fd`)).map((fd) => `/proc/${pid}/fd/${fd}`);
       const files = await fulfilled(fds.map((fd) => stat(fd, { bigint: true })));
       if (!files.some(({ dev, ino }) => dev === lock.dev && ino === lock.ino)) continue;
-      const links = await fulfilled(fds.map((fd) => readlink(fd)));
-      const paths = listeningPaths(await readFile(`/proc/${pid}/net/unix`, 'utf8'), links);
-      return paths.length === 0 || paths.includes(socket) ? Number(pid) : undefined;
+      return await inspect(Number(pid), fds);
     }
   } catch {
     // There is no database, no /proc or no permission, or the process has exited.

@@ -34,8 +34,8 @@ export interface BlockFiles {
   list(): Promise<readonly number[]>;
   /** Creates a file. It is durable when this resolves. */
   write(id: number, parts: readonly Uint8Array[]): Promise<void>;
-  /** Fills `into`. @returns false if the file is missing or too short. */
-  read(id: number, at: number, into: Uint8Array): Promise<boolean>;
+  /** Fills `into`. @returns false if the file is too short, and undefined if it is missing. */
+  read(id: number, at: number, into: Uint8Array): Promise<boolean | undefined>;
   remove(id: number): Promise<void>;
   /** Deletes the empty folder, so that older releases can open the data directory again. */
   retire(): Promise<void>;
@@ -46,8 +46,8 @@ export interface BlockDiskDeps {
   readonly disk: KeyValue;
   readonly files: BlockFiles;
   readonly log: Logger;
-  /** Called when a block was found corrupt, and now counts as missing. */
-  readonly onCorrupt: (cid: string) => void;
+  /** Called when blocks are corrupt or their file is gone. They now count as missing. */
+  readonly onLost: (cids: ReadonlySet<string>) => void;
 }
 
 interface BlockFile {
@@ -55,6 +55,7 @@ interface BlockFile {
   readonly size: number;
   /** The blocks in it that have not been deleted. */
   readonly cids: Set<string>;
+  isMissing?: boolean;
 }
 
 interface Location {
@@ -73,6 +74,10 @@ export class BlockDisk {
   readonly #usesFiles: boolean;
   readonly #deps: BlockDiskDeps;
   readonly #index = new Map<string, Location>();
+  /** The files that have blocks in the index. */
+  readonly #files = new Set<BlockFile>();
+  /** The blocks whose file is missing. Their rows are kept, because the file may be put back. */
+  readonly #absent = new Map<string, Location>();
   /** The running write of each block that is not durable yet. */
   readonly #writing = new Map<string, Promise<void>>();
   /** Writes and reads never wait for this queue. */
@@ -185,6 +190,53 @@ export class BlockDisk {
     for (const file of await this.#deleteRows(cids)) await this.#compact(file);
   }
 
+  /**
+   * Notices files that were removed or put back. While nothing is missing, it only samples one file,
+   * which detects the removal of the folder. Other files are missed when they are read.
+   * @returns whether any block has disappeared or returned.
+   * @throws DISK_FAILED.
+   */
+  async checkFiles(): Promise<boolean> {
+    const { files, log } = this.#deps;
+    const isWhole = ({ id, size }: BlockFile) => files.read(id, size - 1, new Uint8Array(1));
+    const [sample] = this.#files;
+    if (this.#absent.size === 0 && (sample === undefined || (await isWhole(sample)) !== undefined))
+      return false;
+    // A file that is created during the listing may not be in it.
+    const known = [...this.#files];
+    const present = new Set(await files.list());
+    const removed = known.filter(({ id }) => !present.has(id));
+    this.#setAside(removed);
+    let returned = 0;
+    for (const [file, blocks] of Map.groupBy(this.#absent, ([, { file }]) => file)) {
+      if (file === undefined || !present.has(file.id) || !(await isWhole(file))) continue;
+      for (const [cid, location] of blocks)
+        if (this.#absent.get(cid) === location) this.#add(cid, location);
+      file.isMissing = false;
+      await this.#compact(file);
+      returned++;
+    }
+    if (returned > 0) log.info({ files: returned }, 'missing block files are available again');
+    return removed.length + returned > 0;
+  }
+
+  /** Moves the blocks of missing files out of the index. */
+  #setAside(missing: readonly BlockFile[]): void {
+    const cids = new Set(missing.flatMap((file) => [...file.cids]));
+    if (cids.size === 0) return;
+    for (const file of missing) file.isMissing = true;
+    for (const cid of cids) {
+      const location = this.#forget(cid);
+      if (location !== undefined) this.#absent.set(cid, location);
+    }
+    const fields = {
+      blocks: cids.size,
+      hint: 'put the files back if no other host has the content',
+    };
+    this.#deps.log.warn(fields, 'files in db/blocks were removed; fetching their blocks again');
+    this.#deps.onLost(cids);
+  }
+
   async #writeNew(
     blocks: readonly Block[],
     isFile: boolean,
@@ -224,19 +276,21 @@ export class BlockDisk {
     location: Location,
     scratch?: Uint8Array,
   ): Promise<Uint8Array | undefined> {
-    const { disk, files, log, onCorrupt } = this.#deps;
+    const { disk, files, log, onLost } = this.#deps;
     const { size, file, at } = location;
     let bytes: Uint8Array | undefined;
     if (file === undefined) bytes = await disk.get(`b/${cid}`);
     else {
       const fits = scratch !== undefined && scratch.length >= size;
       const into = fits ? scratch.subarray(0, size) : new Uint8Array(size);
-      if (await files.read(file.id, at, into)) bytes = into;
+      const isRead = await files.read(file.id, at, into);
+      if (isRead === undefined) this.#setAside([file]);
+      if (isRead) bytes = into;
     }
     if (bytes !== undefined && contentPin(bytes) === cid) return bytes;
     if (this.#index.get(cid) !== location) return undefined;
     log.warn({ cid, hint: CHECK_DISK }, 'found a corrupt block on disk; fetching it again');
-    onCorrupt(cid);
+    onLost(new Set([cid]));
     await this.#deleteRows([cid]);
     return undefined;
   }
@@ -246,8 +300,9 @@ export class BlockDisk {
     const rows: KeyValueOp[] = [];
     const files = new Set<BlockFile>();
     for (const cid of cids) {
+      const isAbsent = this.#absent.has(cid);
       const location = this.#forget(cid);
-      if (location !== undefined) rows.push(...deletions(cid));
+      if (location !== undefined || isAbsent) rows.push(...deletions(cid));
       if (location?.file !== undefined) files.add(location.file);
     }
     if (rows.length > 0) await this.#deps.disk.batch(rows);
@@ -286,20 +341,23 @@ export class BlockDisk {
       for (const { cid, location } of placed.filter(isLive)) this.#add(cid, location);
       if (file !== undefined && file.cids.size < blocks.length) await this.#rewrite(file);
     }
-    await files.remove(old.id);
+    if (!old.isMissing) await files.remove(old.id);
   }
 
   #add(cid: string, location: Location): void {
     this.#forget(cid);
     this.#index.set(cid, location);
     location.file?.cids.add(cid);
+    if (location.file !== undefined) this.#files.add(location.file);
     this.#usedBytes += location.size;
   }
 
   #forget(cid: string): Location | undefined {
     const location = this.#index.get(cid);
     this.#index.delete(cid);
+    this.#absent.delete(cid);
     location?.file?.cids.delete(cid);
+    if (location?.file?.cids.size === 0) this.#files.delete(location.file);
     this.#usedBytes -= location?.size ?? 0;
     return location;
   }

@@ -114,12 +114,12 @@ export class BlockStore {
     this.#options = options;
     this.#maxPins = options.maxPins ?? LIMITS.blockPins;
     this.#deps = deps;
-    const onCorrupt = (cid: string): void => {
-      this.#damaged++;
+    const onLost = (cids: ReadonlySet<string>): void => {
+      this.#damaged += cids.size;
       for (const pin of this.#pins.values())
-        if (pin.chunks.includes(cid)) this.#unfinished.add(pin);
+        if (pin.chunks.some((cid) => cids.has(cid))) this.#unfinished.add(pin);
     };
-    this.#blocks = new BlockDisk(options.usesFiles ?? true, { ...deps, onCorrupt });
+    this.#blocks = new BlockDisk(options.usesFiles ?? true, { ...deps, onLost });
   }
 
   get #maxBytes(): number {
@@ -173,6 +173,11 @@ export class BlockStore {
     }
     // The blocks of a corrupt pin stay until the next start, so that pinning it again finds them.
     await this.#blocks.open((cid) => isInDoubt || this.#refs.has(cid));
+  }
+
+  /** See {@link BlockDisk.checkFiles}. */
+  checkFiles(): Promise<boolean> {
+    return this.#blocks.checkFiles();
   }
 
   /** Returns all pins, including incomplete ones. */

@@ -3,10 +3,12 @@
  * The page needs a token only for its API calls.
  * @module
  */
+
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { BzzzError } from '../../base/errors.ts';
+import { isOutOfDescriptors } from '../../base/system-reason.ts';
 
 interface PageFile {
   readonly name: string;
@@ -83,7 +85,10 @@ function contentOf(name: string): Promise<Content> {
 
 async function read(name: string): Promise<Content> {
   for (const folder of folders) {
-    const plain = await readFile(new URL(name, folder)).catch(() => undefined);
+    const plain = await readFile(new URL(name, folder)).catch((cause: unknown) => {
+      if (!isOutOfDescriptors(cause)) return undefined;
+      throw new BzzzError('BUSY', 'cannot read the web UI: too many open files');
+    });
     if (plain !== undefined) return { plain, compressed: await compress(plain) };
   }
   throw new BzzzError('NOT_FOUND', 'the web UI is missing from the bzzz installation', {

@@ -24,7 +24,8 @@ import { BzzzError } from '../../base/errors.ts';
 import { HTTPS_REQUIRED } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
-import { listenAt, type SocketAddress } from '../../node/control-socket/socket.ts';
+import { keepListening, type StopListening } from '../../node/control-socket/keep-listening.ts';
+import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import { connectionPoolSize } from '../../system/open-files.ts';
 import { createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
@@ -54,6 +55,8 @@ export interface ControlDeps {
   readonly api: Api;
   readonly clock: Clock;
   readonly log: Logger;
+  /** While it is missing, the directory of a removed socket is not recreated. */
+  readonly dataDir?: string;
   /** Without this, the API is served on the unix sockets only. */
   readonly network?: NetworkEntry | undefined;
 }
@@ -175,20 +178,21 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
       }),
     );
   };
+  const sockets: StopListening[] = [];
   return {
     name: 'control',
     listen,
     async start() {
-      await open(server, { path: socketPath, access: 'owner' }, deps.log);
+      sockets.push(await open(server, { path: socketPath, access: 'owner' }, deps));
       if (groupSocketPath !== undefined) {
-        await open(group, { path: groupSocketPath, access: 'group' }, deps.log);
+        sockets.push(await open(group, { path: groupSocketPath, access: 'group' }, deps));
       }
       if (network !== undefined) await listen(network);
     },
     async stop() {
       stopping.abort();
       const graceMs = options.graceMs ?? 1_000;
-      await Promise.all([close(server, group, graceMs), network?.listener.stop(graceMs)]);
+      await Promise.all([close(server, sockets, graceMs), network?.listener.stop(graceMs)]);
     },
   };
 }
@@ -300,21 +304,28 @@ function refuseConnection(
   linger(socket);
 }
 
-async function open(entry: Entry, address: SocketAddress, log: Logger): Promise<void> {
-  await listenAt(entry, address);
-  entry.on('error', (err) =>
-    log.error(
-      { err, hint: 'restart the daemon' },
-      'control socket failed; commands may be unable to reach the daemon',
-    ),
-  );
+async function open(
+  entry: Entry,
+  address: SocketAddress,
+  deps: ControlDeps,
+): Promise<StopListening> {
+  const { log } = deps;
+  const stop = await keepListening(entry, address, {
+    ...deps,
+    report: (text) => log.warn({}, text),
+  });
+  entry.on('error', (err) => log.warn({ err }, 'cannot accept a connection on the control socket'));
   log.info({ path: address.path }, 'listening on the control socket');
+  return stop;
 }
 
 /** Waits up to `graceMs` for running requests, then closes their connections. */
-async function close(server: Server, group: Entry, graceMs: number): Promise<void> {
-  const open = [server, group].filter((entry) => entry.listening);
-  const closed = open.map((entry) => new Promise<void>((done) => entry.close(() => done())));
+async function close(
+  server: Server,
+  sockets: readonly StopListening[],
+  graceMs: number,
+): Promise<void> {
+  const closed = sockets.map((stop) => stop());
   server.closeIdleConnections();
   const timer = setTimeout(() => server.closeAllConnections(), graceMs);
   await Promise.all(closed);

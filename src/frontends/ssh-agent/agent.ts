@@ -13,19 +13,22 @@ import { AgentSockets, agentPath } from './sockets.ts';
 
 export interface AgentDeps extends HandlerDeps {
   readonly clock: Clock;
+  /** While it is missing, the directory of a removed socket is not recreated. */
+  readonly dataDir?: string;
 }
 
 /** @param controls the control sockets. The agent opens one socket next to each. */
 export function createAgent(controls: readonly SocketAddress[], deps: AgentDeps): Service {
-  const { clock, log } = deps;
+  const { clock, log, dataDir } = deps;
   const sockets = new AgentSockets({
     clock,
+    dataDir,
     onDrop: () =>
       log.warn(
         { hint: 'check which clients are keeping connections open' },
         'rejected a connection on the ssh-agent socket: too many connections',
       ),
-    onError: (err) => log.error({ err, hint: 'restart the daemon' }, 'ssh-agent socket failed'),
+    report: (text) => log.warn({}, text),
   });
 
   const listen = async ({ path: control, access }: SocketAddress): Promise<void> => {

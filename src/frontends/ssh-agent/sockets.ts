@@ -2,10 +2,15 @@
  * The listening sockets of an ssh-agent, and their open connections.
  * @module
  */
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { basename, dirname, extname, join } from 'node:path';
-import type { Clock } from '../../base/ports.ts';
-import { listenAt, type SocketAddress } from '../../node/control-socket/socket.ts';
+import { errorText } from '../../base/errors.ts';
+import {
+  type KeepListeningDeps,
+  keepListening,
+  type StopListening,
+} from '../../node/control-socket/keep-listening.ts';
+import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import { type FrameHandler, serveClient } from './connection.ts';
 
 /** Further connections are closed at once. */
@@ -18,17 +23,14 @@ export function agentPath(controlSocket: string): string {
   return join(dirname(controlSocket), `${name === 'control' ? '' : `${name}-`}agent${end}`);
 }
 
-export interface SocketsDeps {
-  readonly clock: Clock;
+export interface SocketsDeps extends KeepListeningDeps {
   /** A connection was closed because too many are open. */
   readonly onDrop: () => void;
-  /** A socket failed after it had started listening. */
-  readonly onError: (error: Error) => void;
 }
 
 export class AgentSockets {
   readonly #deps: SocketsDeps;
-  readonly #servers: Server[] = [];
+  readonly #stops: StopListening[] = [];
   readonly #open = new Set<Socket>();
 
   constructor(deps: SocketsDeps) {
@@ -37,10 +39,10 @@ export class AgentSockets {
 
   /**
    * @param createHandler is called once for each connection.
-   * @throws the errors of {@link listenAt}.
+   * @throws the errors of {@link keepListening}.
    */
   async listen(address: SocketAddress, createHandler: () => FrameHandler): Promise<void> {
-    const { clock, onDrop, onError } = this.#deps;
+    const { clock, onDrop, report } = this.#deps;
     const server = createServer((socket) => {
       this.#open.add(socket);
       socket.once('close', () => this.#open.delete(socket));
@@ -48,14 +50,13 @@ export class AgentSockets {
     });
     server.maxConnections = MAX_CONNECTIONS;
     server.on('drop', onDrop);
-    await listenAt(server, address);
-    server.on('error', onError);
-    this.#servers.push(server);
+    this.#stops.push(await keepListening(server, address, this.#deps));
+    server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));
   }
 
   /** Deletes the socket files and disconnects all clients, which cancels their requests. */
   async close(): Promise<void> {
-    const closed = this.#servers.map((one) => new Promise<void>((done) => one.close(() => done())));
+    const closed = this.#stops.map((stop) => stop());
     for (const socket of this.#open) socket.destroy();
     await Promise.all(closed);
   }

@@ -105,6 +105,10 @@ export interface DaemonFacts {
    * starting or has too many connections.
    */
   readonly busy?: ErrorShape;
+  /** Describes a `mute` daemon's shortage of file descriptors. */
+  readonly descriptors?: string | undefined;
+  /** The socket or data directory that was removed under a daemon that still runs. */
+  readonly removed?: string | undefined;
   /** Whether the data directory has been set up for a cluster. */
   readonly hasNode: boolean;
   /** The error that would stop a daemon from starting now. */

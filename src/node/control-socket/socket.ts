@@ -38,12 +38,18 @@ const optionOf = ({ access, option }: SocketAddress): string => option ?? ACCESS
 /**
  * Listens on a socket, and creates its directory if needed. The directory's mode keeps other users
  * out until the socket's own mode is set.
+ * @param onFree is called once the path is free, just before the socket is created.
  * @throws the errors of {@link checkSocketPath}; CONFLICT if another daemon listens there;
  * DISK_FAILED.
  */
-export async function listenAt(server: Server, socketAddress: SocketAddress): Promise<void> {
+export async function listenAt(
+  server: Server,
+  socketAddress: SocketAddress,
+  onFree?: () => void,
+): Promise<void> {
   const { path, access } = socketAddress;
   await claimSocketPath(socketAddress);
+  onFree?.();
   await new Promise<void>((done, fail) => {
     server.once('error', fail);
     server.listen({ path, backlog: LISTEN_BACKLOG }, () => {

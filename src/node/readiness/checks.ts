@@ -6,9 +6,11 @@
  * | condition                                                | check   | other members      |
  * | -------------------------------------------------------- | ------- | ------------------ |
  * | the store rejects writes                                 | disk    | never select it    |
+ * | a file of the database has been removed                  | removed | never select it    |
  * | less than 32 MiB or 8 inodes are free                    | disk    | never select it    |
  * | a write has been pending for 10 s                        | disk    | never select it    |
  * | the last two writes each took at least 3 s               | slow    | select it last     |
+ * | no file descriptor is free                               | files   | select it last     |
  * | no connection to any member for 45 s                     | network | never select it    |
  * | connected to under half of the live parties for 45 s     | network | never select it    |
  * | its clock disagrees with most members' clocks            | clock   | select it last     |
@@ -24,7 +26,7 @@
  * @module
  */
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
-import { SET_CLOCK } from '../../base/hints.ts';
+import { RAISE_FILE_LIMIT, SET_CLOCK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
@@ -35,10 +37,14 @@ export interface Measurements {
   readonly disk: DiskState & {
     /** The reason why the store rejects writes, if it does. */
     readonly refusal: string | undefined;
+    /** Says which of the database's files has been removed, if any has. */
+    readonly removal?: string | undefined;
   };
   /** How far this clock is ahead of most members' clocks in ms, or 0 if it agrees with them. */
   readonly clockErrorMs: number;
   readonly links: Links;
+  /** Why no further file or socket can be opened, if that is so. */
+  readonly descriptors?: string | undefined;
 }
 
 /** This host's connections to the other parties. */
@@ -58,14 +64,14 @@ export interface Links {
 }
 
 export interface FailedCheck {
-  readonly with: 'disk' | 'slow' | 'network' | 'clock';
+  readonly with: 'disk' | 'removed' | 'slow' | 'files' | 'network' | 'clock';
   /** An explanation for operators. */
   readonly reason: string;
 }
 
 /** Whether other members may still select a host that fails this check, as a last resort. */
 export const isSoftFailure = ({ with: what }: FailedCheck): boolean =>
-  what === 'clock' || what === 'slow';
+  what === 'clock' || what === 'slow' || what === 'files';
 
 const HANGING_MS = 10_000;
 const SLOW_MS = 3_000;
@@ -88,9 +94,16 @@ export const isIsolated = ({
 }: Omit<Links, 'isolatedMs'>): boolean => parties > 0 && (!isLinked || 2 * connected < live);
 
 /** Returns all failed checks. The host is ready if there are none. */
-export function failedChecks({ disk, clockErrorMs, links }: Measurements): readonly FailedCheck[] {
+export function failedChecks({
+  disk,
+  clockErrorMs,
+  links,
+  descriptors,
+}: Measurements): readonly FailedCheck[] {
   const found: readonly [FailedCheck['with'], string | undefined][] = [
-    ['disk', checkDisk(disk)],
+    ['files', descriptors && `the daemon is out of file descriptors (${descriptors})`],
+    ['removed', disk.removal && `cannot write to the data directory: ${disk.removal}`],
+    ['disk', disk.removal ? undefined : checkDisk(disk)],
     ['slow', checkDiskSpeed(disk)],
     ['network', checkLinks(links)],
     ['clock', checkClock(clockErrorMs)],
@@ -106,12 +119,16 @@ export function checkWarning({ with: what, reason }: FailedCheck): Warning {
         reason,
         'check the free space, and `dmesg` for disk errors; the daemon resumes automatically once the disk works',
       );
+    case 'removed':
+      return warning('disk', reason, 'if this persists, put it back; writes resume automatically');
     case 'slow':
       return warning(
         'slow-disk',
         reason,
         'check the I/O load with `top`, or move the data directory to a faster disk',
       );
+    case 'files':
+      return warning('open-files', reason, RAISE_FILE_LIMIT);
     case 'network':
       return warning('cut-off', reason, run('bzzz doctor', ' to find the cause'));
     case 'clock':

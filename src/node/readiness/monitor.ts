@@ -7,13 +7,16 @@
  * other members would never again select or promote this host.
  * @module
  */
+
 import { coarseClock } from '../../base/coarse-clock.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
+import { descriptorShortage } from '../../system/open-files.ts';
 import {
+  checkWarning,
   type FailedCheck,
   failedChecks,
   isIsolated,
@@ -30,7 +33,7 @@ const TICK_MS = 1_000;
 const SUSPENDED_MS = 5_000;
 
 export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
-  readonly store: Pick<Store, 'root' | 'writeError' | 'freeSpace'>;
+  readonly store: Pick<Store, 'root' | 'writeError' | 'removal' | 'freeSpace'>;
   readonly network: Pick<Network, 'peers' | 'clockSkew' | 'announcer'>;
   readonly roster: Pick<RosterService, 'view' | 'self'>;
   /** Whether the node refuses new work for a reason other than these checks. */
@@ -45,6 +48,7 @@ export class ReadinessMonitor {
   /** The last time at which this host had enough connections, or resumed from a suspension. */
   #linkedAt: number;
   #tickedAt: number;
+  #descriptors: string | undefined;
   #lastFailed = '';
   #timer: Cancel | undefined;
 
@@ -76,7 +80,8 @@ export class ReadinessMonitor {
   #check(links: Omit<Links, 'isolatedMs'>): readonly FailedCheck[] {
     const { store, network, clock } = this.#deps;
     return failedChecks({
-      disk: { ...this.#disk.state, refusal: store.writeError() },
+      disk: { ...this.#disk.state, refusal: store.writeError(), removal: store.removal() },
+      descriptors: this.#descriptors,
       clockErrorMs: network.clockSkew.ownErrorMs(),
       links: { ...links, isolatedMs: clock.now() - this.#linkedAt },
     });
@@ -88,16 +93,14 @@ export class ReadinessMonitor {
     const links = this.#links();
     if (!isIsolated(links) || now - this.#tickedAt > SUSPENDED_MS) this.#linkedAt = now;
     this.#tickedAt = now;
+    this.#descriptors = descriptorShortage();
     this.#disk.tick(store.writeError() !== undefined || isSlow(this.#disk.state));
     const failures = this.#check(links);
     const kinds = failures.map((failure) => failure.with).join();
     if (kinds !== this.#lastFailed) {
       this.#lastFailed = kinds;
-      for (const { reason } of failures)
-        log.warn(
-          { hint: 'run `bzzz status` to check whether the problem persists' },
-          `not ready: ${reason}`,
-        );
+      for (const { text, remedy } of failures.map(checkWarning))
+        log.warn({ hint: remedy }, `not ready: ${text}`);
       if (failures.length === 0) log.info({}, 'disk, clock and network checks are passing again');
     }
     const isReady = failures.every(isSoftFailure) && !isRefusing();

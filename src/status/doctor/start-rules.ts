@@ -4,8 +4,9 @@
  * the rules that it suppresses, because they would only report its consequences.
  * @module
  */
+
 import type { ErrorShape } from '../../base/errors.ts';
-import { IF_SET_UP_BEFORE } from '../../base/hints.ts';
+import { IF_SET_UP_BEFORE, RAISE_FILE_LIMIT } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import type {
   Advice,
@@ -92,6 +93,25 @@ export const START_RULES: readonly Rule[] = [
     id: 'host-data-missing',
     explains: [...NOT_RUNNING, 'no-cluster', 'permissions'],
     find: ({ host, node }) => (node === undefined && host.missingNode ? [host.missingNode] : NONE),
+  },
+  {
+    id: 'socket-removed',
+    explains: [...NOT_RUNNING, 'no-cluster', 'port-taken'],
+    find: ({ daemon }) =>
+      daemon?.removed === undefined
+        ? NONE
+        : advise(
+            `the daemon is running, but ${daemon.removed} was moved or removed`,
+            'put the directory back, and the daemon resumes; do not start a second daemon',
+          ),
+  },
+  {
+    id: 'open-files',
+    explains: ['daemon-silent', 'disk', 'mdns-port', 'bootstrap-name', 'bootstrap-silent'],
+    find: ({ daemon, node }) =>
+      daemon?.descriptors === undefined
+        ? (node?.warnings.filter(({ id }) => id === 'open-files') ?? NONE)
+        : advise(daemon.descriptors, RAISE_FILE_LIMIT),
   },
   {
     id: 'read-only',

@@ -16,6 +16,11 @@ export function libsecp256k1(): typeof Library {
   } catch (cause) {
     // Node appends the stack of `require` calls to the message.
     const [reason] = errorText(cause).split('\n');
+    // The module loader keeps only the text of some system errors.
+    if (reason?.includes('too many open files')) {
+      const message = 'cannot load libsecp256k1: too many open files';
+      throw new BzzzError('INTERNAL', message, { hint: 'try again later', cause });
+    }
     throw new BzzzError('INTERNAL', 'failed to load libsecp256k1 from the bzzz installation', {
       why: `an upgrade may have replaced or deleted its files: ${reason}`,
       hint: 'restart the daemon; if this persists, reinstall bzzz',

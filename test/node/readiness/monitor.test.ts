@@ -37,6 +37,7 @@ function host() {
   const monitor = new ReadinessMonitor({
     store: {
       root,
+      removal: () => undefined,
       writeError: () => disk.error,
       freeSpace: async () => ({ bytes: free.bytes, inodes: 1e6 }),
     },

@@ -1,0 +1,98 @@
+/** A real database whose files are removed or replaced while it is open. */
+import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { openStore, type Store } from '../../src/storage/store.ts';
+
+const FAILED = { code: 'DISK_FAILED' };
+let dir: string;
+let db: string;
+let aside: string;
+let store: Store;
+
+const put = (key: string, size = 1): Promise<void> =>
+  store.root.sub('test').put(key, new Uint8Array(size), { sync: true });
+const file = (pattern: RegExp): string =>
+  join(db, readdirSync(db).find((one) => pattern.test(one))!);
+
+async function keysAfterRestart(): Promise<string[]> {
+  await store.close();
+  store = await openStore(db, 'existing');
+  const keys: string[] = [];
+  for await (const [key] of store.root.sub('test').entries()) keys.push(key);
+  return keys;
+}
+
+async function expectRecovery(): Promise<void> {
+  await vi.waitFor(() => put('later'), 10_000);
+  expect(store.writeError()).toBeUndefined();
+  expect(await keysAfterRestart()).toEqual(['in-log', 'in-table', 'later']);
+}
+
+beforeEach(async () => {
+  dir = mkdtempSync(join(tmpdir(), 'bzzz-removed-'));
+  [db, aside] = [join(dir, 'db'), join(dir, 'aside')];
+  store = await openStore(db, 'create');
+  await put('in-table');
+  await store.sweep('test');
+  // From now on, the guard relies on the directory's timestamp.
+  await sleep(30);
+  await put('in-log');
+});
+afterEach(async () => {
+  await store.close();
+  rmSync(dir, { recursive: true });
+});
+
+it.each([/\.log$/, /^LOCK$/, /^CURRENT$/])(
+  'recovers by itself from the loss of %s',
+  async (name) => {
+    const path = file(name);
+    rmSync(path);
+    expect(store.writeError()).toContain(`${path} was removed`);
+    await expectRecovery();
+  },
+);
+
+it('saves the rows of a removed log when it closes', async () => {
+  rmSync(file(/\.log$/));
+  expect(await keysAfterRestart()).toEqual(['in-log', 'in-table']);
+});
+
+it.each([
+  ['the manifest', () => file(/^MANIFEST/)],
+  ['a table', () => file(/\.ldb$/)],
+  ['the directory', () => db],
+])('only reads until a copy of %s is back', async (_, pathOf) => {
+  const path = pathOf();
+  renameSync(path, aside);
+  for (let i = 0; i < 2; i++) await expect(put('refused')).rejects.toMatchObject(FAILED);
+  await expect(store.sweep('test')).rejects.toMatchObject(FAILED);
+  expect(store.writeError()).toContain(`${path} was removed`);
+  expect(await store.root.sub('test').get('in-log')).toHaveLength(1);
+  expect(existsSync(path)).toBe(false);
+  cpSync(aside, path, { recursive: true });
+  await expectRecovery();
+});
+
+it('does not continue with an older copy of the directory', async () => {
+  const old = join(dir, 'old');
+  cpSync(db, old, { recursive: true });
+  await put('in-log', 2);
+  renameSync(db, aside);
+  renameSync(old, db);
+  for (let i = 0; i < 2; i++) await expect(put('refused')).rejects.toMatchObject(FAILED);
+  expect(await store.root.sub('test').get('in-log')).toHaveLength(2);
+  rmSync(db, { recursive: true });
+  renameSync(aside, db);
+  await expectRecovery();
+});
+
+it('ignores the files that LevelDB deletes itself', async () => {
+  const first = file(/\.log$/);
+  for (let i = 0; i < 60; i++)
+    await Promise.all([put(`${i % 7}`, 500_000), i > 40 && store.sweep('test')]);
+  expect([existsSync(first), store.writeError()]).toEqual([false, undefined]);
+});

@@ -1,0 +1,26 @@
+/** Runs a process that uses up its file descriptors. */
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+
+const PROGRAM = `
+  import { closeSync, openSync } from 'node:fs';
+  import { networkInterfaces } from 'node:os';
+  const { descriptorShortage, rememberInterfaces } = await import(process.argv[1]);
+  const look = () => [descriptorShortage() ?? 'none', 'lo' in networkInterfaces()];
+  rememberInterfaces();
+  const files = [];
+  while (descriptorShortage() === undefined) files.push(openSync('/dev/null'));
+  const during = look();
+  closeSync(files.pop());
+  console.log(JSON.stringify([during, look()]));
+`;
+
+it('names the shortage while it lasts, and still lists the network interfaces', () => {
+  const module = new URL('../../src/system/open-files.ts', import.meta.url).href;
+  const node = [process.execPath, '--input-type=module', '-e', PROGRAM, module];
+  const output = execFileSync('sh', ['-c', 'ulimit -n 64 && exec "$@"', 'sh', ...node]);
+  expect(JSON.parse(`${output}`)).toEqual([
+    ['too many open files', true],
+    ['none', true],
+  ]);
+});
