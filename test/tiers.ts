@@ -149,6 +149,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/power-cut',
   'lan/reach',
   'lan/records',
+  'lan/shortages',
   'lan/versions',
   'node/records/capacity.long',
   'ucxl/versions/contents.long',

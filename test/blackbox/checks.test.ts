@@ -1,6 +1,6 @@
 /** Gives each check small histories that it must accept, and similar ones that it must reject. */
 import { describe, expect, it } from 'vitest';
-import { withoutPartitions } from './faults.ts';
+import { withoutNamespaces } from './faults.ts';
 import {
   busyAsRefusal,
   type History,
@@ -445,7 +445,7 @@ describe.each(Object.entries(PROPERTIES))('%s', (name, { check }) => {
 });
 
 it('keeps a burst where partitions are unavailable', () => {
-  expect(withoutPartitions(['lossy-burst', 'partition', 'kill'])).toEqual(['burst', 'kill']);
+  expect(withoutNamespaces(['lossy-burst', 'partition', 'kill'])).toEqual(['burst', 'kill']);
 });
 
 describe('the report', () => {

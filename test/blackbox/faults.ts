@@ -1,5 +1,6 @@
 /** The faults. Each repairs its own damage before it returns. */
-import { execFileSync } from 'node:child_process';
+import { NEED_DISK, SHORTAGES } from './shortages.ts';
+import type { Repair } from './harness/disk.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Build, Host } from './harness/host.ts';
 import { pollFor } from './harness/poll.ts';
@@ -95,10 +96,22 @@ const burst = ({ round, victim }: Scene, isLossy: boolean): Plan => ({
   },
 });
 
-/** Replaces or omits the faults that need network namespaces. */
-export function withoutPartitions(faults: readonly string[]): string[] {
+const shortage =
+  (cause: (host: Host) => Repair) =>
+  ({ random, victim }: Scene): Plan => ({
+    hosts: [victim],
+    async inject() {
+      // Release 0.5 needs a restart after most shortages.
+      const repair = victim.build.isOld ? SHORTAGES.disk(victim) : cause(victim);
+      await sleep(random.between(2_000, 12_000));
+      repair();
+    },
+  });
+
+/** Replaces or omits the faults that need namespaces. */
+export function withoutNamespaces(faults: readonly string[]): string[] {
   const lossless = new Set(faults.map((name) => (name === 'lossy-burst' ? 'burst' : name)));
-  return [...lossless].filter((name) => !['partition', 'one-way', 'link'].includes(name));
+  return [...lossless].filter((name) => !['partition', 'one-way', 'link', ...NEED_DISK].includes(name));
 }
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>> = {
@@ -140,18 +153,7 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Pl
       },
     };
   },
-  disk: ({ random, victim }) => ({
-    hosts: [victim],
-    async inject() {
-      // With a file size limit of 0, every write to a file fails.
-      const limit = (bytes: string): void => {
-        if (victim.pid) execFileSync('prlimit', [`--pid=${victim.pid}`, `--fsize=${bytes}:`]);
-      };
-      limit('0');
-      await sleep(random.between(2_000, 5_000));
-      limit('unlimited');
-    },
-  }),
+  ...Object.fromEntries(Object.entries(SHORTAGES).map(([name, cause]) => [name, shortage(cause)])),
   backend({ round, random, victim }) {
     const [component, backend] = random.pick([
       ['dht', 'local'],

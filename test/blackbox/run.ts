@@ -1,8 +1,9 @@
 /** Runs rounds on one cluster, and checks the history of each. */
+import { NEED_DISK } from './shortages.ts';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { injectFault, install, withoutPartitions } from './faults.ts';
+import { injectFault, install, withoutNamespaces } from './faults.ts';
 import { Cluster } from './harness/cluster.ts';
 import type { Build } from './harness/host.ts';
 import { Random } from './harness/random.ts';
@@ -41,13 +42,14 @@ export async function run(options: RunOptions): Promise<boolean> {
   const { build, oldBuild, seed, rate, out } = options;
   const logs = join(out, 'logs');
   mkdirSync(logs, { recursive: true });
-  const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs });
+  const hasDisks = options.faults.some((name) => NEED_DISK.includes(name));
+  const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, hasDisks });
   process.on('exit', () => cluster.destroy());
   const { limitation } = cluster.network;
-  if (limitation) console.log(`running on loopback, without partitions: ${limitation}`);
+  if (limitation) console.log(`running on loopback, without partitions or full disks: ${limitation}`);
   const random = new Random(`${seed}/faults`);
   const faults = dealFaults(
-    limitation ? withoutPartitions(options.faults) : options.faults,
+    limitation ? withoutNamespaces(options.faults) : options.faults,
     random,
   );
 

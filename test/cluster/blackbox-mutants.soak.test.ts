@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { root } from '../../scripts/root.ts';
-import { withoutPartitions } from '../blackbox/faults.ts';
+import { withoutNamespaces } from '../blackbox/faults.ts';
 import type { Edit } from '../sim/mutants.ts';
 import { runChecker } from '../support/blackbox.ts';
 import { BLACKBOX_MUTANTS } from '../support/blackbox-mutants.ts';
@@ -29,7 +29,7 @@ function buildMutant(checkout: string, edits: readonly Edit[]): void {
 it.for(BLACKBOX_MUTANTS)(
   '$expects is violated if $name',
   async ({ edits, options, expects }, { onTestFinished, signal, skip }) => {
-    const needsLan = withoutPartitions(options.faults.split(',')).join() !== options.faults;
+    const needsLan = withoutNamespaces(options.faults.split(',')).join() !== options.faults;
     const missing = needsLan ? lanMissing() : undefined;
     if (missing) skip(missing);
     const checkout = mkdtempSync(join(tmpdir(), 'bzzz-mutant-'));

@@ -1,4 +1,5 @@
 /** Sets up a cluster with the commands of the how-to guides. */
+import { Disk } from './disk.ts';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +19,10 @@ interface ClusterOptions {
   readonly isHardened: boolean;
   readonly build: Build;
   readonly logs: string;
+  /** Gives each permanent member its own disk, if namespaces are available. */
+  readonly hasDisks: boolean;
+  /** Further settings for all machines. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 export class Cluster {
@@ -114,11 +119,15 @@ export class Cluster {
   }
 
   async #machine(name: string, index: number): Promise<Host> {
-    const { size, logs } = this.#options;
+    const { size, logs, hasDisks, env } = this.#options;
+    const home = join(this.#root, name);
+    const hasDisk = hasDisks && index < size && this.network.limitation === undefined;
     const host = new Host({
       name,
       build: this.build,
-      home: join(this.#root, name),
+      home,
+      disk: hasDisk ? await Disk.mount(join(home, 'disk')) : undefined,
+      env,
       log: join(logs, `${name}.log`),
       place: await this.network.place(index),
       resolver: index === size - 1 ? 'dht' : 'hybrid',

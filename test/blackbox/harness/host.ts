@@ -1,4 +1,5 @@
 /** One machine, with its own home directory, commands and daemon. */
+import type { Disk } from './disk.ts';
 import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -37,6 +38,9 @@ interface HostOptions {
   readonly home: string;
   readonly log: string;
   readonly place: Place;
+  /** Must be mounted on the folder `disk` in the home directory. */
+  readonly disk: Disk | undefined;
+  readonly env: Readonly<Record<string, string>> | undefined;
   readonly build: Build;
   readonly resolver: 'hybrid' | 'dht';
   /** A client machine has no data directory, so its commands use a login. */
@@ -48,6 +52,11 @@ interface HostOptions {
 export class Host {
   readonly name: string;
   readonly home: string;
+  readonly disk: Disk | undefined;
+  /** The data directory, as the machine's programs see it. */
+  readonly ownDataDir: string;
+  /** The same directory, as this process reaches it. */
+  readonly dataDir: string;
   readonly socket: string;
   readonly place: Place;
   readonly resolver: 'hybrid' | 'dht';
@@ -66,8 +75,11 @@ export class Host {
     this.place = options.place;
     this.resolver = options.resolver;
     this.build = options.build;
-    this.socket = join(this.home, 'bzzz/control.sock');
-    mkdirSync(this.home, { mode: 0o700 });
+    this.disk = options.disk;
+    this.ownDataDir = join(this.home, this.disk ? 'disk/bzzz' : 'bzzz');
+    this.dataDir = join(this.disk?.root ?? '', this.ownDataDir);
+    this.socket = join(this.dataDir, 'control.sock');
+    mkdirSync(this.home, { mode: 0o700, recursive: true });
     this.setClockOffset(0);
   }
 
@@ -96,7 +108,8 @@ export class Host {
 
   /** Starts `bzzz`. It inherits no settings, so it cannot find a real daemon or login. */
   spawn(args: readonly string[], env: Readonly<Record<string, string>> = {}): Child {
-    const [program, ...rest] = [...this.place.prefix, this.build.program, ...args];
+    const prefix = [...(this.disk?.prefix ?? []), ...this.place.prefix];
+    const [program, ...rest] = [...prefix, this.build.program, ...args];
     const child = spawn(program!, rest, {
       cwd: this.home,
       env: {
@@ -104,12 +117,13 @@ export class Host {
         HOME: this.home,
         XDG_DATA_HOME: this.home,
         XDG_CACHE_HOME: join(this.home, '../cache'),
-        ...(!this.#options.isClient && { BZZZ_DATA_DIR: join(this.home, 'bzzz') }),
+        ...(!this.#options.isClient && { BZZZ_DATA_DIR: this.ownDataDir }),
         BZZZ_GROUP_SOCKET: 'off',
         BZZZ_NODE_NAME: this.name,
         BZZZ_LISTEN: this.place.listen,
         BZZZ_MDNS_ENABLED: 'false',
         BZZZ_RESOLVER_BACKEND: this.resolver,
+        ...this.#options.env,
         ...env,
       },
     });
@@ -177,5 +191,6 @@ export class Host {
   destroy(): void {
     this.#daemon = undefined;
     for (const child of this.#children) child.kill('SIGKILL');
+    this.disk?.remove();
   }
 }
