@@ -154,7 +154,7 @@ export const LIMITS = {
    * Refused proposals that a host stores per proposer. Further proposals from that member get no
    * response.
    */
-  refusalsPerProposer: 256,
+  refusalsPerProposer: 2_048,
   /** Keys per creator, and keys per `mpc/certs` message. A host stores up to twice as many. */
   keys: 4_096,
   sessionTtlMs: 600_000,

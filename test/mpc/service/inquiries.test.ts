@@ -49,16 +49,16 @@ async function inquire(requester: TestNode, victim: TestNode, proposer: Signer):
 const refusalsOf = ({ disk }: TestNode): number =>
   [...disk.keys()].filter((row) => /!r\/[0-9a-f]+$/.test(row)).length;
 
-it('inquiries about fake sessions store at most 256 refusals per member, none for others', async () => {
+it('inquiries about fake sessions store at most 2,048 refusals per member, none for others', async () => {
   cluster = await TestCluster.start(2);
   const [victim, requester] = cluster.nodes as [TestNode, TestNode];
   const nonMember = await testSigner('stranger');
   for (let i = 0; i < 20; i++) await inquire(requester, victim, nonMember);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(refusalsOf(victim)).toBe(0);
-  for (let i = 0; i < 400; i++) await inquire(requester, victim, requester.signer);
+  for (let i = 0; i < 2_100; i++) await inquire(requester, victim, requester.signer);
   await new Promise((resolve) => setTimeout(resolve, 500));
-  expect(refusalsOf(victim)).toBe(256);
+  expect(refusalsOf(victim)).toBe(2_048);
   // Other proposers can still create keys.
   await victim.party.createKey(
     { name: 'own', suite: 'ed25519', threshold: 2, parties: 2 },

@@ -83,9 +83,9 @@ describe('stored refusals', () => {
 
   it('are limited per proposer, even across a restart', async () => {
     const refusals = await open();
-    const writes = Array.from({ length: 300 }, () => refusals.put(newKey(ann), no));
+    const writes = Array.from({ length: 2_100 }, () => refusals.put(newKey(ann), no));
     const ends = await Promise.allSettled(writes);
-    expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(256);
+    expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(2_048);
     for (const { hasQuota, put } of [refusals, await open()].map((one) => ({
       hasQuota: one.hasQuota.bind(one),
       put: one.put.bind(one),
@@ -100,7 +100,7 @@ describe('stored refusals', () => {
     const batch = () => Promise.reject(new Error('full'));
     const refusals = await open({ ...memoryKeyValue(rows), batch });
     const signed = newKey(ann);
-    for (let i = 0; i < 300; i++) await expect(refusals.put(signed, no)).rejects.toThrow('full');
+    for (let i = 0; i < 2_100; i++) await expect(refusals.put(signed, no)).rejects.toThrow('full');
     expect(refusals.has(signed.sid)).toBe(false);
     expect(refusals.hasQuota(ann.peerId)).toBe(true);
   });
