@@ -36,6 +36,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'budget/budget.long',
   'storage/damage/trials.long',
   'cli/offline/commands',
+  'cli/users/long-history',
   'cluster/abuse',
   'cluster/acme-abuse',
   'cluster/admin-requests',
@@ -153,6 +154,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/versions',
   'node/records/capacity.long',
   'ucxl/versions/contents.long',
+  'node/long-roster',
 ];
 
 /** Files that compare latencies, count elections or test a daemon's capacity. They run alone. */

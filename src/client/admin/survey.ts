@@ -9,11 +9,12 @@ import { FINISH_REPLACEMENT } from '../../access/advice.ts';
 import type { SignedList } from '../../access/list.ts';
 import { ACCESS_LIMITS, type ListHash } from '../../access/types.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { ListGraph } from './list-graph.ts';
 
 /** Bounds the history that is read from one host. */
-const HISTORY = { lists: 4_096, bytes: 64 * 1_048_576 } as const;
+const HISTORY = { lists: 16_384, bytes: 128 * 1_048_576 } as const;
 
 export interface Survey {
   /** The list to show and to edit. */
@@ -113,34 +114,60 @@ export function extendHistory(
   return [...known.filter(({ hash }) => !added.has(hash)), ...lineage];
 }
 
-/** Fetches the lists that lead to each unknown head. A failure only leaves that head unverified. */
+/** How far one host's history has been read. */
+interface Cursor {
+  after: ListHash | undefined;
+  /** False while reading from the client's latest list, which the host may lack. */
+  isFromStart: boolean;
+  count: number;
+  bytes: number;
+}
+
+/**
+ * Fetches the lists that lead to each unknown head. A failure only leaves that head unverified.
+ *
+ * A long history can take more than one timeout. Reading resumes while most hosts were interrupted
+ * after making progress, so a minority cannot delay a command by sending lists slowly.
+ */
 async function fetchLists(
   deps: AdminDeps,
   heads: Survey['heads'],
   known: readonly SignedList[],
 ): Promise<readonly SignedList[]> {
-  const lists: SignedList[] = [];
-  await askAll(deps, [...heads.keys()], async (host, signal) => {
-    const isHead = ({ hash }: SignedList): boolean => hash === heads.get(host)?.hash;
-    if (known.some(isHead)) return;
-    let [count, bytes] = [0, 0];
-    const readAfter = async (start: ListHash | undefined): Promise<boolean> => {
-      for (let after = start; ; ) {
-        const page = await host.history(after, signal);
-        for (const list of page) {
-          bytes += list.signatures.reduce((sum, one) => sum + one.length, list.content.length);
-          if (++count > HISTORY.lists || bytes > HISTORY.bytes) return false;
-          lists.push(list);
-          if (isHead(list)) return true;
-        }
-        after = page.at(-1)?.hash;
-        if (after === undefined) return false;
+  const lists = new Set<SignedList>();
+  const after = known.at(-1)?.hash;
+  const cursorOf = memoizeWeak(
+    (_host: ListHost): Cursor => ({ after, isFromStart: after === undefined, count: 0, bytes: 0 }),
+  );
+  const advanced = new Set<ListHost>();
+  const read = async (host: ListHost, signal: AbortSignal): Promise<void> => {
+    const cursor = cursorOf(host);
+    for (;;) {
+      const page = await host.history(cursor.after, signal);
+      signal.throwIfAborted();
+      for (const list of page) {
+        cursor.bytes += list.signatures.reduce((sum, one) => sum + one.length, list.content.length);
+        if (++cursor.count > HISTORY.lists || cursor.bytes > HISTORY.bytes) return;
+        lists.add(list);
+        advanced.add(host);
+        if (list.hash === heads.get(host)?.hash) return;
       }
-    };
-    const latest = known.at(-1);
-    if (latest === undefined || !(await readAfter(latest.hash))) await readAfter(undefined);
-  });
-  return lists;
+      cursor.after = page.at(-1)?.hash;
+      if (cursor.after !== undefined) continue;
+      if (cursor.isFromStart) return;
+      cursor.isFromStart = true;
+    }
+  };
+  let hosts = [...heads.keys()].filter(
+    (host) => !known.some(({ hash }) => hash === heads.get(host)?.hash),
+  );
+  const witnesses = deps.hosts.filter(({ isWitness = true }) => isWitness);
+  do {
+    advanced.clear();
+    const { failures } = await askAll(deps, hosts, read);
+    hosts = hosts.filter((host) => failures.has(host) && advanced.has(host));
+  } while (2 * hosts.filter((host) => witnesses.includes(host)).length > witnesses.length);
+  return [...lists];
 }
 
 export const listName = ({ list, hash }: SignedList): string =>

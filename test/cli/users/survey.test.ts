@@ -111,6 +111,14 @@ describe('finding the current list', () => {
     expect((await survey(ada)).past).toEqual([FIRST, second, third]);
   });
 
+  it('gives one slow host only one timeout', async () => {
+    const { ada, attic } = lab();
+    attic.reset(FORGED);
+    let calls = 0;
+    attic.history = async () => (++calls % 2 === 0 ? new Promise(() => {}) : [FIRST]);
+    expect([(await survey(ada)).base, calls]).toEqual([FIRST, 2]);
+  });
+
   it('stops reading an endless history', async () => {
     const { ada, attic } = lab();
     attic.reset(FORGED);

@@ -11,6 +11,7 @@ import { formatHistory, parseHistory } from '../../../access/history-file.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from '../../../access/list.ts';
 import { toBase64 } from '../../../base/base64.ts';
 import type { ClusterId, KeyId } from '../../../base/brands.ts';
+import { sha256, toHex } from '../../../base/bytes.ts';
 import { field } from '../../../base/codec.ts';
 import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
@@ -70,14 +71,26 @@ export const noList = (): BzzzError =>
 
 export const listRequest = (list: SignedList) => ({ list: toBase64(encodeSignedList(list)) });
 
+type ListDecoder = (base64: string) => SignedList;
+
+/** Every host sends the same history, which can have thousands of lists. Each is decoded once. */
+function listDecoder(clusterId: ClusterId): ListDecoder {
+  const decoded = new Map<string, SignedList>();
+  return (base64) => {
+    const id = toHex(sha256(base64));
+    const list =
+      decoded.get(id) ?? decodeSignedList(new Uint8Array(Buffer.from(base64, 'base64')), clusterId);
+    decoded.set(id, list);
+    return list;
+  };
+}
+
 function listHost(
   member: Member,
-  clusterId: ClusterId,
+  decode: ListDecoder,
   client: ControlClient,
   post: (json: { list: string }, signal: AbortSignal) => Promise<unknown>,
 ): ListHost {
-  const decode = (base64: string): SignedList =>
-    decodeSignedList(new Uint8Array(Buffer.from(base64, 'base64')), clusterId);
   return {
     ...member,
     async state(signal) {
@@ -136,6 +149,7 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
   const { clusterId, hosts: addresses } = login.link;
   const nameOf = nameLookup(addresses);
   const witnesses = checkedWitnesses(context, login);
+  const decode = listDecoder(clusterId);
   const hosts = addresses.map((address) => {
     const { peerId } = address;
     const client = clients.find((one) => one.peerId === peerId);
@@ -146,7 +160,7 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
       });
     }
     const member = { peerId, name: nameOf(peerId), isWitness: witnesses.includes(address) };
-    return listHost(member, clusterId, client, (json, signal) =>
+    return listHost(member, decode, client, (json, signal) =>
       callHost(address, 'POST /v1/access', {
         json,
         timeoutMs,
@@ -172,7 +186,8 @@ export async function connectOne(
   const client = await context.client({ waitForStart: true });
   const access = await client.invoke('GET /v1/access');
   const member = { peerId: access.host, name: nameLookup(access.members)(access.host) };
-  const host = listHost(member, access.clusterId as ClusterId, client, (json, signal) =>
+  const decode = listDecoder(access.clusterId as ClusterId);
+  const host = listHost(member, decode, client, (json, signal) =>
     client.until(signal).invoke('POST /v1/access', { json }),
   );
   const history = { read: async () => [], add: async () => undefined };

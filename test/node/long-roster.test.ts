@@ -1,0 +1,51 @@
+/** Two real nodes in this process, with a roster of the twenty-year size of docs/reference/limits.md. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { extendChain } from '../../src/roster/chain.ts';
+import { initNode, joinNode } from '../../src/storage/setup.ts';
+import { nextTurn, systemClock } from '../../src/system/system.ts';
+import { startHost } from '../budget/world.ts';
+import { inProcess } from '../cli/harness.ts';
+import { admit, bytesOf, entryAfter, remove } from '../roster/support.ts';
+import { testSigner } from '../support/world.ts';
+
+const WEEKS = 1_044;
+const WAIT_MS = 120_000;
+
+it('admits a host and creates a key after a weekly replacement', { timeout: 400_000 }, async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const root = await mkdtemp(join(tmpdir(), 'bzzz-age-'));
+  cleanup.defer(() => rm(root, { recursive: true, maxRetries: 5 }));
+  const start = async (name: string) =>
+    cleanup.adopt(await startHost(join(root, name), name, systemClock), (host) => host.stop());
+  await initNode(join(root, 'old'), 'lab', 'old');
+  const old = await start('old');
+  await vi.waitUntil(() => old.node.leadership.election.isLeader, WAIT_MS);
+  let { chain } = old.node.roster;
+  for (let week = 0; week < WEEKS; week++) {
+    const host = await testSigner(`host ${week}`);
+    for (const change of [admit(host, { name: `host-${week}` }), remove(host)])
+      chain = extendChain(chain, [entryAfter(chain, change, { by: [old.signer] })]).chain;
+    await nextTurn();
+  }
+  await old.node.roster.extend(bytesOf(chain));
+
+  const { invitation } = await old.call<{ invitation: string }>('POST', '/v1/invitations', {});
+  await joinNode(join(root, 'new'), invitation);
+  const added = await start('new');
+  const isReady = () => old.node.network.announcer.latest(added.peerId)?.announcement.partyReady;
+  await vi.waitUntil(isReady, WAIT_MS);
+  expect(added.node.roster.view.formerMembers.size).toBe(WEEKS);
+  for (const line of [
+    'key create release --threshold 2 --parties 2',
+    'roster',
+    'status',
+    'audit',
+  ]) {
+    const env = { BZZZ_DATA_DIR: added.dir };
+    const { code, stderr } = await inProcess(line.split(' '), { home: added.dir, env });
+    expect(code, stderr).toBe(0);
+  }
+});
