@@ -20,7 +20,6 @@ import {
 } from './leveldb/verify.ts';
 import { WatermarkWriter } from './leveldb/watermark.ts';
 import type { Database } from './reopen-after-failure.ts';
-import type { Compactable } from './sweep.ts';
 
 /**
  * The key ranges of the record store, signing results, the audit log and files. No vote or
@@ -112,9 +111,7 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
       if (systemCode(thrown) !== 'LEVEL_DATABASE_NOT_OPEN') mark.failed();
       throw thrown;
     }
-    if (ops.length === 0 || mark.wrote(options?.sync === true)) return;
-    // The rows of the deleted log are still in memory. Any compaction first saves them as a table.
-    await (db as Database & Compactable).compactRange('\0', '\0');
+    if (ops.length > 0) mark.wrote(options?.sync === true);
   }) as Database['batch'];
   db.close = async () => {
     await close();

@@ -1,7 +1,7 @@
 /**
  * Protects an open LevelDB database whose files are removed or replaced. LevelDB would go on
- * appending to the unlinked files, and those writes would be lost at the next start. Here they fail
- * instead, which makes reopen-after-failure.ts reopen the database as soon as that is safe.
+ * appending to the unlinked files, and those writes would be lost at the next start. Unless only the
+ * log is gone, they fail instead, and reopen-after-failure.ts reopens the database once that is safe.
  *
  * | removed                                | recovery                                             |
  * | -------------------------------------- | ---------------------------------------------------- |
@@ -19,13 +19,13 @@ import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { writePrivateFile } from './datadir.ts';
 import type { Database } from './reopen-after-failure.ts';
+import type { Compactable } from './sweep.ts';
 
 /** The database has these methods, but its type declares them differently or not at all. */
-interface Level {
+interface Level extends Compactable {
   readonly status: string;
   batch(changes: readonly object[], options: object): Promise<void>;
   close(): Promise<void>;
-  compactRange(first: string, last: string): Promise<void>;
   getProperty(name: 'leveldb.sstables'): string;
 }
 
@@ -69,16 +69,15 @@ export class RemovedFilesGuard {
 
   constructor(database: Database, path: string) {
     const db = database as unknown as Level;
-    const original = {
+    this.#original = {
       batch: db.batch.bind(db),
       close: db.close.bind(db),
       compactRange: db.compactRange.bind(db),
     };
     this.#db = db;
     this.#path = path;
-    this.#original = original;
-    db.batch = (...args) => this.#guarded(() => original.batch(...args));
-    db.compactRange = (...args) => this.#guarded(() => original.compactRange(...args));
+    db.batch = (...args) => this.#write(...args);
+    db.compactRange = (...args) => this.#compact(...args);
     db.close = () => this.#close();
     this.problem();
   }
@@ -99,13 +98,30 @@ export class RemovedFilesGuard {
     this.#isClosing = true;
   }
 
-  async #guarded(write: () => Promise<void>): Promise<void> {
+  async #write(changes: readonly object[], options: object): Promise<void> {
     const before = this.#check();
-    if (before !== undefined) throw this.#error(before);
-    await write();
+    if (before !== undefined && before.recovery !== 'flush') throw this.#error(before);
+    await this.#original.batch(changes, options);
     const after = this.#check();
-    if (after !== undefined) throw this.#error(after);
+    if (after?.recovery === 'flush') await this.#flush();
+    else if (after !== undefined) throw this.#error(after);
     if (this.#open !== undefined) this.#stateOf(this.#open.log);
+  }
+
+  /** A compaction deletes files that a manifest may name when it is put back. */
+  async #compact(first: string, last: string): Promise<void> {
+    const removal = this.#check();
+    if (removal !== undefined) throw this.#error(removal);
+    await this.#original.compactRange(first, last);
+  }
+
+  /** Saves the rows that are in memory as a table, and starts a new log. */
+  async #flush(): Promise<void> {
+    this.#isFlushPending = true;
+    await this.#original.compactRange(UNUSED_KEY, UNUSED_KEY);
+    // A compaction does not report its failure, but LevelDB then refuses all writes.
+    await this.#original.batch([{ type: 'del', key: UNUSED_KEY }], { sync: true });
+    this.#isFlushPending = false;
   }
 
   async #close(): Promise<void> {
@@ -126,12 +142,7 @@ export class RemovedFilesGuard {
     const removal = this.#check();
     if (removal === undefined) return;
     if (removal.recovery === 'wait') throw this.#error(removal);
-    if (removal.recovery === 'flush') {
-      this.#isFlushPending = true;
-      await this.#original.compactRange(UNUSED_KEY, UNUSED_KEY);
-      // A compaction reports no errors, but after one, LevelDB refuses all writes.
-      await this.#original.batch([{ type: 'del', key: UNUSED_KEY }], { sync: true });
-    }
+    if (removal.recovery === 'flush') await this.#flush();
     if (this.#open !== undefined && this.#stat('CURRENT') === undefined) {
       const content = utf8Bytes(`${this.#open.manifest.name}\n`);
       await writePrivateFile(join(this.#path, 'CURRENT'), content, 'replace');

@@ -73,11 +73,8 @@ export class WatermarkWriter {
     return this.#save();
   }
 
-  /**
-   * Records a successful write.
-   * @returns false if the write went to a log that someone has deleted.
-   */
-  wrote(isSynced: boolean): boolean {
+  /** Records a successful write. */
+  wrote(isSynced: boolean): void {
     try {
       let [log] = this.#logs;
       let size = log ? sizeOf(log) : 0;
@@ -85,8 +82,7 @@ export class WatermarkWriter {
       if (log === undefined || size <= log.written) {
         const names = readdirSync(this.#dir);
         const number = fileNumbers(names, 'log').at(-1) ?? 0;
-        if (number === log?.number) return true;
-        if (number < (log?.number ?? 1)) return !names.includes('CURRENT');
+        if (number <= (log?.number ?? 0)) return;
         log = { number, path: join(this.#dir, fileName(number, 'log')), written: 0, synced: 0 };
         this.#logs = [log, ...this.#logs.slice(0, 1)];
         size = sizeOf(log);
@@ -100,7 +96,6 @@ export class WatermarkWriter {
       // The directory is unreadable. Growth no longer shows which log is in use, so start over.
       this.#logs = [];
     }
-    return true;
   }
 
   /** After a failed fsync, a later one can succeed although the kernel has dropped the pages. */
