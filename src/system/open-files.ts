@@ -34,13 +34,19 @@ function processLimits(): string {
   }
 }
 
-/** @returns why this process cannot open another file or socket, or undefined if it can. */
+/** With fewer free descriptors, even one request can fail. */
+const MIN_FREE_DESCRIPTORS = 4;
+
+/** @returns why this process cannot open a few more files or sockets, or undefined if it can. */
 export function descriptorShortage(): string | undefined {
+  const opened: number[] = [];
   try {
-    closeSync(openSync(os.devNull, 'r'));
+    while (opened.length < MIN_FREE_DESCRIPTORS) opened.push(openSync(os.devNull, 'r'));
     return undefined;
   } catch (thrown) {
     return isOutOfDescriptors(thrown) ? systemReason(thrown, os.devNull) : undefined;
+  } finally {
+    for (const fd of opened) closeSync(fd);
   }
 }
 

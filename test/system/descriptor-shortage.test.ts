@@ -10,8 +10,10 @@ const PROGRAM = `
   rememberInterfaces();
   const files = [];
   while (descriptorShortage() === undefined) files.push(openSync('/dev/null'));
+  // The shortage begins while three descriptors are left.
+  for (let i = 0; i < 3; i++) files.push(openSync('/dev/null'));
   const during = look();
-  closeSync(files.pop());
+  for (const file of files) closeSync(file);
   console.log(JSON.stringify([during, look()]));
 `;
 

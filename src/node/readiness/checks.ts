@@ -10,7 +10,7 @@
  * | less than 32 MiB or 8 inodes are free                    | disk    | never select it    |
  * | a write has been pending for 10 s                        | disk    | never select it    |
  * | the last two writes each took at least 3 s               | slow    | select it last     |
- * | no file descriptor is free                               | files   | select it last     |
+ * | fewer than 4 file descriptors are free                   | files   | select it last     |
  * | no connection to any member for 45 s                     | network | never select it    |
  * | connected to under half of the live parties for 45 s     | network | never select it    |
  * | its clock disagrees with most members' clocks            | clock   | select it last     |
@@ -43,7 +43,7 @@ export interface Measurements {
   /** How far this clock is ahead of most members' clocks in ms, or 0 if it agrees with them. */
   readonly clockErrorMs: number;
   readonly links: Links;
-  /** Why no further file or socket can be opened, if that is so. */
+  /** Why this process is short of file descriptors, if it is. */
   readonly descriptors?: string | undefined;
 }
 
