@@ -1,12 +1,13 @@
 /** The faults. Each repairs its own damage before it returns. */
-import { NEED_DISK, SHORTAGES } from './shortages.ts';
-import type { Repair } from './harness/disk.ts';
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Repair } from './harness/disk.ts';
 import type { Build, Host } from './harness/host.ts';
 import { pollFor } from './harness/poll.ts';
 import type { Random } from './harness/random.ts';
 import { majorityOf, ok, successes } from './history.ts';
 import type { Round } from './round.ts';
+import { NEED_DISK, SHORTAGES } from './shortages.ts';
 import { crashUnderWriters, preparePauseProbe } from './work/files.ts';
 
 const START_MS = 60_000;
@@ -111,7 +112,9 @@ const shortage =
 /** Replaces or omits the faults that need namespaces. */
 export function withoutNamespaces(faults: readonly string[]): string[] {
   const lossless = new Set(faults.map((name) => (name === 'lossy-burst' ? 'burst' : name)));
-  return [...lossless].filter((name) => !['partition', 'one-way', 'link', ...NEED_DISK].includes(name));
+  return [...lossless].filter(
+    (name) => !['partition', 'one-way', 'link', ...NEED_DISK].includes(name),
+  );
 }
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>> = {

@@ -1,5 +1,5 @@
 /** Runs rounds on one cluster, and checks the history of each. */
-import { NEED_DISK } from './shortages.ts';
+
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,6 +11,7 @@ import { now, Recorder } from './history.ts';
 import { checkHistory } from './properties.ts';
 import { Counts, formatViolations } from './report.ts';
 import { Round, type Settle } from './round.ts';
+import { NEED_DISK } from './shortages.ts';
 import { revisitFiles, settleFiles } from './work/files.ts';
 import { WORKLOADS } from './workloads.ts';
 
@@ -46,7 +47,8 @@ export async function run(options: RunOptions): Promise<boolean> {
   const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, hasDisks });
   process.on('exit', () => cluster.destroy());
   const { limitation } = cluster.network;
-  if (limitation) console.log(`running on loopback, without partitions or full disks: ${limitation}`);
+  if (limitation)
+    console.log(`running on loopback, without partitions or full disks: ${limitation}`);
   const random = new Random(`${seed}/faults`);
   const faults = dealFaults(
     limitation ? withoutNamespaces(options.faults) : options.faults,

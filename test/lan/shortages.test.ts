@@ -95,7 +95,8 @@ async function expectVote(host: Host): Promise<void> {
   const witness = others.find((one) => one !== stopped)!;
   await stopped.stop('SIGKILL');
   try {
-    if (before.peerId === host.peerId) await host.post('/v1/leader/transfer', { to: witness.peerId });
+    if (before.peerId === host.peerId)
+      await host.post('/v1/leader/transfer', { to: witness.peerId });
     await waitFor('a new leader', async () => (await leaderOn(witness)).term > before.term);
   } finally {
     stopped.start();
@@ -128,7 +129,9 @@ describe.skipIf(missing !== undefined)('a temporary shortage', () => {
     await cluster.setUp();
     const participants = cluster.hosts.map(({ peerId }) => peerId);
     const key = { name: 'all', suite: 'ed25519', threshold: 3, participants };
-    await waitFor('a key', async () => Boolean(must(await cluster.hosts[0]!.post('/v1/keys', key))));
+    await waitFor('a key', async () =>
+      Boolean(must(await cluster.hosts[0]!.post('/v1/keys', key))),
+    );
     await putLargeFile(cluster.hosts[0]!);
   });
   afterAll(() => {

@@ -1,10 +1,11 @@
 /** Sets up a cluster with the commands of the how-to guides. */
-import { Disk } from './disk.ts';
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { must, Recorder, RequestError } from '../history.ts';
+import { Disk } from './disk.ts';
 import { type Build, Host } from './host.ts';
 import { Network } from './network.ts';
 import { waitFor } from './poll.ts';

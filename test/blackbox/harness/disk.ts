@@ -43,7 +43,9 @@ export class Disk {
     mkdirSync(filler);
     const { blocks, bfree, files, ffree } = statfsSync(filler);
     const isSpace = what === 'space';
-    this.#resize(isSpace ? `nr_blocks=${blocks - bfree + 4_096}` : `nr_inodes=${files - ffree + 50}`);
+    this.#resize(
+      isSpace ? `nr_blocks=${blocks - bfree + 4_096}` : `nr_inodes=${files - ffree + 50}`,
+    );
     const content = Buffer.alloc(isSpace ? 2 ** 20 : 0);
     try {
       for (let i = 0; ; i++) appendFileSync(join(filler, String(i)), content);

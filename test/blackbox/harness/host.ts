@@ -1,5 +1,5 @@
 /** One machine, with its own home directory, commands and daemon. */
-import type { Disk } from './disk.ts';
+
 import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -7,6 +7,7 @@ import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Outcome, ok } from '../history.ts';
+import type { Disk } from './disk.ts';
 import { call, type Query, type Request } from './http.ts';
 import type { Place } from './network.ts';
 
