@@ -2,7 +2,9 @@
  * Opens the components that save backups of this host and snapshots of the cluster.
  * @module
  */
-import { statfs } from 'node:fs/promises';
+
+import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
 import { anchorOf } from '../backup/roster-anchor.ts';
@@ -83,10 +85,11 @@ export async function openBackups(
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,
     async save(path, signal) {
-      if (settings.current.snapshotDir !== 'auto') return snapshots.save(path, signal);
-      // A default must not fill the database's disk, so a snapshot gets half of the free space.
-      const { bavail, bsize } = await statfs(files.paths.dir);
-      return snapshots.save(path, signal, (bavail * bsize) / 2);
+      if (!(await isSameDisk(dirname(path), files.paths.db))) return snapshots.save(path, signal);
+      const { bytes } = await store.freeSpace();
+      // The default directory gets at most half of the free space.
+      const share = settings.current.snapshotDir === 'auto' ? bytes / 2 : bytes;
+      return snapshots.save(path, signal, Math.min(share, store.reserve.room('replica')));
     },
     clock,
     random,
@@ -103,4 +106,8 @@ export async function openBackups(
     sealedHead = head;
   });
   return { hostState, backups, snapshots, snapshotSchedule };
+}
+
+async function isSameDisk(one: string, other: string): Promise<boolean> {
+  return (await stat(one)).dev === (await stat(other)).dev;
 }

@@ -6,6 +6,7 @@
 import type { AuditState } from '../audit/audit-log.ts';
 import type { PeerId } from '../base/brands.ts';
 import { counted } from '../base/counted.ts';
+import type { BzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import { quoting, run, type Warning, warning } from '../base/warning.ts';
 import type { Blocks } from '../dht/blocks/blocks.ts';
@@ -35,6 +36,18 @@ export function recordStoreWarnings(
       'record-store-full',
       `${full} and will evict the oldest results at 100% (${writer} wrote the most records, ${records})`,
       'save any old results that you still need, or add record-store-full to node.ignore_warnings',
+    ),
+  ];
+}
+
+/** @param refusal why the disk reserve declines replicas, if it does. */
+export function reserveWarnings(refusal: BzzzError | undefined): readonly Warning[] {
+  if (refusal === undefined) return [];
+  return [
+    warning(
+      'storage-full',
+      `the disk of the data directory is nearly full, so this host stores no new replicas (${refusal.why})`,
+      quoting('free up disk space, or run', 'bzzz rm --purge PATH', ' to erase unneeded files'),
     ),
   ];
 }

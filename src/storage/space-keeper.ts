@@ -2,8 +2,10 @@
  * Applies the rule in disk-space.ts to the writes of a running host, and maintains its ballast.
  * @module
  */
+
 import type { DiskReserve, DiskUse } from '../base/disk-reserve.ts';
 import { BzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Cancel } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
@@ -108,6 +110,11 @@ export class SpaceKeeper implements DiskReserve {
       why: `${shortage(left, needed)}, including the reserve for the database`,
       hint: 'free up disk space, or delete unneeded content with `bzzz rm --purge PATH` or `bzzz rm HASH`',
     });
+  }
+
+  /** Why this host declines replicas, if it does. */
+  get replicaRefusal(): BzzzError | undefined {
+    return this.refusal('replica', 2 * LIMITS.contentBytes);
   }
 
   take(use: DiskUse, bytes: number): BzzzError | undefined {

@@ -27,6 +27,7 @@ import {
 import { blockFiles } from '../../src/storage/block-files.ts';
 import { beginRun, formatFile, raiseFormat, readFormat } from '../../src/storage/format.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
+import { failingDisk } from '../support/failing-disk.ts';
 import { reserveWith } from '../support/small-disk.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -118,6 +119,32 @@ describe('the data format', () => {
     await level.blockFiles.retire();
     await beginRun(level.root, formatFile(db));
     expect(await format()).toBe(3);
+  });
+});
+
+describe.each([false, true])('after a failed write (applied: %s)', (isApplied) => {
+  it.each([0, 1, 2])('at step %i of a deletion, a retry removes the rest', async (step) => {
+    const faulty = failingDisk(disk, isApplied);
+    const store = await opened({}, { disk: faulty.kv });
+    const root = await add(store, FIVE);
+    await add(store, [5]);
+    faulty.failAfter(step);
+    await Promise.allSettled([store.unpin(root)]);
+    expect(faulty.hasFailed()).toBe(true);
+    await store.finishDeletions();
+    expect([blocksPerFile(), store.usedBytes]).toEqual([[1], SIZE]);
+    expect(await Array.fromAsync(disk.entries())).toHaveLength(2);
+    expect(await readable(await opened(), [4, 5])).toEqual([false, true]);
+  });
+
+  it('of new content, no row remains', async () => {
+    const faulty = failingDisk(disk, isApplied);
+    const store = await opened({}, { disk: faulty.kv });
+    faulty.failAfter(0);
+    const pinning = store.pin(listOf([1]), self, { blocks: [block(1)] });
+    await expect(pinning).rejects.toMatchObject(FAILED);
+    await store.finishDeletions();
+    expect(await Array.fromAsync(disk.entries())).toHaveLength(0);
   });
 });
 

@@ -1,7 +1,9 @@
 /** The validating datastore, on a real LevelDB. */
+
 import { Libp2pRecord } from '@libp2p/record';
 import type { Batch, Key } from 'interface-datastore';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { probeValue } from '../../src/dht/probe.ts';
@@ -12,6 +14,7 @@ import {
   type DatastoreOptions,
   ValidatingDatastore,
 } from '../../src/dht/storage/validating-datastore.ts';
+import { reserveWith } from '../support/small-disk.ts';
 import { quietLogger, type TestClock, testClock } from '../support/world.ts';
 import { content, openDisk, RULES, seqOf, sequence } from './support.ts';
 
@@ -26,7 +29,7 @@ let counters: Counters;
 let datastore: ValidatingDatastore;
 const reopen = (
   options: DatastoreOptions = {},
-  more: Pick<DatastoreDeps, 'unpublished' | 'elsewhere'> = {},
+  more: Pick<DatastoreDeps, 'unpublished' | 'elsewhere' | 'reserve'> = {},
 ): void => {
   counters = new Counters();
   const deps = {
@@ -64,6 +67,46 @@ describe('the validating datastore', () => {
     await expect(datastore.get(at(RULES.key('n', 'y')))).rejects.toMatchObject({
       name: 'NotFoundError',
     });
+  });
+
+  it('declines the records of peers on a nearly full disk, but not its own', async () => {
+    const reserve = reserveWith(async () => 50 * 2 ** 20);
+    await reserve.refresh();
+    reopen({}, { reserve });
+    const sent = datastore.sentBy('peer' as PeerId, () => put(key, sequence('x', 1)));
+    await expect(sent).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    expect(await held(key)).toBeUndefined();
+    await put(key, sequence('x', 1));
+    expect(await held(key)).toBe(1);
+  });
+
+  it.each([false, true])('counts a retried write once (applied: %s)', async (isApplied) => {
+    const { db } = disk.store;
+    for (const method of ['put', 'del'] as const) {
+      const original = db[method] as (...args: unknown[]) => Promise<void>;
+      vi.spyOn(db, method).mockImplementationOnce(async (...args: unknown[]) => {
+        if (isApplied) await original(...args);
+        throw new Error('EIO');
+      });
+    }
+    const onStored = vi.fn();
+    datastore.onStored(onStored);
+    await expect(put(key, sequence('x', 1))).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await put(key, sequence('x', 1));
+    expect([await datastore.records(), onStored.mock.calls.length]).toEqual([1, 1]);
+    await expect(datastore.drop(key)).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await datastore.drop(key);
+    expect([await datastore.usedBytes(), (await datastore.index()).size]).toEqual([0, 0]);
+  });
+
+  it('repeats a startup scan that failed', async () => {
+    await put(key, sequence('x', 1));
+    vi.spyOn(disk.store.db, 'iterator').mockImplementationOnce(() => {
+      throw new Error('EMFILE');
+    });
+    reopen();
+    await expect(datastore.records()).rejects.toThrow('EMFILE');
+    expect(await datastore.records()).toBe(1);
   });
 
   it('never lets an older value replace a newer one (A1)', async () => {

@@ -156,7 +156,11 @@ function resultText(
     ...(isDirectory ? [] : files.flatMap(({ address }) => addressRows(address))),
     ['purged', isDirectory ? `${versions} of ${counted(files.length, 'file')}` : versions],
     ...row(erasesAny ? 'erased on' : 'recorded on', erased),
-    ...row('pending', pending, ' (offline or still erasing; no action is needed)'),
+    ...row(
+      'pending',
+      pending,
+      ' (offline or still erasing; repeat this command to check, and run `bzzz doctor` on a host that stays pending)',
+    ),
     ...row('not erased', old, ' (release 0.3 keeps the content until it is upgraded)'),
     ['snapshots', 'existing snapshots still have the content'],
   ]);

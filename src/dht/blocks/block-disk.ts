@@ -82,6 +82,10 @@ export class BlockDisk {
   readonly #writing = new Map<string, Promise<void>>();
   /** Writes and reads never wait for this queue. */
   readonly #compactions = new SerialQueue();
+  /** Blocks outside the index that may still have rows, because a write failed. */
+  readonly #strayRows = new Set<string>();
+  /** Files that still have deleted blocks, each with the copies that failed rewrites have left. */
+  readonly #dirty = new Map<BlockFile, number[]>();
   #lastFile = 0;
   #usedBytes = 0;
 
@@ -237,12 +241,40 @@ export class BlockDisk {
     this.#deps.onLost(cids);
   }
 
+  /**
+   * Completes the deletions that have failed.
+   * @throws DISK_FAILED if deleted blocks remain on the disk.
+   */
+  async finishDeletions(): Promise<void> {
+    const stray = [...this.#strayRows].filter((cid) => !this.#writing.has(cid) && !this.#absent.has(cid));
+    const rows = stray.filter((cid) => !this.#index.has(cid)).flatMap(deletions);
+    if (rows.length > 0) await this.#deps.disk.batch(rows);
+    for (const cid of stray) this.#strayRows.delete(cid);
+    await this.#compactions.run(async () => {
+      for (const file of [...this.#dirty.keys()]) await this.#rewrite(file);
+    });
+  }
+
+  #markDirty(file: BlockFile, ...copies: readonly number[]): void {
+    this.#dirty.set(file, [...(this.#dirty.get(file) ?? []), ...copies]);
+  }
+
+  /** Writes rows about these blocks. */
+  async #commit(cids: readonly string[], rows: readonly KeyValueOp[], sync = false): Promise<void> {
+    try {
+      await this.#deps.disk.batch(rows, { sync });
+    } catch (thrown) {
+      for (const cid of cids) this.#strayRows.add(cid);
+      throw thrown;
+    }
+  }
+
   async #writeNew(
     blocks: readonly Block[],
     isFile: boolean,
     more: readonly KeyValueOp[],
   ): Promise<void> {
-    const { disk, files } = this.#deps;
+    const { files } = this.#deps;
     const size = sizeOfAll(blocks);
     let file: BlockFile | undefined;
     this.#usedBytes += size;
@@ -251,11 +283,12 @@ export class BlockDisk {
       throwIfRefused(files.reserve.take('large', size));
       if (isFile) file = await this.#createFile(blocks);
       const placed = place(blocks, file);
-      await disk.batch([...placed.flatMap(rowsOf), ...more], { sync: true });
+      const cids = blocks.map(({ cid }) => cid);
+      await this.#commit(cids, [...placed.flatMap(rowsOf), ...more], true);
       for (const { cid, location } of placed) this.#add(cid, location);
     } catch (thrown) {
-      // None of its blocks was acknowledged. If this fails too, the next start deletes the file.
-      if (file !== undefined) await files.remove(file.id).catch(() => {});
+      // None of its blocks was acknowledged.
+      if (file !== undefined) await this.#compact(file);
       throw thrown;
     } finally {
       this.#usedBytes -= size;
@@ -305,11 +338,16 @@ export class BlockDisk {
       if (location !== undefined || isAbsent) rows.push(...deletions(cid));
       if (location?.file !== undefined) files.add(location.file);
     }
-    if (rows.length > 0) await this.#deps.disk.batch(rows);
+    try {
+      if (rows.length > 0) await this.#commit(cids, rows);
+    } catch (thrown) {
+      for (const file of files) this.#markDirty(file);
+      throw thrown;
+    }
     return files;
   }
 
-  /** Frees the space of the file's deleted blocks. After a failure, the next start tries again. */
+  /** Frees the space of the file's deleted blocks. After a failure, `finishDeletions` tries again. */
   #compact(file: BlockFile): Promise<void> {
     return this.#compactions.run(async () => {
       let used = 0;
@@ -325,6 +363,7 @@ export class BlockDisk {
   /** Moves the blocks of a file to a new file or to the database, and deletes the file. */
   async #rewrite(old: BlockFile): Promise<void> {
     const { disk, files } = this.#deps;
+    this.#markDirty(old);
     const blocks: Block[] = [];
     for (const cid of old.cids) {
       const location = this.#index.get(cid);
@@ -337,11 +376,16 @@ export class BlockDisk {
       const isLive = ({ cid }: Block): boolean => old.cids.has(cid);
       const placed = place(blocks, file).filter(isLive);
       // If this fails, the rows may name either file, so both stay.
-      await disk.batch(placed.flatMap(rowsOf), { sync: true });
+      await disk.batch(placed.flatMap(rowsOf), { sync: true }).catch((thrown: unknown) => {
+        if (file !== undefined) this.#markDirty(old, file.id);
+        throw thrown;
+      });
       for (const { cid, location } of placed.filter(isLive)) this.#add(cid, location);
       if (file !== undefined && file.cids.size < blocks.length) await this.#rewrite(file);
     }
-    if (!old.isMissing) await files.remove(old.id);
+    if (old.isMissing) return;
+    for (const id of [old.id, ...(this.#dirty.get(old) ?? [])]) await files.remove(id);
+    this.#dirty.delete(old);
   }
 
   #add(cid: string, location: Location): void {

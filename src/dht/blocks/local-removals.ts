@@ -57,6 +57,11 @@ export class LocalRemovals {
 
   /** @throws DISK_FAILED. */
   async delete(root: string): Promise<void> {
-    if (this.#roots.delete(root)) await this.#deps.disk.del(`n/${root}`);
+    if (!this.#roots.delete(root)) return;
+    await this.#deps.disk.del(`n/${root}`).catch((thrown: unknown) => {
+      // Its row may remain, so a retry must find it.
+      this.#roots.add(root);
+      throw thrown;
+    });
   }
 }

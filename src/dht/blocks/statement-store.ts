@@ -162,7 +162,14 @@ export class StatementStore {
    * @throws DISK_FAILED.
    */
   async dropKeepStatements(root: string): Promise<void> {
-    for (const statement of this.about(root)) if (statement.keep) await this.#forget(statement);
+    for (const statement of this.about(root)) {
+      if (!statement.keep) continue;
+      await this.#forget(statement).catch((thrown: unknown) => {
+        // Its row may remain, so a retry must find it.
+        if (this.isNew(statement)) this.#adopt(statement);
+        throw thrown;
+      });
+    }
   }
 
   async #write(
@@ -177,6 +184,8 @@ export class StatementStore {
     try {
       await commit([statementRow(statement)]);
     } catch (thrown) {
+      // A newer statement has replaced this one during the write.
+      if (this.#about.get(root)?.get(by) !== statement) throw thrown;
       if (last === undefined) this.#erase(statement);
       else this.#adopt(last);
       throw thrown;

@@ -109,6 +109,8 @@ export class BlockStore {
   readonly #unfinished = new Set<Pin>();
   readonly #shares = new Shares();
   #damaged = 0;
+  /** Unpinned roots that may still have a row, because its deletion failed. */
+  readonly #strayPins = new Set<string>();
 
   constructor(options: BlockStoreOptions, deps: BlockStoreDeps) {
     this.#options = options;
@@ -263,8 +265,26 @@ export class BlockStore {
     this.#pins.delete(root);
     this.#unfinished.delete(pin);
     this.recharge(root);
-    await this.#deps.disk.del(`p/${root}`, { sync: true });
-    await this.release(pin.chunks);
+    try {
+      await this.#deps.disk.del(`p/${root}`, { sync: true });
+    } catch (thrown) {
+      this.#strayPins.add(root);
+      throw thrown;
+    } finally {
+      await this.release(pin.chunks);
+    }
+  }
+
+  /**
+   * Completes the deletions that have failed.
+   * @throws DISK_FAILED if deleted content remains on the disk.
+   */
+  async finishDeletions(): Promise<void> {
+    for (const root of [...this.#strayPins]) {
+      if (!this.#pins.has(root)) await this.#deps.disk.del(`p/${root}`, { sync: true });
+      this.#strayPins.delete(root);
+    }
+    await this.#blocks.finishDeletions();
   }
 
   /**

@@ -8,6 +8,7 @@
  * @module
  */
 
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { equalBytes, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { EvictionOrder } from '../../base/eviction-order.ts';
@@ -54,8 +55,10 @@ export class Journal {
   readonly #keyQueue = new KeyQueue();
   readonly #listeners: Listeners<Stored>;
   /** The evictable records, in the order in which they were written. */
-  readonly #order: Promise<EvictionOrder> | undefined;
+  #order: Promise<EvictionOrder> | undefined;
   #waitingBytes = 0;
+  /** The records whose last write failed, and whether they were new. A retry repeats all steps. */
+  readonly #failed = new BoundedMap<string, boolean>(1_024);
 
   constructor(deps: JournalDeps) {
     this.#deps = deps;
@@ -161,18 +164,27 @@ export class Journal {
     const { disk, rules } = this.#deps;
     const { namespace, suffix } = rule;
     const raw = await disk.get(nameOf(rule));
+    const wasNew = this.#failed.get(nameOf(rule));
+    const isRetry = wasNew !== undefined;
     // Skip validation, which is expensive: the same bytes have just been validated.
-    if (raw !== undefined && equalBytes(raw, value)) return value;
+    if (!isRetry && raw !== undefined && equalBytes(raw, value)) return value;
     const key = rules.key(namespace.name, suffix);
     const current = this.#valid(key, raw);
     const merged = current === undefined ? value : rules.merge(rule, current, value);
-    if (current !== undefined && equalBytes(merged, current)) return current;
+    if (!isRetry && current !== undefined && equalBytes(merged, current)) return current;
     if (raw === undefined) this.#requireCapacity(namespace, merged);
-    await disk.put(nameOf(rule), merged, { sync: true });
-    requireSame(merged, await disk.get(nameOf(rule)));
+    const isNew = raw === undefined || wasNew === true;
+    try {
+      await disk.put(nameOf(rule), merged, { sync: true });
+      requireSame(merged, await disk.get(nameOf(rule)));
+    } catch (thrown) {
+      this.#failed.set(nameOf(rule), isNew);
+      throw thrown;
+    }
+    this.#failed.delete(nameOf(rule));
     this.unserved.set(entryOf(key, merged));
     this.#listeners.emit({ namespace: namespace.name, suffix });
-    if (raw === undefined && namespace.isEvictable === true) this.#addResult(nameOf(rule));
+    if (isNew && namespace.isEvictable === true) this.#addResult(nameOf(rule));
     return merged;
   }
 
@@ -197,6 +209,9 @@ export class Journal {
    * Appends a record to the eviction order, and deletes the oldest record if there are too many.
    */
   #addResult(name: string): void {
+    const { results } = this.#deps;
+    // If the order could not be opened, try again.
+    this.#order = results && this.#order?.catch(() => this.#openOrder(results));
     this.#order
       ?.then((order) => this.#append(order, name))
       .catch((err: unknown) =>

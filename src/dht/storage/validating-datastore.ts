@@ -12,6 +12,7 @@
  * peer store, pass through unchanged.
  * @module
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Libp2pRecord } from '@libp2p/record';
 import { LevelDatastore } from 'datastore-level';
@@ -19,6 +20,7 @@ import type { Batch, Key } from 'interface-datastore';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { equalBytes, fromBase32 } from '../../base/bytes.ts';
+import { type DiskReserve, throwIfRefused } from '../../base/disk-reserve.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -44,6 +46,8 @@ const PROVIDERS = `${KAD_PREFIX}/provider/`;
  * costs only a redundant check.
  */
 const MAX_ARRIVALS = 4_096;
+/** Forgetting a failed write can leave the usage wrong by one record until the next start. */
+const MAX_IN_DOUBT = 1_024;
 const DAY_MS = 24 * 3_600_000;
 /** The quota account for restored replicas of records that name no writer. */
 const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
@@ -81,6 +85,7 @@ export interface DatastoreDeps {
   readonly elsewhere?: (rule: Rule) => Promise<Uint8Array | undefined>;
   /** Whether a valid value is purged content, which must not be stored again. */
   readonly isPurged?: (rule: Rule, value: Uint8Array) => boolean;
+  readonly reserve?: Pick<DiskReserve, 'take'>;
 }
 
 /** Pass this to libp2p as `datastore`. It does not close the database. */
@@ -97,7 +102,11 @@ export class ValidatingDatastore extends LevelDatastore {
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
   readonly #index = new RecordIndex();
   readonly #providers: ProviderLimit;
-  readonly #scanned: Promise<void>;
+  #scanning: Promise<void> | undefined;
+  /** The last row that the startup scan has counted. */
+  #scanCursor: string | undefined;
+  /** The rows as they were before a failed write, which may still have reached the disk. */
+  readonly #inDoubt = new BoundedMap<string, { before: Uint8Array | undefined }>(MAX_IN_DOUBT);
   readonly #listeners: Listeners<Stored>;
   readonly #divergences: Listeners<Uint8Array>;
   readonly #space: StoreSpace;
@@ -132,10 +141,18 @@ export class ValidatingDatastore extends LevelDatastore {
     });
     this.#listeners = new Listeners(deps.log);
     this.#divergences = new Listeners(deps.log);
-    this.#scanned = this.#scan();
     // Every write awaits the scan and reports its error. This avoids an unhandled rejection if
     // there are no writes.
     this.#scanned.catch(() => {});
+  }
+
+  /** Starts the startup scan, or resumes it after a failure. */
+  get #scanned(): Promise<void> {
+    this.#scanning ??= this.#scan().catch((thrown: unknown) => {
+      this.#scanning = undefined;
+      throw thrown;
+    });
+    return this.#scanning;
   }
 
   /** Calls `listener` whenever any host changes a record, except for health checks. */
@@ -394,6 +411,7 @@ export class ValidatingDatastore extends LevelDatastore {
   ): Promise<Uint8Array> {
     if (this.#deps.isPurged?.(rule, value)) throw refused('purged', 'the content was purged');
     const raw = await this.#raw(path);
+    this.#resolveDoubt(path, raw);
     const current = this.#checked(key, this.#parse(path, raw)?.value);
     const merged = current === undefined ? value : this.#deps.rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) {
@@ -417,6 +435,11 @@ export class ValidatingDatastore extends LevelDatastore {
     }
     const time = new Date(Math.max(arrivedMs, (raw && viewStored(raw)?.arrivedMs) ?? 0));
     const after = new Libp2pRecord(key, merged, time).serialize();
+    if (rule.ttlMs === undefined && rule.namespace.isReserved?.(merged) !== true) {
+      // Unlike a quota refusal, DISK_FAILED makes the sender offer the record again soon.
+      const use = this.#sender.getStore() === undefined ? 'request' : 'replica';
+      throwIfRefused(this.#deps.reserve?.take(use, after.length));
+    }
     // Reserve the space before the next await, so that two writes cannot both take the last free
     // bytes.
     const write = { rule, writers, before: raw, after };
@@ -425,6 +448,7 @@ export class ValidatingDatastore extends LevelDatastore {
       await this.db.put(path, after);
     } catch (cause) {
       undo();
+      this.#inDoubt.set(path, { before: raw });
       throw new BzzzError('DISK_FAILED', 'failed to store a record', { cause });
     }
     this.#space.written({ before: raw, after });
@@ -440,6 +464,32 @@ export class ValidatingDatastore extends LevelDatastore {
     const charge = this.#space.persistentCharge(write);
     if (charge !== undefined) await this.#ledger.add(charge);
     return merged;
+  }
+
+  /** Accounts for an earlier write of this row that failed after it had reached the disk. */
+  #resolveDoubt(path: string, raw: Uint8Array | undefined): void {
+    const doubt = this.#inDoubt.get(path);
+    if (doubt === undefined) return;
+    this.#inDoubt.delete(path);
+    const { before } = doubt;
+    if (before !== undefined && raw !== undefined && equalBytes(before, raw)) return;
+    if (before !== undefined) this.#uncount(path, before);
+    const parsed = raw && this.#space.parse(raw);
+    if (raw === undefined || parsed === undefined) return;
+    const { rule, stored } = parsed;
+    this.#space.found(raw, parsed);
+    if (rule.ttlMs !== undefined) this.#expiring.set(path, this.#deps.clock.now());
+    else {
+      this.#index.set(entryOf(stored.key, stored.value));
+      this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
+    }
+  }
+
+  #uncount(path: string, raw: Uint8Array): void {
+    const record = viewStored(raw);
+    if (record !== undefined) this.#index.removeKey(record.key);
+    this.#space.removed(raw);
+    this.#expiring.delete(path);
   }
 
   #writersOf(rule: Rule, value: Uint8Array): readonly PeerId[] {
@@ -519,12 +569,16 @@ export class ValidatingDatastore extends LevelDatastore {
     await this.#scanned;
     return this.#keyQueue.run(path, async () => {
       const raw = await this.#raw(path);
+      this.#resolveDoubt(path, raw);
       const record = raw && viewStored(raw);
       if (raw === undefined || (record?.arrivedMs ?? 0) > until) return false;
-      await this.db.del(path);
-      if (record !== undefined) this.#index.removeKey(record.key);
-      this.#space.removed(raw);
-      this.#expiring.delete(path);
+      try {
+        await this.db.del(path);
+      } catch (cause) {
+        this.#inDoubt.set(path, { before: raw });
+        throw new BzzzError('DISK_FAILED', 'failed to delete a record', { cause });
+      }
+      this.#uncount(path, raw);
       return true;
     });
   }
@@ -568,19 +622,23 @@ export class ValidatingDatastore extends LevelDatastore {
 
   /** The startup scan: counts and indexes the stored records, and deletes old health checks. */
   async #scan(): Promise<void> {
-    for (const entry of await this.#ledger.load()) this.#space.restore(entry);
-    const range = { gt: `${KAD_PREFIX}/`, lt: `${KAD_PREFIX}/\xff` };
+    if (this.#scanCursor === undefined) {
+      for (const entry of await this.#ledger.load()) this.#space.restore(entry);
+      this.#scanCursor = `${KAD_PREFIX}/`;
+    }
+    const range = { gt: this.#scanCursor, lt: `${KAD_PREFIX}/\xff` };
     for await (const [path, raw] of this.db.iterator(range)) {
       if (path.startsWith(PROVIDERS)) this.#providers.found(path);
-      if (!path.startsWith(RECORDS)) continue;
-      const parsed = this.#space.parse(raw);
-      if (parsed?.rule.ttlMs !== undefined) {
-        await this.db.del(path);
-        continue;
+      else if (path.startsWith(RECORDS)) {
+        const parsed = this.#space.parse(raw);
+        if (parsed?.rule.ttlMs !== undefined) await this.db.del(path);
+        else {
+          this.#space.found(raw, parsed);
+          // Records of unknown namespaces are kept, but not replicated.
+          if (parsed) this.#index.set(entryOf(parsed.stored.key, parsed.stored.value));
+        }
       }
-      this.#space.found(raw, parsed);
-      // Records of unknown namespaces are kept, but not replicated.
-      if (parsed) this.#index.set(entryOf(parsed.stored.key, parsed.stored.value));
+      this.#scanCursor = path;
     }
   }
 }

@@ -6,6 +6,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import type { DiskReserve } from '../../base/disk-reserve.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
@@ -36,6 +37,7 @@ export interface VersionStorage {
   readonly wantList: WantList;
   readonly purges: Purges;
   readonly ballots: BallotStore;
+  readonly reserve: DiskReserve;
   /** The database namespace that holds all of this state. */
   readonly kv: KeyValue;
 }
@@ -52,9 +54,11 @@ export async function openVersionStorage(
   settings: LiveSettings,
   boot: number,
   clock: Clock,
+  reserve: DiskReserve,
 ): Promise<VersionStorage> {
   const quotas = () => quotasOf(settings.current.storageCapacity);
   const contents = await ContentStore.open(kv, {
+    reserve,
     get maxBytes() {
       return quotas().small;
     },
@@ -62,6 +66,7 @@ export async function openVersionStorage(
   const store = await VersionStore.open({
     kv,
     contents,
+    reserve,
     random,
     nextTurn,
     clusterId: roster.view.clusterId,
@@ -75,7 +80,7 @@ export async function openVersionStorage(
   const wantList = await WantList.open({ kv, store, contents });
   const purges = await Purges.open({ kv, store, contents, nextTurn, boot });
   const ballots = await BallotStore.open(kv, clock.now());
-  return { kv, store, contents, wantList, purges, ballots };
+  return { kv, store, contents, wantList, purges, ballots, reserve };
 }
 
 export interface VersionNetworkDeps {

@@ -51,6 +51,8 @@ export class BallotStore {
   readonly #kv: KeyValue;
   /** By address, least recently written first. */
   readonly #open = new Map<string, OpenBallot>();
+  /** The addresses whose last write failed, so that the index may differ from the disk. */
+  readonly #inDoubt = new Set<string>();
 
   private constructor(kv: KeyValue) {
     this.#kv = kv;
@@ -75,6 +77,7 @@ export class BallotStore {
   }
 
   async get(at: string, seq: number): Promise<Ballot<WireProposal>> {
+    if (this.#inDoubt.has(at)) await this.#reload(at);
     const bytes = this.has(at) ? await this.#kv.get(keyOf(at)) : undefined;
     const row = bytes && decodeBallot(bytes);
     if (row?.seq !== seq) return EMPTY_BALLOT;
@@ -88,6 +91,7 @@ export class BallotStore {
     // Update the index first. If the write throws after reaching the disk, `get` must still find it.
     this.#open.delete(at);
     this.#open.set(at, { ...entry, hasProposal: ballot.accepted !== undefined });
+    this.#inDoubt.add(at);
     await this.#kv.batch(
       [
         ...evicted.map((other) => ({ type: 'del' as const, key: keyOf(other) })),
@@ -95,6 +99,21 @@ export class BallotStore {
       ],
       { sync: true, immediate: true },
     );
+    this.#inDoubt.delete(at);
+  }
+
+  async #reload(at: string): Promise<void> {
+    // Write before reading. After a failure the database reopens on the next write, and until then
+    // reads may not match the disk.
+    await this.#kv.del(BALLOT_PREFIX, { sync: true });
+    const bytes = await this.#kv.get(keyOf(at));
+    const open = this.#open.get(at);
+    if (bytes === undefined || open === undefined) this.#open.delete(at);
+    else {
+      const { seq, owner, accepted } = readRow(bytes);
+      this.#open.set(at, { ...open, seq, owner, hasProposal: accepted !== undefined });
+    }
+    this.#inDoubt.delete(at);
   }
 
   /** Deletes the row of an address if its number is at most `seq`. */
@@ -103,6 +122,7 @@ export class BallotStore {
     if (open === undefined || open.seq > seq) return;
     await this.#kv.del(keyOf(at));
     this.#open.delete(at);
+    this.#inDoubt.delete(at);
   }
 
   /** @returns the addresses that were removed from the index. */
@@ -114,6 +134,7 @@ export class BallotStore {
     if (oldest === undefined || nowMs - oldest.sinceMs < PROMISE_KEEP_MS)
       throw new BzzzError('BUSY', `${owner} has too many unfinished conditional writes`);
     this.#open.delete(oldest.at);
+    this.#inDoubt.delete(oldest.at);
     return [oldest.at];
   }
 }

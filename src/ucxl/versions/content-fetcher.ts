@@ -7,9 +7,11 @@
  * peers.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
+import type { DiskReserve } from '../../base/disk-reserve.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
@@ -26,6 +28,7 @@ export interface ContentFetcherDeps extends SyncDeps {
   readonly contents: ContentStore;
   readonly wantList: WantList;
   readonly purges?: Pick<Purges, 'settle'>;
+  readonly reserve?: Pick<DiskReserve, 'refusal'> | undefined;
 }
 
 /** Pause between background batches, which lets other work go first. */
@@ -79,6 +82,7 @@ export class SmallContentFetcher {
    */
   async afterSync(client: VersionSyncClient): Promise<void> {
     const { wantList, log } = this.#deps;
+    if (!this.#hasDiskRoom) return;
     try {
       await wantList.scan();
       const wants = await wantList.mostUrgent(MAX_WANTS);
@@ -106,6 +110,15 @@ export class SmallContentFetcher {
       });
   }
 
+  /** Call when the disk has room again. */
+  retryNow(): void {
+    this.#scheduleRetry(0);
+  }
+
+  get #hasDiskRoom(): boolean {
+    return this.#deps.reserve?.refusal('replica', 2 * LIMITS.contentBytes) === undefined;
+  }
+
   #scheduleRetry(ms: number): void {
     const { clock, wantList } = this.#deps;
     const atMs = clock.now() + ms;
@@ -115,7 +128,7 @@ export class SmallContentFetcher {
       this.#retry = undefined;
       wantList.retryDeferred().then(
         () => this.wake(),
-        () => this.#scheduleRetry(LONG_RETRY_MS),
+        () => this.#scheduleRetry(SHORT_RETRY_MS),
       );
     });
     this.#retry = { atMs, cancel };
@@ -124,7 +137,7 @@ export class SmallContentFetcher {
   async #run(): Promise<void> {
     const { wantList, syncPeers, clock } = this.#deps;
     const { signal } = this.#stop;
-    while (!signal.aborted) {
+    while (!signal.aborted && this.#hasDiskRoom) {
       await wantList.scan();
       const wants = await wantList.mostUrgent(MAX_WANTS);
       const peers = syncPeers();
@@ -180,9 +193,9 @@ export class SmallContentFetcher {
     const authors = new Map(wanted.map(({ pin, by }) => [pin, by]));
     const pins = [...authors.keys()];
     const found = new Set<string>();
-    for (let at = 0; at < pins.length; ) {
+    for (let at = 0; at < pins.length && this.#hasDiskRoom; ) {
       const response = await client.get({ ids: [], pins: pins.slice(at, at + MAX_WANTS) });
-      const { overQuota } = await contents.put(response.contents, authors);
+      const { overQuota } = await contents.put(response.contents, authors, 'replica');
       for (const bytes of response.contents) found.add(contentPin(bytes));
       for (const pin of overQuota) found.delete(pin);
       at += response.done;

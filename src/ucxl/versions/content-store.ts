@@ -23,6 +23,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin, decode, encode, field } from '../../base/codec.ts';
+import type { DiskReserve, DiskUse } from '../../base/disk-reserve.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, WriteOptions } from '../../base/ports.ts';
@@ -36,6 +37,7 @@ import { readNumber, readUsage } from './rows.ts';
 export interface ContentStoreOptions {
   /** Read on every use. @default DEFAULT_QUOTAS.small */
   readonly maxBytes?: number;
+  readonly reserve?: Pick<DiskReserve, 'take'> | undefined;
 }
 
 interface PutResult {
@@ -97,7 +99,11 @@ export class ContentBatch extends WriteBatch {
 
   /** Whether `addContent` would return anything but `over quota`. */
   async accepts(pin: string, bytes: Uint8Array, by: PeerId): Promise<boolean> {
-    return this.#fits(bytes, by) || (await this.get(keys.metadata(pin))) !== undefined;
+    return this.#fits(bytes, by) || this.hasContent(pin);
+  }
+
+  async hasContent(pin: string): Promise<boolean> {
+    return (await this.get(keys.metadata(pin))) !== undefined;
   }
 
   /** @param pin must be the hash of `bytes`. */
@@ -263,12 +269,14 @@ export class ContentStore {
   /**
    * Stores the contents of existing versions, as far as the quota allows. Skips those above 32 KiB.
    * @param authors the author to charge, by pin. Contents without an entry are skipped.
-   * @returns the pins that were added, and those that exceeded the quota.
+   * @param use the disk reserve to leave, if any.
+   * @returns the pins that were added, and those that exceeded the quota or the free disk space.
    * @throws DISK_FAILED.
    */
   async put(
     contents: readonly Uint8Array[],
     authors: ReadonlyMap<string, PeerId>,
+    use?: DiskUse,
   ): Promise<PutResult> {
     const result = { added: [] as string[], overQuota: [] as string[] };
     if (contents.length === 0) return result;
@@ -277,7 +285,8 @@ export class ContentStore {
         const pin = contentPin(bytes);
         const by = authors.get(pin);
         if (by === undefined || bytes.length > LIMITS.contentBytes || this.refuses(pin)) continue;
-        const outcome = await batch.addContent(pin, bytes, by);
+        const refusal = use && this.#options.reserve?.take(use, chargeOf(bytes));
+        const outcome = refusal ? 'over quota' : await batch.addContent(pin, bytes, by);
         if (outcome !== 'known') result[outcome === 'added' ? 'added' : 'overQuota'].push(pin);
       }
       await commit();

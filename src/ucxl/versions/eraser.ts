@@ -7,6 +7,9 @@
  * *protected* from erasure until its version has had time to make them live again.
  * @module
  */
+
+import { backoff } from '../../base/backoff.ts';
+import type { DiskReserve } from '../../base/disk-reserve.ts';
 import { errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
@@ -30,9 +33,10 @@ export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
   readonly purges: Purges;
   readonly contents: Pick<ContentStore, 'drop'>;
   readonly copies: OtherCopies;
+  readonly reserve?: Pick<DiskReserve, 'prepareDeletion' | 'onRecovered'> | undefined;
 }
 
-const RETRY_MS = 30_000;
+const RETRY_MS = { first: 1_000, max: 30_000 } as const;
 /** How long a replica that another host has sent may wait for its version. */
 const REPLICA_GRACE_MS = 600_000;
 
@@ -50,18 +54,24 @@ export class Eraser {
   constructor(deps: EraserDeps) {
     this.#deps = deps;
     this.#task = new Task(deps.clock, async ({ signal, sleep, wait }) => {
-      while (!signal.aborted) {
+      for (let failures = 0; !signal.aborted; ) {
         try {
+          if (failures > 0) await deps.reserve?.prepareDeletion();
           await this.#round(signal);
+          failures = 0;
           await wait();
         } catch (thrown) {
           const fields = { error: errorText(thrown), hint: CHECK_DISK };
           deps.log.warn(fields, 'failed to erase purged content; retrying');
-          await sleep(RETRY_MS);
+          // A purge or a recovered disk ends the second wait.
+          await sleep(RETRY_MS.first);
+          if (failures > 0) await wait(backoff(failures, RETRY_MS.first, RETRY_MS.max));
+          failures++;
         }
       }
     });
     deps.purges.changes.add(() => this.#task.wake());
+    deps.reserve?.onRecovered(() => this.#task.wake());
   }
 
   start(): void {
@@ -108,10 +118,11 @@ export class Eraser {
   }
 
   async #round(signal: AbortSignal): Promise<void> {
-    const { purges, copies } = this.#deps;
+    const { purges, copies, reserve } = this.#deps;
     await purges.settle();
     const deleted: Revoked[] = [];
     for (const content of purges.unerased) {
+      await reserve?.prepareDeletion();
       if (await this.#delete(content.pin, signal)) deleted.push(content);
     }
     if (deleted.length === 0 || signal.aborted) return;

@@ -4,11 +4,13 @@
  * arrive with their versions, and count against the storage quota of the version's author.
  * @module
  */
+
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Admission } from './admission.ts';
+import type { Demand } from './disk-gate.ts';
 import type { Arrival } from './pull-replicator.ts';
 import { MAX_PUSH_VERSIONS } from './pusher.ts';
 import type { AddResult, VersionStore } from './store.ts';
@@ -64,7 +66,7 @@ export class Ingester {
     // Other threads take twice the CPU time, so they are not worth it for a push of usual size.
     const versions = await this.#verifyEach(envelopes, envelopes.length > MAX_PUSH_VERSIONS, from);
     const byPin = new Map(contents.map((bytes) => [contentPin(bytes), bytes]));
-    const arrivals = await this.add(versions.filter(isReadable), from, byPin);
+    const arrivals = await this.add(versions.filter(isReadable), from, 'replication', byPin);
     if (envelopes.length === 0 || arrivals.some(({ admission }) => admission.state === 'early')) {
       requestSync(from);
     }
@@ -122,6 +124,7 @@ export class Ingester {
   async add(
     versions: readonly Version[],
     from: PeerId,
+    demand: Demand,
     contents?: ReadonlyMap<string, Uint8Array>,
   ): Promise<readonly (Arrival & { readonly admission: AddResult })[]> {
     const { store, refused, forked } = this.#deps;
@@ -131,7 +134,7 @@ export class Ingester {
     for (let at = 0; at < sorted.length; at += MAX_WANTS) {
       const chunk = sorted.slice(at, at + MAX_WANTS);
       const originOf = ({ author }: Version) => (author === from ? 'author' : 'others');
-      admissions.push(...(await store.add(chunk, originOf, contents)));
+      admissions.push(...(await store.add(chunk, originOf, contents, demand)));
     }
     const found = new Map(sorted.map((version, i) => [version.id, admissions[i]]));
     return versions.map((version) => {

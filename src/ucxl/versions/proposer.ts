@@ -145,7 +145,7 @@ export class Proposer {
       if (n > 0) await pause(clock, ROUND_PAUSE_MS, options.signal);
       const startMs = clock.now();
       const granted = await this.#reserve(claim, { ...options, round }).catch((thrown: unknown) => {
-        throw isInDoubt ? undecidedError(version) : thrown;
+        throw isInDoubt ? undecidedError(version, thrown) : thrown;
       });
       if (granted === undefined) {
         if (isInDoubt && !(await store.has(version.id))) break;
@@ -194,6 +194,7 @@ export class Proposer {
   async #store({ version, content }: Proposal): Promise<void> {
     const contents = new Map(version.pin !== null && content ? [[version.pin, content]] : []);
     const [admission] = await this.#deps.store.add([version], () => 'others', contents);
+    if (admission?.state === 'refused') throw undecidedError(version, admission.reason);
     if (admission?.state !== 'added' && admission?.state !== 'known') throw undecidedError(version);
   }
 
@@ -223,9 +224,14 @@ export class Proposer {
   }
 }
 
-const undecidedError = ({ at }: Claim): BzzzError =>
+const diskNote = (cause: unknown): string =>
+  cause instanceof BzzzError && cause.code === 'DISK_FAILED'
+    ? ` by a disk error on this host (${cause.why ?? cause.message})`
+    : '';
+
+const undecidedError = ({ at }: Claim, cause?: unknown): BzzzError =>
   new BzzzError('NO_QUORUM', `the outcome of the write to ${at} is unknown`, {
-    why: 'the vote was interrupted, and the voters may still complete the write',
+    why: `the vote was interrupted${diskNote(cause)}, and the voters may still complete the write`,
     hint: 'to get the final result, repeat the write with the same --request value or Idempotency-Key header',
   });
 

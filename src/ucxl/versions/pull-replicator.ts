@@ -15,6 +15,9 @@
  *
  * The last two cases repair a host whose disk was damaged or rolled back. Unreadable and refused
  * versions are skipped, along with their descendants.
+ *
+ * Once the disk has declined a version (disk-gate.ts), the stored cursor stays before it. The host
+ * still reads ahead with a cursor in memory, to find purge markers.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -80,6 +83,10 @@ export class PullReplicator {
   readonly #rejected = new BoundedMap<string, true>(MAX_REJECTED);
   /** The feed ends that each peer pushed in its last two incarnations. */
   readonly #pushed = new BoundedMap<PeerId, readonly Cursor[]>(LIMITS.rosterMembers);
+  /** How far each feed has been read ahead. It is valid for one generation of the disk gate. */
+  readonly #ahead = new BoundedMap<PeerId, { cursor: Cursor; generation: number }>(
+    LIMITS.rosterMembers,
+  );
 
   constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
@@ -98,7 +105,7 @@ export class PullReplicator {
    * Pulls from `peer` up to the end of its feed.
    * @param signal aborts the sync, which then throws the signal's reason. Versions received so far
    * are kept.
-   * @returns false if some versions lack their parents.
+   * @returns false if some versions lack their parents, or the disk has no room for them.
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE, DISK_FAILED; BUSY if replication is off.
    */
   async run(peer: PeerId, signal: AbortSignal): Promise<boolean> {
@@ -114,12 +121,16 @@ export class PullReplicator {
     const { store } = this.#deps;
     const { peer } = client;
     for (;;) {
-      const cursor = await store.cursorFor(peer);
+      const { generation, declined } = store.gate;
+      const ahead = this.#ahead.get(peer);
+      const isAhead = ahead?.generation === generation;
+      const cursor = isAhead ? ahead.cursor : await store.cursorFor(peer);
       const checkpoint = (await store.checkpointOf(peer)) ?? new Uint8Array();
       const feed = await client.feed(cursor, store.hash, checkpoint);
       await this.#checkPushed(client, feed.hash);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
+        this.#ahead.delete(peer);
         await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
         return true;
       }
@@ -127,6 +138,12 @@ export class PullReplicator {
       const next = feed.from + ids.length;
       const isEnd = next >= end || ids.length === 0;
       let isComplete = await this.#fetch(client, unknown);
+      if (isAhead || store.gate.declined !== declined) {
+        this.#ahead.set(peer, { cursor: { life, n: next }, generation });
+        if (isEnd && store.gate.generation === generation) return false;
+        continue;
+      }
+      await store.recover();
       if (!isComplete) await this.#reconcile(client, feed.hash);
       else if (isEnd && unknown.length === 0) isComplete = await this.#reconcile(client, feed.hash);
       // If parents were missing, restart from offset 0: a feed lists parents before children.
@@ -202,8 +219,10 @@ export class PullReplicator {
     const sorted = [...arrivals].sort((a, b) => a.version.seq - b.version.seq);
     for (const { version, admission } of sorted) {
       const isEarly = admission.state === 'early';
+      const isDeclined = admission.state === 'refused' && admission.reason.code === 'DISK_FAILED';
       const hasRejectedParent = isEarly && version.parents.some((id) => this.#isRejected(feed, id));
-      if (hasRejectedParent || admission.state === 'refused')
+      if (isDeclined) isComplete = false;
+      else if (hasRejectedParent || admission.state === 'refused')
         this.#rejected.set(`${feed}/${version.id}`, true);
       else if (isEarly) isComplete = false;
     }
@@ -221,7 +240,7 @@ export class PullReplicator {
   async #reconcile(client: VersionSyncClient, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
     const feed = feedOf(client);
-    const hashes = `${toHex(hash)}/${toHex(store.hash)}`;
+    const hashes = `${toHex(hash)}/${toHex(store.hash)}/${store.gate.declined}`;
     if (this.#compared.get(feed) === hashes) return true;
     const bytes = differingRanges(await client.digests(), store.digests);
     if (bytes.length === 0) return true;

@@ -338,7 +338,8 @@ export class Purges {
   /** Returns the marker that purged a version, or undefined if it is not purged. */
   async markerOf({ at, id }: Pick<Version, 'at' | 'id'>): Promise<Version | undefined> {
     if (this.#hasScanned && !this.#addresses.has(at)) return undefined;
-    await this.settle();
+    // `settle` may also store its cursor, and a read must not need a writable disk.
+    if (!this.isSettled) await this.settle();
     const row = await this.#deps.kv.get(keys.version(id));
     return row === undefined ? undefined : this.#deps.store.at(readNumber(row));
   }
@@ -366,7 +367,7 @@ export class Purges {
   async purgedContent(pin: string): Promise<Purged | undefined> {
     if (this.#hasScanned && !this.isRevoked(pin)) return undefined;
     // A new version may have made the content live again.
-    await this.settle();
+    if (!this.isSettled) await this.settle();
     const revocation = this.#revoked.get(pin);
     if (revocation === undefined) return undefined;
     const version = await this.#deps.store.at(revocation.n);

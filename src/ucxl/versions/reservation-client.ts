@@ -178,6 +178,7 @@ export class ReservationClient {
     const { promise, resolve } = Promise.withResolvers<'chosen' | 'lost' | 'unknown'>();
     const requests = [...responses.keys()].map(async (peer) => {
       const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
+      // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
       counts[answer ?? 'no']++;
       if (counts.yes >= need) resolve('chosen');
       if (counts.other > voters.length - need) resolve('lost');

@@ -13,7 +13,9 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
+import type { DiskReserve } from '../../base/disk-reserve.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { type RangeDigests, rootHash } from '../../base/reconciliation.ts';
@@ -34,6 +36,7 @@ import {
 } from './admission.ts';
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import { CounterChanges, type Counters, loadCounters } from './counters.ts';
+import { type Demand, DiskGate } from './disk-gate.ts';
 import { Duplicates } from './duplicates.ts';
 import {
   type Cursor,
@@ -77,15 +80,17 @@ export interface VersionStoreDeps {
   readonly nextTurn: () => Promise<void>;
   /** Read on every use. @default DEFAULT_QUOTAS.records */
   readonly maxBytes?: number;
+  readonly reserve?: DiskReserve | undefined;
 }
 
-/** `lacksContent` marks a stored version whose content exceeded the quota, or was deleted. */
+/** `lacksContent` marks a stored version whose content did not fit, or was deleted. */
 export type AddResult = Admission & { readonly lacksContent?: true };
 
 interface PendingWrite {
   readonly version: Version;
   readonly origin: Origin;
   readonly content: Uint8Array | undefined;
+  readonly isContentDeclined: boolean;
   readonly done: (result: AddResult) => void;
   readonly failed: (reason: unknown) => void;
 }
@@ -99,6 +104,7 @@ const YIELD_EVERY = 32;
 const RECENT_CACHE_SIZE = 1_024;
 
 export class VersionStore {
+  readonly gate: DiskGate;
   readonly #deps: VersionStoreDeps;
   readonly #incarnations: readonly Incarnation[];
   #counters: Counters;
@@ -125,6 +131,7 @@ export class VersionStore {
     counters: Counters,
   ) {
     this.#deps = deps;
+    this.gate = new DiskGate(deps.reserve);
     this.#incarnations = incarnations;
     this.#counters = counters;
     this.#duplicates = this.#newDuplicates();
@@ -239,18 +246,24 @@ export class VersionStore {
    * Adds versions. Parents must precede their children.
    * @param contents small contents by pin. Each is stored only if its version is. If it exceeds the
    * quota, a version of the origin `own` is refused, and any other is stored without it.
-   * @throws DISK_FAILED, in which case none was added.
+   * @throws DISK_FAILED, in which case they may still appear later.
    */
   async add(
     versions: readonly Version[],
     originOf: (version: Version) => Origin = () => 'others',
     contents?: ReadonlyMap<string, Uint8Array>,
+    demand: Demand = 'request',
   ): Promise<readonly AddResult[]> {
-    const added = versions.map((version) => {
-      const { promise, resolve, reject } = Promise.withResolvers<AddResult>();
-      const origin = originOf(version);
+    for (const version of versions) {
+      if (version.isPurge === true && this.#isAuthorized(version)) this.gate.noteMarker(version);
+    }
+    const added = versions.map((version): AddResult | Promise<AddResult> => {
       const content = version.pin === null ? undefined : contents?.get(version.pin);
-      this.#pending.push({ version, origin, content, done: resolve, failed: reject });
+      const { refusal, isContentDeclined } = this.gate.admit(version, content, demand);
+      if (refusal !== undefined) return { state: 'refused', reason: refusal };
+      const { promise, resolve: done, reject: failed } = Promise.withResolvers<AddResult>();
+      const origin = originOf(version);
+      this.#pending.push({ version, origin, content, isContentDeclined, done, failed });
       return promise;
     });
     void this.#write();
@@ -262,8 +275,10 @@ export class VersionStore {
    * @throws DISK_FAILED.
    */
   async check(version: Version, origin: Origin): Promise<Admission> {
-    const { kv, mayWrite } = this.#deps;
-    const reason = recordQuotaError(version.author, origin, this.#counters.used, this.#limits);
+    const { kv, mayWrite, reserve } = this.#deps;
+    const reason =
+      recordQuotaError(version.author, origin, this.#counters.used, this.#limits) ??
+      (origin === 'own' ? reserve?.refusal('request', 2 * LIMITS.contentBytes) : undefined);
     if (reason !== undefined) return { state: 'refused', reason };
     return admit(new WriteBatch(kv), version, this.end, {
       mayWrite,
@@ -276,11 +291,13 @@ export class VersionStore {
   async #write(): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    const { contents, nextTurn } = this.#deps;
+    const { contents, nextTurn, reserve } = this.#deps;
     while (this.#pending.length > 0) {
       // Let the other requests of this iteration of the event loop join the group.
       await nextTurn();
       const group = this.#pending.splice(0, BATCH_SIZE);
+      if (reserve && group.some(({ version }) => this.gate.isForPurge(version)))
+        await reserve.prepareDeletion();
       try {
         this.#transaction = contents.transaction((batch, commit) =>
           this.#addGroup(group, batch, commit),
@@ -296,7 +313,15 @@ export class VersionStore {
   }
 
   /**
-   * Reloads the counters from disk.
+   * Adopts the versions that a failed write has left on the disk. The next write does that too.
+   * @throws DISK_FAILED.
+   */
+  async recover(): Promise<void> {
+    if (this.#needsReload) await this.#deps.contents.transaction(() => this.#reload());
+  }
+
+  /**
+   * Reloads the counters from disk, and reports the versions that are new.
    * @throws DISK_FAILED while the disk is not writable.
    */
   async #reload(): Promise<void> {
@@ -305,10 +330,15 @@ export class VersionStore {
     await this.#deps.kv.put(INCARNATIONS_KEY, encodeIncarnations(this.#incarnations), {
       sync: true,
     });
-    this.#counters = await loadCounters(this.#deps.kv);
+    const first = this.end;
+    const counters = await loadCounters(this.#deps.kv);
+    const found: Version[] = [];
+    for (let n = first; n < counters.end; n++) found.push(await this.at(n));
+    this.#counters = counters;
     this.#duplicates = this.#newDuplicates();
     this.#recent = new BoundedMap(RECENT_CACHE_SIZE);
     this.#needsReload = false;
+    for (const [i, version] of found.entries()) this.#listeners.emit(version, first + i, false);
   }
 
   async #addGroup(
@@ -371,7 +401,7 @@ export class VersionStore {
 
   /** Adds the content of a stored version to the batch. @returns true if it was left out. */
   async #addContent(
-    { version, content }: PendingWrite,
+    { version, content, isContentDeclined }: PendingWrite,
     { state }: Admission,
     batch: ContentBatch,
   ): Promise<boolean> {
@@ -381,6 +411,7 @@ export class VersionStore {
     // A replay must not restore a pruned content, or its sender could fill any author's quota.
     if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
       return true;
+    if (isContentDeclined) return !(await batch.hasContent(pin));
     return content !== undefined && (await batch.addContent(pin, content, author)) === 'over quota';
   }
 

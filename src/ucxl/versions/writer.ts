@@ -187,7 +187,9 @@ export class VersionWriter {
   #admit(at: string, input: VersionInput, options: WriteOptions): Promise<void> | undefined {
     const { peerSpace, contents } = this.#deps;
     const { pin, content, request } = input;
-    return peerSpace?.admit(needsOf(content), options.require, async (kind) => {
+    return peerSpace?.admit(needsOf(content), options.require, async ({ kind, reason }) => {
+      // A disk without room for replicas may have room for a deletion, and makes room for a purge.
+      if (reason === 'disk' && pin === null) return true;
       if ((await this.earlierAttempt(request, at, input)) !== undefined) return true;
       return kind === 'small' && pin !== null && contents.has(pin);
     });

@@ -2,9 +2,11 @@
  * Test helpers: hosts that replicate versions in memory, over a simulated network with a manual
  * clock.
  */
+
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
+import type { DiskReserve } from '../../../src/base/disk-reserve.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
@@ -79,6 +81,7 @@ export interface TestHost {
 
 interface HostOptions {
   readonly kv?: KeyValue;
+  readonly reserve?: DiskReserve;
   /** The quota for version records. */
   readonly maxBytes?: number;
   /** The quota for small contents. */
@@ -121,6 +124,7 @@ export class TestLan {
       mustAbstain = () => false,
       rate,
       bufferBytes,
+      reserve,
     }: HostOptions = {},
   ): Promise<TestHost> {
     const signer = await testSigner(name);
@@ -128,12 +132,13 @@ export class TestLan {
     this.#members.add(self);
     const lifecycle = { isOver: false };
     const disk = killable(kv, lifecycle);
-    const contents = await ContentStore.open(
-      disk,
-      maxContentBytes === undefined ? {} : { maxBytes: maxContentBytes },
-    );
+    const contents = await ContentStore.open(disk, {
+      reserve,
+      ...(maxContentBytes !== undefined && { maxBytes: maxContentBytes }),
+    });
     const store = await VersionStore.open({
       kv: disk,
+      reserve,
       contents,
       clusterId: CLUSTER,
       // Use a different seed for each start.
@@ -166,6 +171,7 @@ export class TestLan {
       isEnabled,
       roundTrip: () => null,
       bufferBytes,
+      reserve,
       voters: () => this.voters(self),
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),
