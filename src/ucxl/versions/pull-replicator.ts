@@ -131,6 +131,7 @@ export class PullReplicator {
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
         this.#ahead.delete(peer);
+        await store.recover();
         await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
         return true;
       }
