@@ -11,9 +11,9 @@ import type { Cancel } from './ports.ts';
  * The kinds of optional data, in the order in which a filling disk refuses them:
  *
  * - `large`: blocks of large content.
- * - `replica`: replicated small content and DHT records, and automatic snapshots.
+ * - `replica`: replicated small content, DHT records and CA inventories, and automatic snapshots.
  * - `version`: replicated version records.
- * - `request`: the versions and small content that a client's request is waiting for.
+ * - `request`: the data that a client's request is waiting for.
  */
 export type DiskUse = 'large' | 'replica' | 'version' | 'request';
 

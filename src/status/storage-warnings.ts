@@ -46,7 +46,7 @@ export function reserveWarnings(refusal: BzzzError | undefined): readonly Warnin
   return [
     warning(
       'storage-full',
-      `the disk of the data directory is nearly full, so this host stores no new replicas (${refusal.why})`,
+      `the disk of the data directory is too full for new replicas (${refusal.why})`,
       quoting('free up disk space, or run', 'bzzz rm --purge PATH', ' to erase unneeded files'),
     ),
   ];

@@ -32,7 +32,7 @@ const NOUNS: Readonly<Record<DiskUse, string>> = {
   large: 'large content',
   replica: 'replicas',
   version: 'version records',
-  request: 'new versions',
+  request: 'this request',
 };
 
 export interface SpaceKeeperDeps {

@@ -1,4 +1,5 @@
 /** A managed CA's inventory and its replication, on hosts in virtual time. */
+
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { taggedHashHex } from '../../src/base/bytes.ts';
@@ -6,6 +7,7 @@ import { Authorities } from '../../src/ca/service/authorities.ts';
 import { caSync, type Filter, MAX_KNOWN_IDS, PAGE } from '../../src/ca/service/messages.ts';
 import { INVENTORY_TAG, type Issued } from '../../src/ca/state/inventory.ts';
 import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
+import { reserveWith } from '../support/small-disk.ts';
 import { type Host, Lab } from './lab.ts';
 import { TOY_FORMAT, toySigned } from './toy-format.ts';
 
@@ -235,6 +237,22 @@ it('keeps and replicates the CA certificate that expires last', async () => {
   for (const host of [a, c]) await lab.start(host);
   await lab.advance(MINUTE_MS);
   expect(lab.hosts.map(({ ca }) => ca.state.chain?.until)).toEqual([3, 3, 3]);
+});
+
+it('copies certificates to a nearly full disk only once it has room', async () => {
+  const lab = await Lab.open();
+  const [a, , c] = lab.hosts;
+  let mebibytes = 50;
+  const reserve = reserveWith(async () => mebibytes * 2 ** 20);
+  await reserve.maintain();
+  Object.assign(c.deps, { reserve });
+  await lab.run(a.ca.importCertificate(toySigned(lab.leaf().message)));
+  await lab.advance(HOUR_MS);
+  expect(lab.hosts.map(({ ca }) => ca.state.inventory.usage.rows)).toEqual([1, 1, 0]);
+  mebibytes = 100;
+  await reserve.maintain();
+  await lab.advance(15 * MINUTE_MS);
+  expect(c.ca.state.inventory.usage.rows).toBe(1);
 });
 
 it('serves 64 CAs, however many creators they have', async () => {

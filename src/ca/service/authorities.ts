@@ -30,6 +30,9 @@ export class Authorities implements AuthorityPort {
   private constructor(deps: CaDeps) {
     this.#deps = deps;
     this.#listeners = new Listeners(deps.log);
+    deps.reserve?.onRecovered(() => {
+      for (const authority of this.list()) authority.wake();
+    });
   }
 
   static async open(deps: CaDeps): Promise<Authorities> {

@@ -134,7 +134,9 @@ export class Authority {
       await this.state.prune().catch((error: unknown) => {
         log.warn({ error: errorText(error) }, 'failed to delete expired certificates');
       });
-      const done = await this.#replication.askAll((peer) => this.#replication.pull(peer));
+      const done = await this.#replication.askAll((peer) =>
+        this.#replication.pull(peer, 'replica'),
+      );
       const isInSync = !this.state.isWaiting && peers().every((peer) => done.has(peer));
       failures = isInSync ? 0 : failures + 1;
     } while (await wait(delayAfter(failures)));

@@ -2,7 +2,9 @@
  * What the CA service needs from its host.
  * @module
  */
+
 import type { KeyId, PeerId } from '../../base/brands.ts';
+import type { DiskReserve } from '../../base/disk-reserve.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import type { AuthorityRequest } from '../../mpc/policy/authority.ts';
 import type { Evidence } from '../../mpc/policy/guard.ts';
@@ -27,6 +29,7 @@ export interface CaSignRequest extends Caller {
 
 export interface CaDeps extends Env, CaStateDeps {
   readonly self: PeerId;
+  readonly reserve?: Pick<DiskReserve, 'take' | 'onRecovered'>;
   readonly direct: Pick<Direct, 'request' | 'handle'>;
   /** The other members that are connected. */
   readonly peers: () => readonly PeerId[];

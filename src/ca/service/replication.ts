@@ -6,6 +6,7 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import { taggedHashHex, toHex } from '../../base/bytes.ts';
+import { type DiskUse, throwIfRefused } from '../../base/disk-reserve.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import {
@@ -112,12 +113,12 @@ export class Replication {
   }
 
   /** Fetches everything that this host lacks. */
-  pull(peer: PeerId): Promise<void> {
+  pull(peer: PeerId, use: DiskUse = 'request'): Promise<void> {
     return this.#pulls.run(peer, async () => {
       const theirs = await this.#pullLists(peer);
       const ours = this.#summary();
       if (theirs.chain !== ours.chain) await this.#pullChain(peer);
-      if (theirs.inventory !== ours.inventory) await this.#pullInventory(peer);
+      if (theirs.inventory !== ours.inventory) await this.#pullInventory(peer, use);
     });
   }
 
@@ -140,7 +141,7 @@ export class Replication {
         await this.#state.addChain(request.chain);
         return {};
       case 'add-certificates':
-        await inventory.add(request.certificates);
+        await this.#addReplicas(request.certificates, 'replica');
         return {};
       case 'add-list': {
         await lists.add(request.list);
@@ -201,30 +202,42 @@ export class Replication {
     });
   }
 
-  async #pullInventory(peer: PeerId): Promise<void> {
+  async #pullInventory(peer: PeerId, use: DiskUse): Promise<void> {
     const { inventory } = this.#state;
     const theirs = digestsFromWire((await this.call(peer, { op: 'digests' })).digests ?? []);
     for (const range of theirs.keys()) {
       const differs = (): boolean => differingRanges(inventory.digests(), theirs).includes(range);
-      await this.#pullRange(peer, range, differs);
+      await this.#pullRange(peer, range, differs, use);
     }
   }
 
   /** The range must grow with each page, so a faulty peer cannot keep this loop running. */
-  async #pullRange(peer: PeerId, range: string, differs: () => boolean): Promise<void> {
+  async #pullRange(
+    peer: PeerId,
+    range: string,
+    differs: () => boolean,
+    use: DiskUse,
+  ): Promise<void> {
     const { inventory } = this.#state;
     while (differs()) {
       const known = inventory.inRange(range).map(({ id }) => id);
       // A requester can choose serials that put all its certificates in one range.
       if (known.length > MAX_KNOWN_IDS) {
-        for (const digit of '0123456789abcdef') await this.#pullRange(peer, range + digit, differs);
+        for (const digit of '0123456789abcdef')
+          await this.#pullRange(peer, range + digit, differs, use);
         return;
       }
       const { certificates = [] } = await this.call(peer, { op: 'range', range, known });
-      await inventory.add(certificates);
+      await this.#addReplicas(certificates, use);
       // Another peer may have delivered the same page first, which is progress too.
       if (inventory.inRange(range).length <= known.length) return;
     }
+  }
+
+  async #addReplicas(certificates: readonly Issued[], use: DiskUse): Promise<void> {
+    const bytes = certificates.reduce((sum, { certificate }) => sum + certificate.length, 0);
+    throwIfRefused(this.#deps.reserve?.take(use, bytes));
+    await this.#state.inventory.add(certificates);
   }
 
   async #page(range: string, known: ReadonlySet<string>): Promise<readonly Issued[]> {
