@@ -15,18 +15,15 @@ import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { GROUPS, HELP_CONFIGURATION, helpFooter, isOverview, topicHelp } from './terminal/help.ts';
 import { groupCommands, HELP_COMMAND } from './terminal/help-groups.ts';
 import { watchIgnoredOptions } from './terminal/ignored-options.ts';
-import {
-  joinPastedWords,
-  normalizeArgs,
-  usageError,
-  withVersionCommand,
-} from './terminal/usage.ts';
+import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves, as `agent --transit` does too. */
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
+/** Commands whose argument is long enough to be wrapped, and then split by a shell. */
+const TAKE_WRAPPED_VALUES: ReadonlySet<string> = new Set(['join', 'login', 'session']);
 
 /**
  * Defines the global options and the commands.
@@ -157,7 +154,11 @@ export async function run(
   }
   // There is no field for these warnings, so they are printed with --json too.
   watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
-  const argv = normalizeArgs(joinPastedWords(words, program), program);
+  const name = words.find((word) => program.commands.some((one) => one.name() === word));
+  const joined = TAKE_WRAPPED_VALUES.has(name ?? '')
+    ? (await import('./terminal/pasted-values.ts')).joinPastedWords(words)
+    : words;
+  const argv = normalizeArgs(joined, program);
   try {
     await program.parseAsync(argv, { from: 'user' });
     return { code, exitNow };

@@ -3,15 +3,14 @@
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import { formatChange, isChange, parseChange } from '../../src/access/history-file.ts';
 import { formatLink, parseLink } from '../../src/access/link.ts';
 import { pastedValue } from '../../src/base/pasted.ts';
 import { formatToken } from '../../src/base/token-text.ts';
+import { joinPastedWords } from '../../src/cli/terminal/pasted-values.ts';
 import { isPastedKey, sshFingerprints } from '../../src/cli/terminal/ssh-key-file.ts';
-import { joinPastedWords } from '../../src/cli/terminal/usage.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
 import { tokensFromEnv } from '../../src/client/node/token-variables.ts';
 import { RecoveryKey } from '../../src/mpc/protection/recovery-key.ts';
@@ -101,8 +100,6 @@ describe.each<[string, string, (text: string) => unknown]>([
 });
 
 it.each(FORMS)('joins the arguments into which a shell splits a value with %s', (_name, form) => {
-  const program = new Command();
-  for (const name of ['join', 'login', 'session']) program.command(name);
   for (const words of [
     ['join', invitation, '--recovery', 'hosts.txt'],
     ['login', link, `bzzz-link1.${'-A'.repeat(60)}`, '-q'],
@@ -111,7 +108,7 @@ it.each(FORMS)('joins the arguments into which a shell splits a value with %s', 
     const split = words.flatMap((word) =>
       word.startsWith('bzzz') ? (form(word).match(/[^ \t\n]+/g) ?? []) : word,
     );
-    expect(joinPastedWords(split, program as never).map(pastedValue)).toEqual(words);
+    expect(joinPastedWords(split).map(pastedValue)).toEqual(words);
   }
 });
 

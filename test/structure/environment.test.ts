@@ -51,6 +51,7 @@ const LOCATIONS = [
   'src/auth/credentials/ssh-keys.ts: .ssh',
   'src/cli/local-cluster/cluster.ts: /tmp /var/tmp',
   'src/cli/terminal/file-owner.ts: /etc/passwd',
+  'src/system/mounts.ts: /etc/fstab',
 ];
 
 const root = resolve(import.meta.dirname, '../..');

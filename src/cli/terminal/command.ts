@@ -4,7 +4,6 @@
  * @module
  */
 import { type Command, Option } from 'commander';
-import { pastedValue } from '../../base/pasted.ts';
 import type { SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
@@ -54,41 +53,6 @@ const PASTED: Readonly<Record<string, readonly [string, string]>> = {
   'roster replace': ['PEER-ID', 'peer ID'],
 };
 
-const PEER_ID = /^12D3KooW\w{44}$/;
-
-/** Returns the arguments. On a terminal, it asks for the value of each placeholder (pasted-values.ts). */
-async function withPastedValues(
-  context: Context,
-  command: Command,
-): Promise<(string | undefined)[]> {
-  const args: (string | undefined)[] = [...command.processedArgs];
-  const pasted = PASTED[`${command.parent?.name()} ${command.name()}`];
-  if (pasted === undefined) return args;
-  const [placeholder, what] = pasted;
-  let asked = 0;
-  for (const [i, arg] of args.entries()) {
-    const values = arg?.split(',') ?? [];
-    for (const [j, value] of values.entries()) {
-      if (PEER_ID.test(pastedValue(value))) {
-        values[j] = pastedValue(value);
-        args[i] = values.join();
-      }
-      if (value !== placeholder || !context.interactive) continue;
-      const { askPasted, confirmPasted, linkDigest } = await import('./pasted-values.ts');
-      const text = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
-      // Any inviter can print a false invitation, so `join` does not rely on that one.
-      if (placeholder !== 'INVITATION')
-        await confirmPasted(
-          context.io,
-          placeholder === 'LINK' ? `link digest: ${linkDigest(text)}` : text,
-        );
-      values[j] = text;
-      args[i] = values.join();
-    }
-  }
-  return args;
-}
-
 const WRITES_ARGUMENT = ['snapshot save', 'bzzz backup'];
 const WRITES_DATA_DIR = [
   'bzzz init',
@@ -99,8 +63,7 @@ const WRITES_DATA_DIR = [
 ];
 
 /** A write below an empty mount point succeeds, so a scheduled job would not notice it. */
-async function warnOfMissingDisk(context: Context, command: Command): Promise<void> {
-  const name = `${command.parent?.name()} ${command.name()}`;
+async function warnOfMissingDisk(context: Context, command: Command, name: string): Promise<void> {
   let path: unknown = command.getOptionValue('out');
   if (WRITES_ARGUMENT.includes(name)) path ??= command.processedArgs[0];
   // The command itself reports invalid settings.
@@ -133,8 +96,16 @@ export const createAct =
     const shared = command.optsWithGlobals<SharedOptions>();
     const context = new Context(shared, settingFlags(command), signal(command), io);
     onStart?.(context, command);
-    const args = await withPastedValues(context, command);
-    await warnOfMissingDisk(context, command);
+    const name = `${command.parent?.name()} ${command.name()}`;
+    const pasted = PASTED[name];
+    const args = pasted
+      ? await (await import('./pasted-values.ts')).withPastedValues(
+          context,
+          command.processedArgs,
+          pasted,
+        )
+      : [...command.processedArgs];
+    await warnOfMissingDisk(context, command, name);
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));
     });

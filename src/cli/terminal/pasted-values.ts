@@ -8,7 +8,7 @@ import type { ReadStream } from 'node:tty';
 import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pastedValue } from '../../base/pasted.ts';
-import type { Io } from './context.ts';
+import type { Context, Io } from './context.ts';
 
 /** A paste arrives without pauses of this length. */
 const QUIET_MS = 400;
@@ -69,4 +69,57 @@ export async function confirmPasted(io: Io, shown: string): Promise<void> {
   const prompt = `  ${shown}\nCompare this with the screen that you copied from. Press Ctrl-C if it differs, or else press Enter: `;
   if (!/^\s*(?:y|yes)?[\r\n]+$/i.test(await readPaste(io, prompt)))
     throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
+}
+
+const PEER_ID = /^12D3KooW\w{44}$/;
+
+/** Returns the arguments. On a terminal, it asks for the value of each placeholder. */
+export async function withPastedValues(
+  context: Context,
+  given: readonly (string | undefined)[],
+  [placeholder, what]: readonly [string, string],
+): Promise<(string | undefined)[]> {
+  const args = [...given];
+  let asked = 0;
+  for (const [i, arg] of args.entries()) {
+    const values = arg?.split(',') ?? [];
+    for (const [j, value] of values.entries()) {
+      if (PEER_ID.test(pastedValue(value))) {
+        values[j] = pastedValue(value);
+        args[i] = values.join();
+      }
+      if (value !== placeholder || !context.interactive) continue;
+      const text = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
+      // Any inviter can print a false invitation, so `join` does not rely on that one.
+      if (placeholder !== 'INVITATION')
+        await confirmPasted(
+          context.io,
+          placeholder === 'LINK' ? `link digest: ${linkDigest(text)}` : text,
+        );
+      values[j] = text;
+      args[i] = values.join();
+    }
+  }
+  return args;
+}
+
+const PASTED_START = /^bzzz(?:1|-link1\.|-join1)[\w-]{16}/i;
+/** An option, or another link. A line of base64url can start with a hyphen too. */
+const AFTER_PASTED = /^(?:--[a-z-]*(?:=.*)?$|-[a-zA-Z]$|LINK$|bzzz-link)/;
+
+/** Joins the words into which a shell has split a wrapped invitation, link or join token. */
+export function joinPastedWords(words: readonly string[]): readonly string[] {
+  const joined: string[] = [];
+  let isInValue = false;
+  for (const word of words) {
+    if (isInValue && !AFTER_PASTED.test(pastedValue(word))) {
+      joined.push(`${joined.pop()}\n${word}`);
+      continue;
+    }
+    isInValue = PASTED_START.test(pastedValue(word));
+    // A reply marker or a code fence is a word of its own.
+    while (isInValue && /^(?:>+|```[a-z]*)\r?$/.test(joined.at(-1) ?? '')) joined.pop();
+    joined.push(word);
+  }
+  return joined;
 }

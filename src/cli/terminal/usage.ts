@@ -7,7 +7,6 @@
 
 import { type Command, CommanderError } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { pastedValue } from '../../base/pasted.ts';
 import { nearest } from '../../config/nearest.ts';
 import { toCliError } from './cli-error.ts';
 import { namesOf, pathOf } from './examples.ts';
@@ -150,27 +149,4 @@ function unknown(
     why: `${scope} has no such ${what}`,
     hint: KEY_DELETION.has(`${pathOf(typed)} ${word}`) ? KEY_DELETION_HINT : hint,
   });
-}
-
-const PASTED_START = /^bzzz(?:1|-link1\.|-join1)[\w-]{16}/i;
-/** An option, or another link. A line of base64url can start with a hyphen too. */
-const AFTER_PASTED = /^(?:--[a-z-]*(?:=.*)?$|-[a-zA-Z]$|LINK$|bzzz-link)/;
-
-/** Joins the words into which a shell has split a wrapped invitation, link or join token. */
-export function joinPastedWords(words: readonly string[], program: Command): readonly string[] {
-  const name = words.find((word) => program.commands.some((one) => one.name() === word));
-  if (!['join', 'login', 'session'].includes(name ?? '')) return words;
-  const joined: string[] = [];
-  let isInValue = false;
-  for (const word of words) {
-    if (isInValue && !AFTER_PASTED.test(pastedValue(word))) {
-      joined.push(`${joined.pop()}\n${word}`);
-      continue;
-    }
-    isInValue = PASTED_START.test(pastedValue(word));
-    // A reply marker or a code fence is a word of its own.
-    while (isInValue && /^(?:>+|```[a-z]*)\r?$/.test(joined.at(-1) ?? '')) joined.pop();
-    joined.push(word);
-  }
-  return joined;
 }

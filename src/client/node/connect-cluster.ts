@@ -6,6 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { stateFolder } from '../../base/home-shell.ts';
+import { pastedTokens } from '../../base/token-text.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import { ANY_HOST } from '../retry-policy.ts';
@@ -31,7 +32,9 @@ function outboxStore(named: string | undefined): WriteStore {
 
 /** Like `connect`. An agent uses the result to talk to single hosts too. */
 export function connectCluster(options: ConnectOptions): ClusterClient {
-  const { endpoints = [], tokens = [], backend, outbox, onTokenWarning } = options;
+  const { endpoints = [], backend, outbox, onTokenWarning } = options;
+  // Joining keeps an empty or ambiguous text invalid.
+  const tokens = (options.tokens ?? []).map((text) => pastedTokens(text).join(' '));
   const closed = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, closed.signal);
