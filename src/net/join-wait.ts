@@ -6,8 +6,13 @@
 import type { PeerId } from '../base/brands.ts';
 import { joinNames } from '../base/counted.ts';
 import type { Invitation } from '../roster/invitation.ts';
-import { hostPortOf } from './diagnostics/dial.ts';
-import type { Advice } from './diagnostics/types.ts';
+import { hostPortOf } from './common/host-port.ts';
+
+export interface JoinWait {
+  /** Follows "this host is". */
+  readonly text: string;
+  readonly remedy: string;
+}
 
 interface JoinProgress {
   readonly isConnected: (peer: PeerId) => boolean;
@@ -16,11 +21,10 @@ interface JoinProgress {
   readonly failure: string | undefined;
 }
 
-/** @returns a text that follows "this host is". */
 export function joinWaitOf(
   { issuer, issuerName, addresses, members = [] }: Invitation,
   { isConnected, isOwn, failure }: JoinProgress,
-): Advice {
+): JoinWait {
   const at = (addrs: readonly string[]): string => {
     const remote = addrs.filter((addr) => !isOwn(addr.replace(/\/p2p\/.*/, '')));
     return remote.length === 0 ? '' : ` at ${joinNames(remote.map(hostPortOf), 'or')}`;

@@ -8,7 +8,8 @@
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
 import type { WarningId } from '../base/warning-ids.ts';
-import { bestOf, dial, hostPortOf } from '../net/diagnostics/dial.ts';
+import { hostPortOf } from '../net/common/host-port.ts';
+import { bestOf, dial } from '../net/diagnostics/dial.ts';
 import type { DialResult, HostGap, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';

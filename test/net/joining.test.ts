@@ -2,7 +2,7 @@
 
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, describe, expect, it } from 'vitest';
-import { hostPortOf } from '../../src/net/diagnostics/dial.ts';
+import { hostPortOf } from '../../src/net/common/host-port.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {

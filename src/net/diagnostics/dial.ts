@@ -7,8 +7,10 @@
  * long unknown protocol names that fill a 1,500-byte packet, and waits for the rejection `na`.
  * @module
  */
+
 import { connect, isIP, type Socket } from 'node:net';
 import { systemCode } from '../../base/errors.ts';
+import { hostPortOf } from '../common/host-port.ts';
 import type { DialResult, Reach } from './types.ts';
 import { REACHES } from './types.ts';
 
@@ -39,12 +41,6 @@ const ERRORS: Readonly<Record<string, Reach>> = {
   ENOTFOUND: 'no-name',
   EAI_AGAIN: 'no-name',
 };
-
-/** Formats a TCP multiaddr as `host:port`, such as `10.0.0.1:4750`. */
-export function hostPortOf(addr: string): string {
-  const [, kind, host = '', , port = ''] = addr.split('/');
-  return kind === 'ip6' ? `[${host}]:${port}` : `${host}:${port}`;
-}
 
 /**
  * Probes a TCP multiaddr with a timeout of `limitMs`. If the peer accepts but then stalls, as a

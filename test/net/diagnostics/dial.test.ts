@@ -1,7 +1,9 @@
 /** Tests the TCP probe of `bzzz doctor`, and how it finds the program that holds a port. */
+
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { bestOf, dial, hostPortOf } from '../../../src/net/diagnostics/dial.ts';
+import { hostPortOf } from '../../../src/net/common/host-port.ts';
+import { bestOf, dial } from '../../../src/net/diagnostics/dial.ts';
 import {
   conflictsWith,
   findListener,
