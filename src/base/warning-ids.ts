@@ -49,8 +49,6 @@ const TABLE = {
   'daemon-old': { severity: 'warning' },
   'no-cluster': { severity: 'warning' },
   'open-files': { severity: 'error', notify: 'each' },
-  'file-missing': { severity: 'warning', ignorable: true, notify: 'each' },
-  'address-missing': { severity: 'warning', notify: 'each' },
   disk: { severity: 'error', notify: 'each', releasedBare: true },
   'election-stopped': { severity: 'error', notify: 'each', joiner: '; ' },
 
@@ -94,6 +92,8 @@ const TABLE = {
   'access-fork': { severity: 'error' },
   'access-missing': { severity: 'warning' },
   'access-suspended': { severity: 'warning' },
+  'file-missing': { severity: 'warning', ignorable: true, notify: 'each' },
+  'address-missing': { severity: 'warning', notify: 'each' },
   'slow-disk': { severity: 'warning', notify: 'each', releasedBare: true },
   'clock-elsewhere': { severity: 'warning', clusterWide: true, releasedBare: true },
   'equal-names': { severity: 'warning', clusterWide: true },

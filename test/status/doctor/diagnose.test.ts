@@ -46,6 +46,8 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
     stopped({ hasNode: false }, { missingNode: { text: 'a reason', remedy: 'a remedy' } }),
     'host-data-missing',
   ],
+  [stopped({ hasNode: false, removed: '/data' }, { listen: [taken] }), 'socket-removed'],
+  [stopped({ is: 'mute', descriptors: 'out of file descriptors' }), 'open-files'],
   [stopped({ is: 'mute' }), 'daemon-silent'],
   [stopped({ is: 'old' }), 'daemon-old'],
   [stopped({ hasNode: false }), 'no-cluster'],
@@ -152,7 +154,9 @@ describe('a diagnosis', () => {
 
   it("reports the node's warnings unchanged, unless they are notes or a rule replaces them", () => {
     for (const { severity, ...one } of warned(...WARNING_IDS).warnings) {
-      const isOmitted = isNote(one.id) || RULES.some(({ id, find }) => id === one.id && find);
+      // The rule for `open-files` passes the warning on if the daemon can respond.
+      const hasRule = RULES.some(({ id, find }) => id === one.id && find);
+      const isOmitted = isNote(one.id) || (hasRule && one.id !== 'open-files');
       expect(diagnose(running(warned(one.id)))).toEqual(
         isOmitted ? [] : [{ ...one, level: severity }],
       );
