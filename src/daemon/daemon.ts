@@ -115,6 +115,7 @@ async function run(
   let running = Promise.withResolvers<NodeContext>();
   const context = (): Promise<DaemonContext> =>
     host instanceof WaitingHost ? host.context(running.promise) : running.promise;
+  let node: Node | undefined;
   const api = new Api({
     clock,
     context,
@@ -160,7 +161,6 @@ async function run(
     resources.requireConfigFile().then(() => reload(fileText));
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
-  let node: Node | undefined;
   const listenOnPeerPort = async ({ source }: NodeFiles): Promise<void> => {
     const peerAddresses = (): readonly string[] => node?.network.addresses() ?? [];
     access = await openNetworkAccess(config, { ...accessDeps, source, peerAddresses });
