@@ -1,5 +1,5 @@
 /** A host with a damaged data directory refuses to start, and returns as a restored host. */
-import { mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { lastRun } from '../../../src/storage/format.ts';
 import { decodeIdentity } from '../../../src/storage/identity.ts';
 import { withFlippedBit } from '../../../src/storage/leveldb/crc32c.ts';
-import { contentsOf, copyDir, fileLike, withStore } from './files.ts';
+import { contentsOf, copyDir, fileLike, filesIn, withStore } from './files.ts';
 import { createHosts, untilReady, withHost } from './stopped-host.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'bzzz-damage-'));
@@ -18,7 +18,7 @@ const paths = dataDirPaths(join(top, 'copy', 'attic'));
 const start = (): Promise<void> => withHost(paths.dir, async () => {});
 const salvage = () => salvageDataDir(paths, Date.now());
 
-beforeAll(() => createHosts(top), 120_000);
+beforeAll(() => createHosts(top, { hasSnapshot: false }), 120_000);
 beforeEach(() => copyDir(original, paths.dir));
 afterAll(() => rmSync(top, { recursive: true }));
 
@@ -44,8 +44,7 @@ it('signs after losing a revocation, but neither votes nor honors tokens', {
         await untilReady(host, peer);
         const sign = () => call('POST', '/v1/sign', { key: 'release', message: 'abcd' });
         await expect(sign()).rejects.toThrow('was restored');
-        const { configHash } = await peer.call<{ configHash: string }>('GET', '/v1/keys/release');
-        await call('POST', '/v1/keys/release/trust', { configHash });
+        await call('POST', '/v1/keys/release/start', {});
         return sign();
       },
       { BZZZ_DHT_BOOTSTRAP_NODES: node.network.addresses().join(',') },
@@ -74,6 +73,16 @@ it.each([
   const before = contentsOf(paths.dir);
   await expect(salvage()).rejects.toThrow(`${name} is corrupt and cannot be salvaged`);
   expect(contentsOf(paths.dir)).toEqual(before);
+});
+
+it('starts after the salvage of truncated tables', { timeout: 120_000 }, async () => {
+  for (const name of filesIn(paths.db).filter((one) => one.endsWith('.ldb'))) {
+    copyDir(original, paths.dir);
+    const table = join(paths.db, name);
+    truncateSync(table, Math.floor(0.8 * statSync(table).size));
+    await salvage();
+    await start();
+  }
 });
 
 it('gets no other identity from any flipped bit', () => {

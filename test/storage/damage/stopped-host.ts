@@ -45,7 +45,10 @@ export async function withHost<T>(
  * Founds a cluster of `attic` and `cellar` in `top`, uses it, and stops both hosts.
  * @param isAlone saves time by leaving out `cellar`, the threshold keys and the snapshot.
  */
-export async function createHosts(top: string, { isAlone = false } = {}): Promise<void> {
+export async function createHosts(
+  top: string,
+  { isAlone = false, hasSnapshot = true } = {},
+): Promise<void> {
   const [dir, peerDir] = [join(top, 'attic'), join(top, 'cellar')];
   const random = testRandom('stopped host');
   await initNode(dir, 'lab', 'attic');
@@ -66,11 +69,13 @@ export async function createHosts(top: string, { isAlone = false } = {}): Promis
         const { recipient, passKey } = RecoveryKey.generate(random);
         return { host: peerId, recipient, passKey };
       });
-      for (const one of [host, peer]) await one.call('POST', '/v1/recovery', { hosts });
+      for (const one of hasSnapshot ? [host, peer] : [])
+        await one.call('POST', '/v1/recovery', { hosts });
       const holders = { threshold: 2, participants: [host.peerId, peer.peerId] };
       await call('POST', '/v1/keys', { name: 'release', suite: 'ed25519', ...holders });
       await call('POST', '/v1/ca', { name: 'ca', names: ['*.lab'], ...holders });
       await call('POST', '/v1/roster/promote', { peer: peer.peerId });
+      if (!hasSnapshot) return;
       mkdirSync(join(dir, 'snapshots'), { recursive: true });
       await node.snapshots.save(join(dir, SNAPSHOT));
     });
