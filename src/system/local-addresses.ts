@@ -5,7 +5,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { SocketAddress } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import os from 'node:os';
 import type { LocalAddress } from './address-ranking.ts';
 
 type Table = 'route' | 'ipv6_route' | 'if_inet6';
@@ -37,7 +37,7 @@ const ipv6Text = (hex: string): string =>
   new SocketAddress({ family: 'ipv6', address: hex.replace(/.{4}(?!$)/g, '$&:') }).address;
 
 export function localAddresses(
-  interfaces: NodeJS.Dict<readonly { readonly address: string }[]> = networkInterfaces(),
+  interfaces: NodeJS.Dict<readonly { readonly address: string }[]> = os.networkInterfaces(),
   read: (table: Table) => string = readTable,
 ): readonly LocalAddress[] {
   const defaultRoutes = [

@@ -4,7 +4,6 @@
  * @module
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { isOutOfDescriptors, systemReason } from '../base/system-reason.ts';
 
@@ -52,7 +51,8 @@ export function descriptorShortage(): string | undefined {
 
 /**
  * Patches `os.networkInterfaces` to repeat its last result if it fails. It needs a free descriptor,
- * and libp2p calls it from timers and event handlers, where an error would end the process.
+ * and libp2p calls it from timers and event handlers, where an error would end the process. Always
+ * call it as a method of `os`, because a named import keeps the original function.
  */
 export function rememberInterfaces(): void {
   const read = os.networkInterfaces;
@@ -65,7 +65,6 @@ export function rememberInterfaces(): void {
     }
     return last;
   };
-  syncBuiltinESMExports();
   try {
     last = read();
   } catch {

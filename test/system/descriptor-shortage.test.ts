@@ -1,12 +1,14 @@
 /** Runs a process that uses up its file descriptors. */
 import { execFileSync } from 'node:child_process';
+import { globSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { root } from '../../scripts/root.ts';
 
 const PROGRAM = `
   import { closeSync, openSync } from 'node:fs';
-  import { networkInterfaces } from 'node:os';
+  import os from 'node:os';
   const { descriptorShortage, rememberInterfaces } = await import(process.argv[1]);
-  const look = () => [descriptorShortage() ?? 'none', 'lo' in networkInterfaces()];
+  const look = () => [descriptorShortage() ?? 'none', 'lo' in os.networkInterfaces()];
   rememberInterfaces();
   const files = [];
   while (descriptorShortage() === undefined) files.push(openSync('/dev/null'));
@@ -25,4 +27,11 @@ it('names the shortage while it lasts, and still lists the network interfaces', 
     ['too many open files', true],
     ['none', true],
   ]);
+});
+
+it('is not bypassed by a named import of networkInterfaces', () => {
+  const importers = globSync(`${root}/src/**/*.ts`).filter((file) =>
+    /^import [^;]*\bnetworkInterfaces\b/m.test(readFileSync(file, 'utf8')),
+  );
+  expect(importers).toEqual([]);
 });

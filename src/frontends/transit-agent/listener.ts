@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { createServer } from 'node:https';
 import { type AddressInfo, isIPv6, type Socket } from 'node:net';
-import { hostname, networkInterfaces } from 'node:os';
+import os, { hostname } from 'node:os';
 import { hostCertificate } from '../../auth/listener/certificate.ts';
 import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -42,7 +42,7 @@ const REISSUE_MS = 60_000;
 
 function namesOf(host: string): readonly string[] {
   if (host !== '') return [host, 'localhost'];
-  const interfaces = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
+  const interfaces = Object.values(os.networkInterfaces()).flatMap((one) => one ?? []);
   return [hostname(), 'localhost', ...interfaces.map(({ address }) => address)];
 }
 

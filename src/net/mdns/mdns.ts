@@ -6,7 +6,7 @@
  * @module
  */
 
-import { networkInterfaces } from 'node:os';
+import os from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -123,7 +123,7 @@ export class MdnsService {
   #scan(): void {
     this.#scanTimer.set(SCAN_MS, () => this.#scan());
     this.membersChanged();
-    const interfaces = (this.#deps.interfaces ?? networkInterfaces)();
+    const interfaces = (this.#deps.interfaces ?? os.networkInterfaces)();
     // Behind a NAT, no link has an announced address.
     const found = linksOf(interfaces, () => [
       ...new Set([...this.#deps.addrs().map(ipOf), ...rankAddresses(localAddresses(interfaces))]),

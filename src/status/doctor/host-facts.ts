@@ -7,7 +7,7 @@
 
 import { constants } from 'node:fs';
 import { access, readFile } from 'node:fs/promises';
-import { networkInterfaces } from 'node:os';
+import os from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loadPeers } from '../../../bootstrap/loader.ts';
 import type { BootstrapPeer } from '../../../bootstrap/peer-address.ts';
@@ -105,7 +105,7 @@ const FLAGS = { up: 0x1, loopback: 0x8, multicast: 0x1000 } as const;
 const LINK_LOCAL = /^(?:fe[89ab]|169\.254\.)/i;
 
 async function interfacesOf(): Promise<readonly InterfaceFacts[]> {
-  const all = networkInterfaces();
+  const all = os.networkInterfaces();
   const names = await namesOf(Object.keys(all));
   const found = await Promise.all(
     names.map(async (name) => {
@@ -136,7 +136,7 @@ async function namesOf(known: readonly string[]): Promise<readonly string[]> {
  * all attempts fail.
  */
 async function mdnsError(): Promise<string | undefined> {
-  const links = linksOf(networkInterfaces());
+  const links = linksOf(os.networkInterfaces());
   const errors: string[] = [];
   const sockets = links.map(
     (link) =>
