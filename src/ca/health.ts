@@ -13,11 +13,12 @@ import {
   DAY_MS,
   type Entry,
   type ListContent,
+  MAX_ROOT_DAYS,
   type ManagedKey,
   type Revocations,
+  ROOT_DAYS,
 } from './types.ts';
 import { WARN_AT } from './warning-thresholds.ts';
-import { MAX_ROOT_DAYS, ROOT_DAYS } from './x509/templates.ts';
 
 export const CA_PROBLEMS = [
   'certificate',

@@ -15,14 +15,13 @@ import { planCa } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { PAGE } from '../../ca/service/messages.ts';
 import { sshWarnings } from '../../ca/ssh/compatibility.ts';
-import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
+import { CA_LIMITS, DAY_MS, ROOT_DAYS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import {
   isX509Key,
   legacyRootWarning,
-  ROOT_DAYS,
   rootMessage,
   storedEncoding,
 } from '../../ca/x509/templates.ts';

@@ -12,7 +12,7 @@ import { publicKeyInfo, signatureAlgorithm } from '../../formats/x509-key.ts';
 import { type Certificate, type Extension, encodeTime } from '../../formats/x509-parts.ts';
 import { encodeRequest } from '../../formats/x509-request.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
-import { type Chain, CLOCK_SKEW_MS, DAY_MS, type ManagedKey } from '../types.ts';
+import { type Chain, CLOCK_SKEW_MS, DAY_MS, MAX_ROOT_DAYS, type ManagedKey } from '../types.ts';
 import {
   authorityKeyId,
   BACKDATE_MS,
@@ -44,8 +44,6 @@ export const isX509Key = <Key extends Pick<ManagedKey, 'ca'>>(
   key: Key,
 ): key is Key & Pick<X509Key, 'ca'> => key.ca.kind === 'x509';
 
-export const ROOT_DAYS = 3_650;
-export const MAX_ROOT_DAYS = 7_305;
 export const LISTENER_LIFETIME_MS = 7 * DAY_MS;
 
 export function signerOf({ name, suite, groupKey }: X509Key): SigningKey {

@@ -4,7 +4,14 @@ import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { sha256, toHex } from '../../../src/base/bytes.ts';
 import { entrySchema } from '../../../src/ca/state/rows.ts';
-import { CA_LIMITS, DAY_MS, HOUR_MS, type ListContent, MINUTE_MS } from '../../../src/ca/types.ts';
+import {
+  CA_LIMITS,
+  DAY_MS,
+  HOUR_MS,
+  type ListContent,
+  MAX_ROOT_DAYS,
+  MINUTE_MS,
+} from '../../../src/ca/types.ts';
 import {
   authorityKeyId,
   CA_EXTENSIONS,
@@ -21,7 +28,6 @@ import { renewalRequest } from '../../../src/ca/x509/renewal.ts';
 import {
   listenerMessage,
   listenerValidity,
-  MAX_ROOT_DAYS,
   requestMessage,
   rootMessage,
 } from '../../../src/ca/x509/templates.ts';
