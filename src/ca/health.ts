@@ -166,7 +166,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         ca.nameConstraints
           ? quoting(
               'once every host runs 0.6 or later, run',
-              `bzzz cert ca ${name}${days > ROOT_DAYS ? ` --days ${days}` : ''}`,
+              days > ROOT_DAYS ? `bzzz cert ca ${name} --days ${days}` : `bzzz cert ca ${name}`,
               ', and replace the root on clients',
             )
           : quoting(
