@@ -7,7 +7,7 @@
 
 import { utf8Bytes } from '../base/bytes.ts';
 import type { Clock } from '../base/ports.ts';
-import { type Space, shortage } from './disk-space.ts';
+import { MIN_FREE, type Space, shortage } from './disk-space.ts';
 import type { Store } from './store.ts';
 
 const KEY = 'probe';
@@ -63,8 +63,10 @@ export class DiskProbe {
     if (isReadDue || isUrgent || shortage(this.#free, LOW_SPACE) !== undefined)
       void this.#readFreeSpace();
     const idleMs = this.#clock.now() - this.#wroteAt;
-    if (this.#writingSince !== undefined || idleMs < (isUrgent ? URGENT_INTERVAL_MS : INTERVAL_MS))
-      return;
+    // A full disk refuses most writes in advance, so none of them would reveal a failed compaction.
+    const isFull = shortage(this.#free, MIN_FREE) !== undefined;
+    const intervalMs = isUrgent || isFull ? URGENT_INTERVAL_MS : INTERVAL_MS;
+    if (this.#writingSince !== undefined || idleMs < intervalMs) return;
     void this.#write();
   }
 

@@ -6,7 +6,7 @@
  * | under 64 MiB or 64 inodes | no large content, replicas or automatic snapshots |
  * | under 40 MiB or 16 inodes | no replicated version records |
  * | under 32 MiB or 8 inodes | the disk is *full*, and the host is not ready |
- * | also less than a compaction needs | no writes of files by clients |
+ * | also less than twice the database | no writes of files by clients |
  * @module
  */
 import { readdir, stat, statfs } from 'node:fs/promises';
@@ -57,7 +57,8 @@ export function reserveFor(use: DiskUse, totalBytes: number, compactionBytes: nu
     case 'version':
       return { bytes: MIN_FREE.bytes + margin / 4, inodes: 2 * MIN_FREE.inodes };
     case 'request':
-      return { bytes: Math.min(MIN_FREE.bytes, compactionBytes), inodes: 0 };
+      // Flushes continue during a compaction, and a purge writes rows of its own.
+      return { bytes: Math.min(MIN_FREE.bytes, 2 * compactionBytes), inodes: 0 };
   }
 }
 

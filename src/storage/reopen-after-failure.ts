@@ -49,7 +49,6 @@ export interface Reopening {
   failures(): number;
   /** Lets the next write attempt to reopen, however recent the last attempt was. */
   retryNow(): void;
-  onReopened(listener: () => void): Cancel;
   /** Ends all attempts to reopen. Call it before closing the database. */
   stop(): Promise<void>;
   /** Calls `listener` at the first successful write after a failed write or read. */
@@ -86,7 +85,6 @@ export function reopenAfterFailure(
   let attempt: Promise<void> | undefined;
   let reopening: Promise<void> | undefined;
   let isStopped = false;
-  const reopened = new Listeners();
   let isRecoveryDue = false;
   const recovered = new Listeners();
   const undoLog = new UndoLog((key) => db.getSync(key));
@@ -118,7 +116,6 @@ export function reopenAfterFailure(
       attempt = undefined;
       reopening = undefined;
     }
-    reopened.emit();
   };
   const reopen = async (): Promise<void> => {
     if (attempt !== undefined) return attempt;
@@ -185,7 +182,6 @@ export function reopenAfterFailure(
     retryNow() {
       triedAt = Number.NEGATIVE_INFINITY;
     },
-    onReopened: (listener) => reopened.add(listener),
     onRecovered: (listener) => recovered.add(listener),
     readFailed() {
       isRecoveryDue = true;
@@ -206,8 +202,9 @@ async function reopenNow(db: Database): Promise<void> {
 /** Checks the free space and the file descriptors, and fsyncs a file to detect a failing disk. */
 async function requireWritable(db: Database, path: string, failure: unknown): Promise<void> {
   const needed = await spaceToOpen(path);
-  // Opening deletes the output of a failed compaction, which repays the ballast.
-  if ((await abandonedBytes(db, path)) >= needed.bytes) await releaseBallast(path, needed);
+  // A compaction that ran out of space starts again after opening, so give it twice as much.
+  const abandoned = await abandonedBytes(db, path);
+  if (abandoned > 0) await releaseBallast(path, { ...needed, bytes: needed.bytes + abandoned });
   const lack = shortage(await availableSpace(path), needed);
   if (lack !== undefined) throw new BzzzError('DISK_FAILED', `no space left on the disk (${lack})`);
   const probe = join(path, 'room-probe');

@@ -24,8 +24,8 @@ import type { Reopening } from './reopen-after-failure.ts';
 const MEASUREMENT = { ms: 1_000, bytes: 1_048_576 } as const;
 /** Hysteresis: a shortage ends when this much more than the reserve is free. */
 const RECOVERY_BYTES = 262_144;
-/** How long the ballast stays released after the last step of a deletion. */
-const DELETION_MS = 30_000;
+/** How long the ballast stays released after a recovery, or the last step of a deletion. */
+const RELEASED_MS = 30_000;
 const UNLIMITED = Number.POSITIVE_INFINITY;
 
 const NOUNS: Readonly<Record<DiskUse, string>> = {
@@ -36,7 +36,9 @@ const NOUNS: Readonly<Record<DiskUse, string>> = {
 };
 
 export interface SpaceKeeperDeps {
-  readonly database?: Pick<Reopening, 'writeError' | 'retryNow' | 'onReopened'>;
+  readonly database?: Pick<Reopening, 'writeError' | 'retryNow' | 'onRecovered'>;
+  /** A write that changes nothing. Only a write reveals that a background compaction has failed. */
+  readonly testWrite?: () => Promise<void>;
   /** @default freeSpace */
   readonly measure?: (db: string) => Promise<FreeSpace>;
 }
@@ -56,14 +58,17 @@ export class SpaceKeeper implements DiskReserve {
   #measuredAt = Number.NEGATIVE_INFINITY;
   #measuring: Promise<void> | undefined;
   #preparedAt = Number.NEGATIVE_INFINITY;
-  /** Until then, a deletion may still need the space of the ballast. */
+  /** Until then, a compaction may still need the space of the ballast. */
   #releasedUntil = Number.NEGATIVE_INFINITY;
 
   /** @param db the database's folder. */
   constructor(db: string, deps: SpaceKeeperDeps = {}) {
     this.#db = db;
     this.#deps = deps;
-    deps.database?.onReopened(() => this.#recovered.emit());
+    deps.database?.onRecovered(() => {
+      this.#releasedUntil = performance.now() + RELEASED_MS;
+      this.#recovered.emit();
+    });
   }
 
   async refresh(): Promise<void> {
@@ -129,12 +134,14 @@ export class SpaceKeeper implements DiskReserve {
       const now = performance.now();
       if (now - this.#preparedAt < MEASUREMENT.ms && !this.#isFailing) return;
       this.#preparedAt = now;
-      if (now < this.#releasedUntil) this.#releasedUntil = now + DELETION_MS;
+      if (now < this.#releasedUntil) this.#releasedUntil = now + RELEASED_MS;
+      // The database records a failure, and reopens at the deletion's first write.
+      if (!this.#isFailing) await this.#deps.testWrite?.().catch(() => {});
       try {
         // A disk quota does not show in the free space.
         const bytes = this.#isFailing ? UNLIMITED : 2 * (await bytesToCompact(this.#db));
         if (!(await releaseBallast(this.#db, { bytes, inodes: RESERVE.inodes }))) return;
-        this.#releasedUntil = now + DELETION_MS;
+        this.#releasedUntil = now + RELEASED_MS;
         this.#deps.database?.retryNow();
       } catch {
         // The deletion may succeed anyway, and otherwise reports the disk's error itself.
@@ -161,6 +168,9 @@ export class SpaceKeeper implements DiskReserve {
     const before = this.#taken;
     // If the directory is unreadable, the write itself fails and reports why.
     this.#free = await measure(this.#db).catch(() => this.#free);
+    // In a burst of writes, the database grows faster than `maintain` notices.
+    if (this.#free.bytes < RESERVE.bytes)
+      this.#compactionBytes = await bytesToCompact(this.#db).catch(() => this.#compactionBytes);
     this.#taken -= before;
     this.#measuredAt = performance.now();
     this.#measuring = undefined;

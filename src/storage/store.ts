@@ -164,7 +164,7 @@ export async function openStore(
   const removed = new RemovedFilesGuard(db, path);
   const reopening = reopenAfterFailure(db, path);
   const { settled, writeError, onRecovered, readFailed } = reopening;
-  const reserve = new SpaceKeeper(path, { database: reopening });
+  const reserve = new SpaceKeeper(path, { database: reopening, testWrite: () => db.del('!') });
   await reserve.refresh();
   const filter = new KeyFilter(db);
   const written = commitInGroups(db);

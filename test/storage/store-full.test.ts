@@ -174,6 +174,18 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     expect(store.writeError()).toBeUndefined();
   });
 
+  it('deletes at the first attempt after a compaction has failed unnoticed', async () => {
+    const keys = await plant(30);
+    await store.freeSpace();
+    fill(0);
+    const level = store.db as unknown as { compactRange(a: string, b: string): Promise<void> };
+    await level.compactRange('a', 'z');
+    expect(store.writeError()).toBeUndefined();
+    await store.reserve.prepareDeletion();
+    await erase(keys);
+    expect(await tableBytes()).toBeLessThan(32_768);
+  });
+
   it('opens without a free byte if it has ballast, and otherwise says what it needs', async () => {
     await plant(20);
     await store.freeSpace();
