@@ -33,8 +33,11 @@ async function clear(kv: KeyValue, prefix = ''): Promise<void> {
   for await (const [key] of kv.entries(prefix)) await kv.del(key);
 }
 
-const count = async (kv: KeyValue, prefix = ''): Promise<number> =>
-  (await Array.fromAsync(kv.entries(prefix))).length;
+async function count(kv: KeyValue, prefix = ''): Promise<number> {
+  let rows = 0;
+  for await (const _row of kv.entries(prefix)) rows++;
+  return rows;
+}
 
 async function dropUndecodable(
   kv: KeyValue,
@@ -70,7 +73,7 @@ async function suspendAccess(kv: KeyValue, clusterId: ClusterId): Promise<string
   const stored = await unlessCorrupt(() => loadReplica(kv, clusterId));
   if (stored?.log.length === 0 && lists.size === 0) return [];
   const logged = new Set(stored?.log.map(({ hash }) => hash));
-  if (stored && logged.symmetricDifference(lists).size === 0) {
+  if (stored && logged.size === lists.size && stored.log.every(({ hash }) => lists.has(hash))) {
     const state = createReplica({ ...stored, suspension: { cause: 'restore' } }, []);
     await kv.batch(rowsOf({ state, adopted: [] }));
   } else {

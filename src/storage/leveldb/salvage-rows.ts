@@ -35,7 +35,7 @@ export async function salvageRows(dir: string, target: KeyValue): Promise<void> 
       yield tableEntries(await readFile(join(dir, fileName(table, 'ldb'))));
     for (const log of logs) {
       const { records } = readLog(await readFile(join(dir, fileName(log, 'log'))), 'salvage');
-      yield records.values().flatMap(batchEntries);
+      yield records.flatMap((record) => [...batchEntries(record)]);
     }
   }
   // Two passes, so that no deleted share or purged content reaches the new files.

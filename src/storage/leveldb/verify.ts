@@ -111,7 +111,8 @@ export function requireListedFiles(
 ): void {
   const listed = tables.map(({ number }) => fileName(number, 'ldb'));
   if (log > 0) listed.push(fileName(log, 'log'));
-  const [lost] = new Set(listed).difference(new Set(names));
+  const present = new Set(names);
+  const lost = listed.find((file) => !present.has(file));
   if (lost !== undefined)
     throw damaged(dir, lost, `either it was deleted, or ${name}, which lists it, is truncated`);
 }

@@ -46,5 +46,8 @@ export async function withStore<T>(db: string, work: (root: KeyValue) => Promise
   return work(store.root).finally(() => store.close());
 }
 
-export const rowsOf = async (root: KeyValue): Promise<string[]> =>
-  (await Array.fromAsync(root.entries(), ([key, value]) => `${key} ${hashOf(value)}`)).sort();
+export async function rowsOf(root: KeyValue): Promise<string[]> {
+  const rows: string[] = [];
+  for await (const [key, value] of root.entries()) rows.push(`${key} ${hashOf(value)}`);
+  return rows.sort();
+}

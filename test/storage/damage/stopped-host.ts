@@ -18,7 +18,7 @@ import {
 } from '../../../src/storage/pending-setup.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { systemClock } from '../../../src/system/system.ts';
-import { streamOf } from '../../../src/ucxl/content.ts';
+import { readAll, streamOf } from '../../../src/ucxl/content.ts';
 import { type Host, startHost } from '../../budget/world.ts';
 import { until } from '../../net/support.ts';
 import { testRandom } from '../../support/world.ts';
@@ -106,12 +106,12 @@ export const stateOf = (dir: string): Promise<object> =>
   withHost(dir, async ({ node, peerId, lines }) => {
     const files: string[] = [];
     for (const address of [PAGE, LARGE]) {
-      const { read } = await node.records.reads.open(address, {});
-      const parts = await Array.fromAsync(read(AbortSignal.timeout(2_000))).catch((thrown) => {
+      const { read, size } = await node.records.reads.open(address, {});
+      const bytes = await readAll(read(AbortSignal.timeout(10_000)), size).catch((thrown) => {
         if (!lines.some((line) => line.includes('found a corrupt block'))) throw thrown;
         throw new BzzzError('STORE_CORRUPT', 'the log reports a corrupt block');
       });
-      files.push(hashOf(Buffer.concat(parts)));
+      files.push(hashOf(bytes));
     }
     const { pin, key } = node.deps.access?.identity() ?? {};
     const seed = (await loadIdentity(dataDirPaths(dir)))?.raw;
