@@ -152,6 +152,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/records',
   'lan/shortages',
   'lan/versions',
+  'node/failed-writes/services.long',
   'node/records/capacity.long',
   'ucxl/versions/contents.long',
   'node/long-roster',

@@ -12,12 +12,15 @@ interface Native {
 export type Failure = 'lost' | 'logged';
 
 /** @param decide returns how a commit fails, or undefined if it succeeds. */
-export function failCommits({ db }: Store, decide: () => Failure | undefined): void {
+export function failCommits(
+  { db }: Store,
+  decide: (ops: readonly KeyValueOp[]) => Failure | undefined,
+): void {
   const native = db as unknown as Native;
   const [batch, close] = [native._batch.bind(db), native._close.bind(db)];
   const logged: KeyValueOp[] = [];
   native._batch = async (ops, options) => {
-    const failure = decide();
+    const failure = decide(ops);
     if (failure === undefined) return batch(ops, options);
     if (failure === 'logged') logged.push(...ops);
     throw Object.assign(new Error('IO error: No space left on device'), { code: 'LEVEL_IO_ERROR' });

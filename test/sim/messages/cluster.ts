@@ -114,7 +114,11 @@ export class Cluster {
   #utilization = performance.eventLoopUtilization();
   readonly #ticks = setInterval(() => this.#tick(), TICK_MS);
 
-  constructor(tap: Tap) {
+  readonly #speed: number;
+
+  /** @param speed how much faster the clock runs while the test waits and the event loop is busy. */
+  constructor(tap: Tap, speed = 1) {
+    this.#speed = speed;
     this.tap = tap;
     current = this;
   }
@@ -212,8 +216,8 @@ export class Cluster {
     const { utilization } = performance.eventLoopUtilization(this.#utilization);
     this.#utilization = performance.eventLoopUtilization();
     const isWaiting = [...this.#waits].some(({ since }) => this.clock.now() - since > PATIENCE_MS);
-    const isFast = isWaiting && utilization < 0.5;
-    this.clock.advance(isFast ? FAST_FORWARD * TICK_MS : TICK_MS);
+    const speed = utilization < 0.5 ? FAST_FORWARD : this.#speed;
+    this.clock.advance(isWaiting ? speed * TICK_MS : TICK_MS);
   }
 
   #host(name: string): Host {

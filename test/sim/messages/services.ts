@@ -8,6 +8,7 @@ import { ALL_ROUTES } from '../../../scripts/generate/all-routes.ts';
 import { encodeSignedList, nextList } from '../../../src/access/list.ts';
 import { toBase64 } from '../../../src/base/base64.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
+import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
@@ -42,6 +43,7 @@ function heldBy(holders: readonly Host[]): object {
 export class Services {
   readonly #cluster: Cluster;
   readonly #written: string[] = [];
+  readonly #recoveryKeys = new Map<PeerId, RecoveryKey>();
   #count = 0;
 
   constructor(cluster: Cluster) {
@@ -54,7 +56,8 @@ export class Services {
     const { ada, hosts } = cluster;
     if (isProtected) {
       const list = holders.map(({ peerId: host }) => {
-        using key = RecoveryKey.generate(systemRandom);
+        const key = RecoveryKey.generate(systemRandom);
+        this.#recoveryKeys.set(host, key);
         return { host, recipient: key.recipient, passKey: key.passKey };
       });
       for (const host of holders) await host.call('POST', '/v1/recovery', { hosts: list });
@@ -147,6 +150,14 @@ export class Services {
     job: (host) => host.call('POST', '/v1/jobs', { kind: 'index', subject: this.#address() }),
     channel: (host) => host.call('POST', '/v1/channels/publish', { channel: 'news', message: 'a' }),
   };
+
+  /** Gives a host on the recovery list a pass, with which it can receive protected shares. */
+  unlock({ node, peerId: host }: Host): Promise<void> {
+    const { clusterId } = node.roster.view;
+    const context = { clusterId, host, nowMs: this.#cluster.clock.wallMs() };
+    const { pass, oneTimeSecret } = issuePass(this.#recoveryKeys.get(host)!, context, systemRandom);
+    return node.party.protection.unlock(pass, oneTimeSecret);
+  }
 
   /** Admits a member that never runs. */
   async admitSpare({ node }: Host): Promise<PeerId> {

@@ -10,6 +10,7 @@
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { assert, type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { CHECK_DISK } from '../../../base/hints.ts';
 import { suiteOf } from '../../../threshold/suites/index.ts';
 import type { KeyShare } from '../../../threshold/types.ts';
 import { isImportTranscript, keygenDomain } from '../../certificate/statement.ts';
@@ -205,7 +206,13 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
         return undefined;
       case 'wipe':
         this.#attestation = undefined;
-        return this.#wipePending();
+        // A failure must not close the session, which still answers inquiries with its refusal.
+        return this.#wipePending().catch((thrown: unknown) => {
+          const { code, message } = toBzzzError(thrown);
+          const fields = { sessionId: this.sid, code, hint: CHECK_DISK };
+          this.context.deps.log.warn(fields, `failed to delete an unused share: ${message}`);
+          return undefined;
+        });
       case 'done':
         this.#pending = effect.pending;
         // The share may stay on disk, but the key is no longer listed as pending.
