@@ -246,7 +246,9 @@ export class BlockDisk {
    * @throws DISK_FAILED if deleted blocks remain on the disk.
    */
   async finishDeletions(): Promise<void> {
-    const stray = [...this.#strayRows].filter((cid) => !this.#writing.has(cid) && !this.#absent.has(cid));
+    const stray = [...this.#strayRows].filter(
+      (cid) => !this.#writing.has(cid) && !this.#absent.has(cid),
+    );
     const rows = stray.filter((cid) => !this.#index.has(cid)).flatMap(deletions);
     if (rows.length > 0) await this.#deps.disk.batch(rows);
     for (const cid of stray) this.#strayRows.delete(cid);
