@@ -13,7 +13,6 @@ import {
   DAY_MS,
   type Entry,
   type ListContent,
-  MAX_ROOT_DAYS,
   type ManagedKey,
   type Revocations,
   ROOT_DAYS,
@@ -159,14 +158,14 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     }
     if (facts.hasInvalidConstraints && chainUntil !== undefined) {
       // The hosts store a new root only if it outlasts the old one.
-      const days = Math.min(Math.ceil((chainUntil - wallMs) / DAY_MS) + 1, MAX_ROOT_DAYS);
+      const isLongLived = chainUntil >= wallMs + ROOT_DAYS * DAY_MS;
       add(
         'constraints',
         `Firefox and rustls reject the certificates of CA ${name}, because its name constraints have an invalid DNS name, such as an IP address`,
         ca.nameConstraints
           ? quoting(
               'once every host runs 0.6 or later, run',
-              days > ROOT_DAYS ? `bzzz cert ca ${name} --days ${days}` : `bzzz cert ca ${name}`,
+              isLongLived ? `bzzz cert ca ${name} --days 7305` : `bzzz cert ca ${name}`,
               ', and replace the root on clients',
             )
           : quoting(
