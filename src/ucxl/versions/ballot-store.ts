@@ -110,7 +110,7 @@ export class BallotStore {
     const open = this.#open.get(at);
     if (bytes === undefined || open === undefined) this.#open.delete(at);
     else {
-      const { seq, owner, accepted } = readRow(bytes);
+      const { seq, owner, accepted } = decodeBallot(bytes);
       this.#open.set(at, { ...open, seq, owner, hasProposal: accepted !== undefined });
     }
     this.#inDoubt.delete(at);
