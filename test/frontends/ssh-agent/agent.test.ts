@@ -63,6 +63,8 @@ beforeEach(async () => {
   [auditEvents, warnings, events, timers] = [[], [], new EventLog(systemClock), new Set()];
   agent = make();
   await agent.start();
+  // Forget the timer that checks the socket file.
+  timers.clear();
 });
 afterEach(async () => {
   await agent.stop();
