@@ -176,7 +176,11 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   'audit log': (c) => ({
-    act: () => Promise.all([c.ada, c.ben].map(({ node }) => node.audit.log.checkpoint())),
+    act() {
+      const logs = [c.ada, c.ben].map(({ node }) => node.audit.log);
+      for (const log of logs) log.append({ actor: 'self', action: 'job.submit', outcome: 'ok' });
+      return Promise.all(logs.map((log) => log.checkpoint()));
+    },
     check: async () =>
       expect(await c.ada.call('GET', '/v1/audit/verify')).toMatchObject({ valid: true }),
   }),
