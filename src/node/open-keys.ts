@@ -8,6 +8,7 @@ import { preloadForKeys } from '../mpc/keys/preload.ts';
 import { Protection } from '../mpc/protection/protection.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
+import { formatFile, raiseFormat } from '../storage/format.ts';
 import { openShares } from '../storage/shares.ts';
 import type { Keys, LocalCore } from './core.ts';
 
@@ -36,6 +37,7 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     self,
     clusterId,
     roster: () => roster.view,
+    beforeCompacted: () => raiseFormat(store.root, formatFile(files.paths.db), 'history'),
     log: logOf('keys'),
   });
   preloadForKeys(keyring, logOf('keys'));

@@ -58,6 +58,8 @@ const FEATURE_FORMATS = {
   constraints: 4,
   /** A root certificate that permits an IPv4 address without listing it as a DNS name. */
   'ip-root': 5,
+  /** A compacted key certificate. */
+  history: 5,
 } as const;
 type Feature = keyof typeof FEATURE_FORMATS;
 

@@ -5,34 +5,25 @@
  * participant. Each link starts a new epoch. A change (consents.ts) carries the signed approvals,
  * or consents, of the holders' operators.
  *
- * This file verifies a certificate on its own, checks that a change will not make it too large, and
- * defines how the record store handles it. Whether a host accepts a certificate as current is
- * decided in history.ts.
+ * This file verifies a certificate on its own, and defines how the record store handles it.
+ * Whether a host accepts a certificate as current is decided in history.ts, and whether it has room
+ * for a change in capacity.ts.
  *
  * The record address is `ucxl://g-<base32(keyId[0..19])>:group@<cluster>:key/public`.
  * @module
  */
 
 import type { ClusterId, KeyId } from '../../base/brands.ts';
-import { encode } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Address, series } from '../../ucxl/address.ts';
 import { keyAgent } from '../../ucxl/agents.ts';
 import type { HeadKind, HeadOrder } from '../../ucxl/kinds.ts';
 import * as fixed from '../../ucxl/protocol-addresses.ts';
-import { sameHolders } from '../key-config.ts';
-import { dkgPeers } from '../proposal.ts';
-import type { DkgProposal, KeyConfig, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
+import type { DkgProposal, KeyInfo, SignedProposal } from '../types.ts';
 import { openChain } from './chain.ts';
-import { type DecodedChange, decodeChange } from './consents.ts';
-import {
-  certificateFull,
-  encodeParts,
-  MAX_CHANGES,
-  MAX_LINKS,
-  type ParsedCertificate,
-} from './encoding.ts';
+import { decodeChange } from './consents.ts';
+import type { ParsedCertificate } from './encoding.ts';
 import {
   advance,
   configHash,
@@ -43,31 +34,12 @@ import {
   keyOf,
   openEvidence,
 } from './history.ts';
-import { type CertificateDeps, canOmitLink, epochOf } from './link.ts';
-import type { RecoveryPlan } from './recovery.ts';
+import { type CertificateDeps, epochOf } from './link.ts';
 
 export { encodeCertificate, keyIdOf } from './link.ts';
 
 /** Media type of a certificate record. */
 const CERTIFICATE_TYPE = 'application/vnd.bzzz.certificate+cbor';
-
-/** Estimated upper bound on the size of a signed statement, excluding its curve points. */
-const STATEMENT_BYTES = 640;
-/** Upper bound on the size of an encoded curve point in a statement, for any suite. */
-const POINT_BYTES = 36;
-/** Estimated upper bound on the size of a signed consent. */
-const CONSENT_BYTES = 384;
-/** Space reserved in the record, so that a key can always be retired. */
-const RETIREMENT_RESERVE_BYTES = 512 + LIMITS.parties * CONSENT_BYTES;
-/** The space for everything but the retirement. */
-const USABLE_BYTES = LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES;
-/** Rule changes leave room for this many reshares, so that lost holders can still be replaced. */
-const RESERVED_RESHARES = 3;
-/** The last change is reserved for the retirement. */
-const MAX_RULE_CHANGES = MAX_CHANGES - RESERVED_RESHARES - 1;
-/** Estimated upper bounds for a reshare proposal: its fixed part, and each mention of a host. */
-const PROPOSAL_BYTES = 768;
-const HOST_BYTES = 96;
 
 /** The result of {@link verifyCertificate}. */
 export interface VerifiedCertificate {
@@ -131,122 +103,6 @@ export function claimedHistory(
   if (hash === undefined || (chain !== undefined && configHash(chain) === hash)) return chain;
   const replayed = advance(initialHistory(evidence), evidence, deps);
   return configHash(replayed) === hash ? replayed : undefined;
-}
-
-/**
- * Checks that the certificate will still fit in a record after a reshare. Every participant checks
- * this before it joins. Otherwise the participant could sign its statement and then wait for a
- * certificate that can never be stored.
- * @throws TOO_LARGE.
- */
-export function checkReshareFits(
-  { key, earlierEpochs, certificate, linkBytes }: CertifiedKey,
-  { proposal, envelope }: SignedProposal<ReshareProposal>,
-): void {
-  const link = envelope.length + dkgPeers(proposal).length * statementBytes(proposal);
-  const replacesLatest = canOmitLink(earlierEpochs.at(-1), key, proposal);
-  const links = earlierEpochs.length + (replacesLatest ? 0 : 1);
-  const change = sameHolders(proposal, key) ? 0 : reshareChangeBytes(key, envelope.length);
-  const totalBytes = certificate.length + link + change - (replacesLatest ? linkBytes.length : 0);
-  if (links >= MAX_LINKS || totalBytes > USABLE_BYTES) {
-    throw certificateFull(key);
-  }
-}
-
-const statementBytes = ({ threshold, parties }: Pick<KeyConfig, 'threshold' | 'parties'>): number =>
-  STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
-
-/** Apart from the rules and `ca`, a change of holders contains no more than its proposal. */
-const reshareChangeBytes = ({ allow, ca, threshold }: KeyConfig, proposalBytes: number): number =>
-  proposalBytes +
-  (allow === undefined ? 0 : encode(allow).length) +
-  (ca === undefined ? 0 : encode(ca).length) +
-  threshold * CONSENT_BYTES;
-
-/**
- * The size up to which rule changes may fill a certificate. The rest is reserved for a refresh and
- * {@link RESERVED_RESHARES} reshares that each replace one holder. At most half is reserved, or a
- * key with many holders could never change its rules.
- */
-function ruleCapacity(config: KeyConfig): number {
-  const { threshold, parties, requesters } = config;
-  const participants = parties.length + 1;
-  const proposal = PROPOSAL_BYTES + HOST_BYTES * (participants + threshold + requesters.length);
-  const link = proposal + participants * statementBytes(config);
-  const reserve = link + RESERVED_RESHARES * (link + reshareChangeBytes(config, proposal));
-  return USABLE_BYTES - Math.min(reserve, USABLE_BYTES / 2);
-}
-
-type ChangedKey = Pick<CertifiedKey, 'key' | 'certificate'> & { readonly changeCount: number };
-
-/** The fraction of the space for rule changes that is used. Reshares can take it above 1. */
-export const historyUsage = ({ key, certificate, changeCount }: ChangedKey): number =>
-  changeCount === 0
-    ? 0
-    : Math.max(changeCount / MAX_RULE_CHANGES, certificate.length / ruleCapacity(key));
-
-/**
- * Checks that a change will fit in the certificate. Only a change of holders may use the reserve
- * for reshares, and {@link checkReshareFits} checks its link.
- * @throws TOO_LARGE.
- */
-export function checkRulesFit(
-  { key, certificate, changeCount }: ChangedKey,
-  { body, terms: config }: DecodedChange,
-): void {
-  if (config === null) return;
-  const totalBytes = certificate.length + body.length + key.threshold * CONSENT_BYTES;
-  if (changeCount + 1 >= MAX_CHANGES || totalBytes > USABLE_BYTES) throw certificateFull(key);
-  if (!sameHolders(config, key)) return;
-  if (changeCount < MAX_RULE_CHANGES && totalBytes <= ruleCapacity(config)) return;
-  throw new BzzzError('TOO_LARGE', `key ${key.name} has no room for this rule change`, {
-    why: 'the remaining space in the key certificate is reserved for refreshing the key and replacing its holders',
-    hint: 'create a new key with these rules; this key keeps working under its current rules',
-    details: { keyId: key.keyId },
-  });
-}
-
-/**
- * Checks that the changes that merge two branches of a forked key history will fit in the
- * certificate and leave space for one reshare.
- * @throws TOO_LARGE.
- */
-export function checkResolutionFits(branch: KeyHistory, changes: readonly DecodedChange[]): void {
-  if (changes.every(({ terms }) => terms === null)) return;
-  const sizes = changes.map(({ body }) => body.length + branch.config.threshold * CONSENT_BYTES);
-  const reshare = 2 * currentLink(branch).bytes.length + Math.max(...sizes);
-  const totalBytes = sizes.reduce((sum, size) => sum + size, encodeParts(branch).length + reshare);
-  const count = branch.changes.length + changes.length + 2;
-  if (count >= MAX_CHANGES || totalBytes > USABLE_BYTES) {
-    throw certificateFull(keyOf(branch));
-  }
-}
-
-/**
- * Checks that the result of `key recover` will fit. A recovery may use all the space that the key's
- * retirement does not need, including that of intermediate links, which `advance` then drops.
- * @throws TOO_LARGE.
- */
-export function checkRecoveryFits({ base, change, config }: RecoveryPlan): void {
-  const { threshold, parties } = config;
-  const kept = encodeParts({ links: base.links.slice(0, 1), changes: base.changes }).length;
-  // The proposal repeats the new configuration, and lists the old holders at most twice.
-  const proposal = change.body.length + 512 + 128 * base.config.parties.length;
-  const statements =
-    parties.length * (STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length));
-  const agreed = change.body.length + base.config.threshold * CONSENT_BYTES;
-  const retirement = 512 + threshold * CONSENT_BYTES;
-  const totalBytes = kept + proposal + statements + agreed + retirement;
-  if (change.number >= MAX_CHANGES || totalBytes > LIMITS.recordBytes)
-    throw certificateFull(keyOf(base));
-}
-
-interface CertifiedKey {
-  readonly key: KeyInfo;
-  /** The key at each earlier link of its certificate. */
-  readonly earlierEpochs: readonly KeyInfo[];
-  readonly certificate: Uint8Array;
-  readonly linkBytes: Uint8Array;
 }
 
 /**

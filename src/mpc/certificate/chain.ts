@@ -17,14 +17,23 @@
  * | other holders or requesters | do not, or there are none | a reshare without consent   |
  * | -                           | keep the holders          | new rules                   |
  * | -                           | retire the key            | retired; nothing may follow |
+ *
+ * A compacted certificate (compaction.ts) lacks most links. From its first change onward, the
+ * changes alone form the chain, and the remaining links must belong to their configurations.
  * @module
  */
 import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import { appliesTo, type Consent, decodeChange, selectQuorum } from './consents.ts';
-import type { ParsedCertificate } from './encoding.ts';
-import { firstLink, type HistoryDeps, type KeyHistory } from './history.ts';
-import { keyOfLink, rejectCertificate } from './link.ts';
+import { needsVersion4, type ParsedCertificate } from './encoding.ts';
+import {
+  firstLink,
+  type HistoryDeps,
+  isResharing,
+  type KeyHistory,
+  storedConfirmations,
+} from './history.ts';
+import { epochOf, keyOfLink, rejectCertificate } from './link.ts';
 
 /** The state of the key after the first `applied` changes. */
 interface Position {
@@ -32,6 +41,8 @@ interface Position {
   readonly config: KeyConfig;
   readonly retired: readonly Consent[] | undefined;
 }
+
+const NO_RESHARE = 'the holders changed without a reshare';
 
 /** Compares holders, threshold and requesters: the parts of a configuration that a link records. */
 const matchesLink = (config: KeyConfig, key: KeyInfo): boolean =>
@@ -68,13 +79,17 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
         `a configuration change lacks the consent of ${config.threshold} holders`,
       );
     }
+    if (agreed.confirmations?.length !== storedConfirmations(agreed, change, config, deps)?.length)
+      rejectCertificate('a configuration change has invalid confirmations');
     return change.terms === null
       ? { applied: applied + 1, config, retired: consents }
       : { applied: applied + 1, config: change.terms, retired: undefined };
   };
 
   let position: Position = { applied: 0, config: keyConfigOf(key), retired: undefined };
+  const isCompacted = needsVersion4(parts);
   for (const link of links.slice(1)) {
+    if (isCompacted && step(position) !== undefined) break;
     const linkKey = keyOfLink(link, { key, hash });
     let reached: Position | undefined = position;
     while (reached !== undefined && (reached.retired || !matchesLink(reached.config, linkKey))) {
@@ -88,13 +103,38 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     key = withKeyConfig(linkKey, position.config);
     hash = link.hash;
   }
+  const configs = [position.config];
   while (position.applied < changes.length) {
     if (position.retired !== undefined)
       rejectCertificate('it changes the key after its retirement');
     position =
       step(position) ?? rejectCertificate('a change does not apply to the preceding configuration');
-    if (!sameHolders(position.config, key))
-      rejectCertificate('the holders changed without a reshare');
+    configs.push(position.config);
   }
+  if (isCompacted) checkRemainingLinks(parts, key, configs);
+  else if (!configs.every((config) => sameHolders(config, key))) rejectCertificate(NO_RESHARE);
   return { links, changes, config: keyConfigOf(position.config), retired: position.retired };
+}
+
+/**
+ * @param checked the key at the last link that is known to follow its predecessor.
+ * @param configs the configuration at that link, and all later ones.
+ * @throws BAD_MESSAGE.
+ */
+function checkRemainingLinks(
+  parts: ParsedCertificate,
+  checked: KeyInfo,
+  configs: readonly KeyConfig[],
+): void {
+  let previous = firstLink(parts);
+  for (const link of parts.links.slice(1)) {
+    if (!isResharing(link, previous) || epochOf(link) <= epochOf(previous))
+      rejectCertificate(`a link is not a valid successor of epoch ${epochOf(previous)}`);
+    const isAgreed = configs.some((config) => sameHolders(config, link.signed.proposal));
+    if (epochOf(link) > checked.epoch && !isAgreed)
+      rejectCertificate('no configuration change names the holders of a link');
+    previous = link;
+  }
+  if (!sameHolders(configs.at(-1) ?? checked, previous.signed.proposal))
+    rejectCertificate(NO_RESHARE);
 }

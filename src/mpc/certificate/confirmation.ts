@@ -6,8 +6,8 @@
  *
  * They are signed with the identity key, like the consents. A share may have been wiped or
  * refreshed by the time that the proof is needed. They travel beside the certificate, because
- * earlier releases reject a certificate with unknown fields. A protected key also needs share
- * proofs of its latest state (state-proof.ts).
+ * earlier releases reject a certificate with unknown fields. Only a compacted certificate contains
+ * some (compaction.ts). A protected key also needs share proofs of its latest state (state-proof.ts).
  * @module
  */
 import { z } from 'zod';
@@ -16,12 +16,9 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { isBadMessage } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
-import { sameHolders } from '../key-config.ts';
 import type { KeyConfig } from '../types.ts';
-import { appliesTo, decodeChange, persistentHolders } from './consents.ts';
-import { configHashAfter, initialHistory, type KeyHistory } from './history.ts';
 
-const MAX_CONFIRMATION_BYTES = 512;
+export const MAX_CONFIRMATION_BYTES = 512;
 /** Per key. They must fit in a request of `mpc/key-state`, which is limited to 128 items. */
 const MAX_CONFIRMATIONS = 96;
 
@@ -46,6 +43,8 @@ export interface AppliedChange {
   readonly holders: readonly PeerId[];
   readonly threshold: number;
   readonly isReshare: boolean;
+  /** The holders after the change. */
+  readonly after: Pick<KeyConfig, 'threshold' | 'parties'>;
 }
 
 const schema = z.strictObject({
@@ -89,23 +88,15 @@ export function openConfirmations(
   return opened;
 }
 
-/** Lists the changes of a history, newest first. */
-export function appliedChanges(history: KeyHistory): readonly AppliedChange[] {
-  let previous: KeyConfig = initialHistory(history).config;
-  const changes = history.changes.map(({ body }, number): AppliedChange => {
-    const change = decodeChange(body);
-    const after = change.terms ?? history.config;
-    // Version 0.1 reshared without recording a change, which leaves a gap in the history.
-    const before = appliesTo(change, change.keyId, number, previous) ? previous : after;
-    previous = after;
-    return {
-      configHash: configHashAfter(change),
-      holders: persistentHolders(before),
-      threshold: before.threshold,
-      isReshare: !sameHolders(before, after),
-    };
-  });
-  return changes.reverse();
+/** Selects exactly a threshold of confirmations of a change. Undefined if there are too few. */
+export function confirmingQuorum(
+  { configHash, holders, threshold }: AppliedChange,
+  available: readonly Confirmation[],
+): readonly Confirmation[] | undefined {
+  const found = holders.flatMap(
+    (by) => available.find((one) => one.by === by && one.configHash === configHash) ?? [],
+  );
+  return found.length < threshold ? undefined : found.slice(0, threshold);
 }
 
 /**

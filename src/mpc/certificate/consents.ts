@@ -61,6 +61,8 @@ export interface AgreedChange {
   readonly body: Uint8Array;
   /** Signed envelopes. */
   readonly consents: readonly Uint8Array[];
+  /** Only for a change of holders in a compacted certificate (compaction.ts). */
+  readonly confirmations?: readonly Uint8Array[];
 }
 
 /** An operator's signed approval of a change. */

@@ -41,7 +41,9 @@ export async function withoutForeignRecovery(
     if (isNew && namesSelf(link.signed.proposal) && !(await deps.hasJoined(link)))
       foreign.push(link);
   }
-  if (foreign.length === 0) return evidence;
+  // Compaction may have dropped every link that names this host.
+  const isCompacted = evidence.changes.some(({ confirmations }) => confirmations !== undefined);
+  if (foreign.length === 0 && !isCompacted) return evidence;
   const links = evidence.links.filter((link) => !foreign.includes(link));
 
   // A later refresh displaces the recovery's link from the certificate, but never its change. The

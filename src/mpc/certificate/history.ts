@@ -22,20 +22,28 @@ import { LIMITS } from '../../base/limits.ts';
 import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-config.ts';
 import { dkgPeers, hasFlag, isRecoveryOf } from '../proposal.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
+import { compact, withConfirmations } from './compaction.ts';
 import {
+  type AppliedChange,
+  type Confirmation,
+  confirmingQuorum,
+  openConfirmations,
+} from './confirmation.ts';
+import {
+  type AgreedChange,
   appliesTo,
   type Consent,
   type DecodedChange,
   decodeChange,
   openConsent,
+  persistentHolders,
   selectQuorum,
 } from './consents.ts';
 import {
   certificateFull,
   decodeParts,
-  encodeParts,
-  MAX_CHANGES,
-  MAX_LINKS,
+  fits,
+  needsVersion4,
   type ParsedCertificate,
 } from './encoding.ts';
 import {
@@ -62,6 +70,8 @@ export interface KeyHistory extends ParsedCertificate {
 
 export interface HistoryDeps extends CertificateDeps {
   readonly clusterId: ClusterId;
+  /** Returns the verified confirmations that this host has of the key, for compaction. */
+  readonly confirmations?: () => readonly Confirmation[];
 }
 
 /** A change with a quorum of consents from the holders of the preceding configuration, `before`. */
@@ -69,6 +79,8 @@ export interface ChangeStep {
   readonly change: DecodedChange;
   readonly before: KeyConfig;
   readonly consents: readonly Consent[];
+  /** A quorum of confirmations, if the certificate contains one. */
+  readonly confirmations?: readonly Confirmation[] | undefined;
 }
 
 /**
@@ -120,6 +132,43 @@ export const configHashAfter = ({ number, terms }: DecodedChange): string =>
 /** Whether an earlier configuration in the history had this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
   changes.some(({ body }) => toHex(decodeChange(body).before) === hash);
+
+function describeChange(change: DecodedChange, before: KeyConfig): AppliedChange {
+  const after = change.terms ?? before;
+  return {
+    configHash: configHashAfter(change),
+    holders: persistentHolders(before),
+    threshold: before.threshold,
+    isReshare: !sameHolders(before, after),
+    after: { threshold: after.threshold, parties: after.parties },
+  };
+}
+
+/** Lists the changes of a history, oldest first. */
+export function appliedChanges(history: KeyHistory): readonly AppliedChange[] {
+  let previous: KeyConfig = initialHistory(history).config;
+  return history.changes.map(({ body }, number): AppliedChange => {
+    const change = decodeChange(body);
+    const after = change.terms ?? history.config;
+    // Version 0.1 reshared without recording a change, which leaves a gap in the history.
+    const before = appliesTo(change, change.keyId, number, previous) ? previous : after;
+    previous = after;
+    return describeChange(change, before);
+  });
+}
+
+/** Verifies the confirmations that are stored with a change of holders, and returns a quorum. */
+export function storedConfirmations(
+  { confirmations }: AgreedChange,
+  change: DecodedChange,
+  before: KeyConfig,
+  { clusterId }: HistoryDeps,
+): readonly Confirmation[] | undefined {
+  if (confirmations === undefined) return undefined;
+  const applied = describeChange(change, before);
+  if (!applied.isReshare) return undefined;
+  return confirmingQuorum(applied, openConfirmations(confirmations, change.keyId, clusterId));
+}
 
 /**
  * Decodes a certificate and verifies each link on its own. {@link advance} verifies the changes.
@@ -216,17 +265,23 @@ export function advance(
     // matters.
     if (step !== undefined && !isHandover(step) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
-    const applied = steps.map(({ change, consents }) => ({
-      body: change.body,
-      consents: consents.map(({ envelope }) => envelope),
-    }));
+    const applied = steps.map(({ change, consents, confirmations }) =>
+      withConfirmations(
+        { body: change.body, consents: consents.map(({ envelope }) => envelope) },
+        confirmations,
+      ),
+    );
     const next: KeyHistory = {
       links: linksToKeep(known, steps, usable, link),
       changes: [...known.changes, ...applied],
       config,
       retired: step?.change.terms === null ? step.consents : undefined,
     };
-    return trimToFit(next, deps.maxBytes ?? LIMITS.recordBytes);
+    const { maxBytes = LIMITS.recordBytes } = deps;
+    return trimToFit(
+      needsVersion4(next, maxBytes) ? compactHistory(next, evidence, deps) : next,
+      maxBytes,
+    );
   }
 }
 
@@ -252,7 +307,7 @@ const wasDealtByOldHolders = (step: ChangeStep, links: readonly VerifiedLink[]):
  * Whether a link is a refresh or reshare.
  * @throws BAD_MESSAGE if it belongs to another key.
  */
-function isResharing({ signed, statement }: VerifiedLink, current: VerifiedLink): boolean {
+export function isResharing({ signed, statement }: VerifiedLink, current: VerifiedLink): boolean {
   const isSameKey =
     statement.keyId === current.statement.keyId &&
     signed.proposal.suite === current.signed.proposal.suite &&
@@ -275,7 +330,8 @@ function followChanges(
     if (!appliesTo(change, keyId, known.changes.length + steps.length, before)) continue;
     const consents = selectQuorum(change, agreed.consents, before, deps.clusterId, deps.open);
     if (consents === undefined) continue;
-    steps.push({ change, before, consents });
+    const confirmations = storedConfirmations(agreed, change, before, deps);
+    steps.push({ change, before, consents, confirmations });
     if (change.terms === null) break;
     before = change.terms;
   }
@@ -305,9 +361,8 @@ const highest = (links: readonly VerifiedLink[]): VerifiedLink | undefined =>
 
 /**
  * Keeps at most the first and last link of each successive set of holders, so that refreshes, which
- * need no consents, cannot make a certificate grow. {@link advance} does not need these older
- * links. They are kept because they identify the former holders, and because chain.ts
- * cannot follow a reshare without them.
+ * need no consents, cannot make a certificate grow. These older links prove to other hosts that
+ * each change of holders took effect, until compaction replaces them.
  */
 function linksToKeep(
   known: KeyHistory,
@@ -338,14 +393,27 @@ function linksToKeep(
   return compactLinks([...older, ...kept]);
 }
 
+/** The evidence may contain confirmations that this host lacked when it applied their change. */
+function compactHistory(
+  history: KeyHistory,
+  evidence: ParsedCertificate,
+  deps: HistoryDeps,
+): KeyHistory {
+  const own = deps.confirmations?.() ?? [];
+  const available = (index: number): readonly Confirmation[] => {
+    const offered = evidence.changes[index]?.confirmations ?? [];
+    return [...own, ...openConfirmations(offered, keyIdIn(history), deps.clusterId)];
+  };
+  return { ...history, ...compact(history, appliedChanges(history), available) };
+}
+
 /** Drops intermediate links, oldest first, until the certificate fits. Never drops a change. */
 function trimToFit(history: KeyHistory, maxBytes: number): KeyHistory {
   const links = [...history.links];
   const { changes } = history;
-  while (links.length > MAX_LINKS || encodeParts({ links, changes }).length > maxBytes) {
+  while (!fits({ links, changes }, maxBytes)) {
     if (links.length <= 2) throw certificateFull(keyOf(history));
     links.splice(1, 1);
   }
-  if (changes.length > MAX_CHANGES) throw certificateFull(keyOf(history));
   return { ...history, links };
 }

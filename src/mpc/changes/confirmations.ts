@@ -13,14 +13,13 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import type { KeyView } from '../api/responses.ts';
 import {
   type AppliedChange,
-  appliedChanges,
   type Confirmation,
   openConfirmations,
   selectConfirmations,
   signConfirmation,
 } from '../certificate/confirmation.ts';
 import { persistentHolders } from '../certificate/consents.ts';
-import type { KeyHistory } from '../certificate/history.ts';
+import { appliedChanges, type KeyHistory } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import type { StateProofs } from './state-proofs.ts';
@@ -140,7 +139,7 @@ export class Confirmations {
     if (cached !== undefined) return cached;
     const row = this.#deps.keyring.confirmations.get(keyId) ?? [];
     const stored = openConfirmations(row, keyId, this.#clusterId);
-    const changes = appliedChanges(state);
+    const changes = appliedChanges(state).toReversed();
     const collected = { changes, confirmations: this.#select(keyId, changes, stored) };
     this.#cache.set(state, collected);
     return collected;

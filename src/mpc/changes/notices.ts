@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { WarningId } from '../../base/warning-ids.ts';
 import type { KeyView } from '../api/responses.ts';
-import { historyUsage } from '../certificate/certificate.ts';
+import { historyUsage } from '../certificate/capacity.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { KeyServices } from './services.ts';

@@ -15,7 +15,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ResolveKeyRequest } from '../api/requests.ts';
 import type { ResolveResponse } from '../api/responses.ts';
-import { checkResolutionFits } from '../certificate/certificate.ts';
+import { checkResolutionFits } from '../certificate/capacity.ts';
 import {
   CONSENT_TTL_MS,
   type Consent,

@@ -9,10 +9,12 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import type { HeadOrder } from '../../ucxl/kinds.ts';
 import { certificateRank } from '../certificate/certificate.ts';
-import { encodeParts, needsVersion3 } from '../certificate/encoding.ts';
+import { encodeParts, needsVersion3, needsVersion4 } from '../certificate/encoding.ts';
 import {
+  appliedChanges,
   configHash,
   currentLink,
   firstLink,
@@ -79,8 +81,10 @@ export interface KeyEntry extends KeyMetadata {
   readonly changeCount: number;
   /** See `certificateRank`. */
   readonly order: HeadOrder;
-  /** Whether the certificate has format version 3. */
+  /** Whether the certificate has format version 3 or later. */
   readonly isVersion3: boolean;
+  /** Whether the certificate has format version 4, which release 0.5 cannot read. */
+  readonly isCompacted: boolean;
 }
 
 export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry {
@@ -108,8 +112,22 @@ export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry 
     changeCount: state.changes.length,
     order: certificateRank(state),
     isVersion3: needsVersion3(state),
+    isCompacted: needsVersion4(state),
   };
 }
+
+export type Holders = Pick<KeyInfo, 'threshold' | 'parties'>;
+
+/** Every set of holders that a key has had, including those whose links compaction has dropped. */
+export const allHolders = memoizeWeak(
+  ({ key, earlierEpochs, state, isCompacted }: KeyEntry): readonly Holders[] => [
+    key,
+    ...earlierEpochs,
+    ...(isCompacted ? appliedChanges(state).filter(({ isReshare }) => isReshare) : []).map(
+      ({ after }) => after,
+    ),
+  ],
+);
 
 /** Whether the entry's rules count as this host's own, so that a recovery can be compared to them. */
 export const hasAcceptedRules = ({ isRestored, needsReview }: KeyMetadata): boolean =>

@@ -141,12 +141,12 @@ function reviewWrites({ key: { keyId }, needsReview, isRestored }: KeyEntry): Wr
  * the certificate, or do not know its suite.
  */
 export function putEntry(entry: KeyEntry): Writes {
-  const { key, isPortable } = entry;
+  const { key, isPortable, isCompacted } = entry;
   const put = { type: 'put', key: STATE + key.keyId, value: encodeState(entry) } as const;
   const { first, version3 } = CERTIFICATE;
   // Delete the previous certificate row too, or a downgrade would bring back the key's earlier
   // rules.
-  if (!isPortable || !isFrostSuite(key.suite)) {
+  if (!isPortable || isCompacted || !isFrostSuite(key.suite)) {
     return [
       put,
       ...reviewWrites(entry),

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
+import { checkReshareFits } from '../../../src/mpc/certificate/capacity.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { createEntry, type KeyMetadata } from '../../../src/mpc/keys/key-entry.ts';
 import type { SignedProposal } from '../../../src/mpc/types.ts';
@@ -19,8 +19,14 @@ import {
 
 const proposalOf = ({ signed }: Network): SignedProposal<never> => signed as SignedProposal<never>;
 
+/** A cluster with a member that cannot read compacted certificates. */
+const MIXED = {
+  roster: () => ({ members: new Map([['old', {}]]) }),
+  tags: { support: () => 'no' },
+} as never;
+
 const check = (held: TestKey, net: Network): void => {
-  checkReshareFits(createEntry(held.certified.chain, {} as KeyMetadata), proposalOf(net));
+  checkReshareFits(createEntry(held.certified.chain, {} as KeyMetadata), proposalOf(net), MIXED);
 };
 
 const newestOf = ({ certified }: TestKey): Uint8Array => currentLink(certified.chain).bytes;
@@ -42,7 +48,7 @@ function fill(
     } catch (error) {
       expect(error).toMatchObject({
         code: 'TOO_LARGE',
-        hint: expect.stringContaining('create a new key'),
+        hint: expect.stringContaining('upgrade old'),
       });
       return { held, count };
     }
@@ -53,7 +59,7 @@ function fill(
 }
 
 describe("a key's certificate", () => {
-  it('blocks a reshare that would make it too large for a record', () => {
+  it('blocks a reshare that would make it too large for release 0.5', () => {
     const away = { threshold: 2, parties: [1, 2, 3] };
     const back = { threshold: 2, parties: [0, 1, 2] };
     const { held, count } = fill(makeKey(2, 3), [away, back], 200);

@@ -175,6 +175,8 @@ export class TestCluster {
   discoveryError: string | undefined;
   /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
+  /** Hosts that announce no feature tags, like the previous release. */
+  readonly outdated = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
   sighted: (by: PeerId, peer: PeerId, addresses: readonly string[]) => void = () => {};
 
@@ -184,25 +186,30 @@ export class TestCluster {
 
   static async start(count: number, setup: ClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(setup);
-    for (let i = 0; i < count; i++) {
-      const name = `node${i}`;
-      const signer = await testSigner(name);
-      cluster.nodes.push({
-        name,
-        peerId: signer.peerId,
-        signer,
-        role: setup.roles?.[i] ?? 'persistent',
-        isClone: false,
-        disk: new Map(),
-        clock: countingClock(),
-        log: [],
-        events: [],
-        boot: 0,
-        up: false,
-      } as unknown as TestNode);
-    }
+    for (let i = 0; i < count; i++) await cluster.admit();
     for (const node of cluster.nodes) await cluster.boot(node);
     return cluster;
+  }
+
+  /** Adds a member without starting it. */
+  async admit(): Promise<TestNode> {
+    const i = this.nodes.length;
+    const name = `node${i}`;
+    const signer = await testSigner(name);
+    this.nodes.push({
+      name,
+      peerId: signer.peerId,
+      signer,
+      role: this.#setup.roles?.[i] ?? 'persistent',
+      isClone: false,
+      disk: new Map(),
+      clock: countingClock(),
+      log: [],
+      events: [],
+      boot: 0,
+      up: false,
+    } as unknown as TestNode);
+    return this.node(i);
   }
 
   node(i: number): TestNode {
@@ -292,6 +299,10 @@ export class TestCluster {
         isReady: (peer) => !this.unready.has(peer),
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
         addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
+      },
+      tags: {
+        supports: (peer) => !this.outdated.has(peer),
+        support: (peer) => (this.outdated.has(peer) ? 'no' : 'yes'),
       },
       keystore,
       protection,

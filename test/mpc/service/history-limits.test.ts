@@ -5,12 +5,13 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import { sentenceOf } from '../../../src/base/warning.ts';
 import { noticeRows } from '../../../src/cli/commands/texts/key-notices.ts';
 import { orderKeys } from '../../../src/frontends/ssh-agent/offered-keys.ts';
-import { checkRulesFit } from '../../../src/mpc/certificate/certificate.ts';
+import { checkRulesFit, historyUsage } from '../../../src/mpc/certificate/capacity.ts';
 import { createChange, decodeChange } from '../../../src/mpc/certificate/consents.ts';
 import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import type { PendingChange } from '../../../src/mpc/changes/pending-change.ts';
 import { checkChangeQuota } from '../../../src/mpc/changes/quota.ts';
 import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
+import { createEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { testRandom } from '../../support/world.ts';
@@ -26,11 +27,17 @@ async function start(...args: Parameters<typeof KeyFixture.start>): Promise<KeyF
 const notices = ({ party }: TestNode, name = key): string =>
   noticeRows(party.key(name), (peer) => peer).join('\n');
 
-/** About 1 KiB of rules. */
-const allow = parseRules([
-  'raw',
-  ...[1, 2, 3, 4, 5, 6, 7].map((i) => `ssh-login:user=${`${i}`.repeat(100)}`),
-]);
+const random = testRandom('rules');
+
+/** About 1 KiB of rules that hardly compress. */
+const newRules = () =>
+  parseRules([
+    'raw',
+    ...Array.from(
+      { length: 7 },
+      () => `ssh-login:user=u${Buffer.from(random.bytes(75)).toString('base64url')}`,
+    ),
+  ]);
 
 /** Applies rule changes on all hosts until `check` throws. */
 async function fill({ nodes }: KeyFixture, check: typeof checkRulesFit): Promise<void> {
@@ -39,11 +46,12 @@ async function fill({ nodes }: KeyFixture, check: typeof checkRulesFit): Promise
   const certificate = () => encodeParts({ links: state.links, changes });
   expect(() => {
     for (let info = first; changes.length < 256; ) {
-      const config = { ...keyConfigOf(info), allow, limits: { perMinute: 100 + changes.length } };
+      const config = { ...keyConfigOf(info), allow: newRules() };
       const change = consented(info, changes.length, config, nodes.slice(0, 2));
       check(
-        { key: info, certificate: certificate(), changeCount: changes.length },
+        createEntry({ ...state, changes, config: keyConfigOf(info) }, entryAt(nodes[0])),
         decodeChange(change.body),
+        nodes[0].deps,
       );
       changes.push(change);
       info = withKeyConfig(info, config);
@@ -58,12 +66,18 @@ const upTo =
     if (certificate.length > bytes) throw new Error('no room');
   };
 
+const upToUsage =
+  (fraction: number): typeof checkRulesFit =>
+  (entry) => {
+    if (historyUsage(entry) > fraction) throw new Error('no room');
+  };
+
 it('rule changes leave room for a refresh and three reshares, and warn beforehand', async () => {
   const fixture = await start(4);
   const [a, b, c, d] = fixture.nodes;
-  await fill(fixture, upTo(60_000));
+  await fill(fixture, upToUsage(0.7));
   expect(a.party.historyWarnings()).toEqual([]);
-  await fill(fixture, upTo(75_000));
+  await fill(fixture, upToUsage(0.75));
   expect(a.party.historyWarnings().map(sentenceOf)).toEqual([
     expect.stringContaining('75% of the space'),
   ]);
@@ -84,11 +98,13 @@ it('rule changes leave room for a refresh and three reshares, and warn beforehan
 });
 
 it('the last changes by number are reserved for three reshares and the retirement', async () => {
-  const entry = entryAt((await start(3)).nodes[0]);
+  const [node] = (await start(3)).nodes;
+  const entry = entryAt(node);
   const check = (changeCount: number, edit: object | null) => () =>
     checkRulesFit(
       { ...entry, changeCount },
       createChange(entry.key, changeCount, edit && { ...keyConfigOf(entry.key), ...edit }),
+      node.deps,
     );
   expect(check(251, { policy: 'approve' })).not.toThrow();
   expect(check(252, { policy: 'approve' })).toThrow(/no room/);
@@ -97,10 +113,30 @@ it('the last changes by number are reserved for three reshares and the retiremen
   expect(check(255, null)).not.toThrow();
 });
 
-it('a key that an earlier release filled can be used, repaired and retired', async () => {
+it('a key that an earlier release filled can be reshared again', async () => {
+  const fixture = await start(4);
+  const [a, b, c, d] = fixture.nodes;
+  await fill(fixture, upTo(LIMITS.recordBytes - 9_000));
+  await fixture.restart(a, b, c);
+  expect(entryAt(a).isCompacted).toBe(false);
+  for (const [i, third] of [d, c, d].entries()) {
+    await a.party.changeKey(
+      { key, participants: idsOf([a, b, third]), timeoutMs: 60_000 },
+      forever(),
+    );
+    await converged([a, b, third], i + 1);
+  }
+  expect(entryAt(a).isCompacted).toBe(true);
+  await sign(d, 'still works');
+});
+
+it('a key whose certificate is full can be used, repaired and retired', async () => {
   const fixture = await start(3);
   const [a, b, c] = fixture.nodes;
-  await fill(fixture, upTo(LIMITS.recordBytes - 9_000));
+  await fill(
+    fixture,
+    (entry, ...rest) => entry.isCompacted && upTo(LIMITS.recordBytes - 9_000)(entry, ...rest),
+  );
   c.disk.delete(`shares!a/${entryAt(c).key.keyId}`);
   await fixture.restart(a, b, c);
   expect(notices(a)).toContain('100% full');

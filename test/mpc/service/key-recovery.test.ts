@@ -166,6 +166,7 @@ describe('the command', () => {
       await a.deps.keyring.addChange(info.keyId, consented(info, changeCount, config, [a, b]));
     }
     for (const node of [b, c]) await cluster.boot(node);
+    cluster.outdated.add(c.peerId);
     await expect(a.party.changeKey({ key }, forever())).rejects.toMatchObject({
       code: 'TOO_LARGE',
     });

@@ -20,19 +20,7 @@ import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
 import { consent, lie, review, savedShare, start } from './recovery-fixture.ts';
-
-const source = {
-  kind: 'file' as const,
-  path: 'memory',
-  read: async () => [new Uint8Array(32).fill(7)],
-};
-
-async function save({ party }: TestNode): Promise<SnapshotKey[]> {
-  const keys: SnapshotKey[] = [];
-  for await (const { entry, sets } of (await party.sealSets.collect()).keys)
-    keys.push({ entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) });
-  return keys;
-}
+import { save, source } from './snapshot-fixture.ts';
 
 async function setUp(count = 3) {
   const world = await start(count, { suite: 'ed25519' });

@@ -12,7 +12,7 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { suiteOf } from '../../../threshold/suites/index.ts';
-import { checkRecoveryFits } from '../../certificate/certificate.ts';
+import { checkRecoveryFits } from '../../certificate/capacity.ts';
 import { persistentHolders } from '../../certificate/consents.ts';
 import { encodeParts } from '../../certificate/encoding.ts';
 import { configHash, currentLink, type KeyHistory, keyOf } from '../../certificate/history.ts';

@@ -153,7 +153,7 @@ export class SigningSessions {
     }
     const suite = suiteOf(key.suite, deps.suites);
     const request = hashRequest(key, { message, shown, ecdsa: proposal.ecdsa }, clusterId);
-    const epochs = deps.keyring.epochsOf(key.keyId);
+    const epochs = deps.keyring.holdersOf(key.keyId);
     const result = verifyResult(opened, { ...request, suite, epochs });
     this.learnResult(signed, result, request);
     const parties = key.parties.map(({ peerId }) => peerId);

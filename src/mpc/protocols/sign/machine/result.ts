@@ -154,7 +154,7 @@ export interface ResultContext
    * The epochs to try after `key`. Each refresh or reshare starts a new epoch, which may have other
    * holders, but earlier signatures stay valid.
    */
-  readonly epochs?: readonly KeyInfo[];
+  readonly epochs?: readonly Pick<KeyInfo, 'threshold' | 'parties'>[];
 }
 
 /**
@@ -163,15 +163,15 @@ export interface ResultContext
  */
 export function verifyResult(opened: OpenedResult, context: ResultContext): VerifiedResult {
   let first: unknown;
-  for (const key of [context.key, ...(context.epochs ?? [])]) {
+  for (const { threshold, parties } of [context.key, ...(context.epochs ?? [])]) {
     try {
-      checkHolders(opened, key);
+      checkHolders(opened, { ...context.key, threshold, parties });
     } catch (error) {
       first ??= error;
       continue;
     }
     // All epochs share the group key, so the signature needs to be checked only once.
-    return verifySignature(opened, { ...context, key });
+    return verifySignature(opened, context);
   }
   throw first;
 }
