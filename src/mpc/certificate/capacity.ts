@@ -1,7 +1,7 @@
 /**
  * Checks that a key's certificate has room for a change, before any host agrees to it. Intermediate
- * links do not count, because `advance` (history.ts) drops them when it needs the space. Whatever is
- * added counts at its uncompressed size, which leaves a margin for differences between hosts.
+ * links do not count, because `advance` (history.ts) drops them when it needs the space. A new link or
+ * change counts at its uncompressed size, which leaves a margin for differences between hosts.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -87,11 +87,17 @@ function ruleCapacity(config: KeyConfig): number {
   return USABLE_BYTES - Math.min(reserve, USABLE_BYTES / 2);
 }
 
-/** The fraction of the space for rule changes that is used. Reshares can take it above 1. */
-export const historyUsage = ({ key, state, changeCount }: CertifiedKey): number =>
-  changeCount === 0
-    ? 0
-    : Math.max(changeCount / MAX_RULE_CHANGES, permanentBytes(state) / ruleCapacity(key));
+/**
+ * The fraction of the space for rule changes that is used. Reshares can take it above 1. Below one
+ * half it may be an upper bound, so that `status` need not compress every certificate.
+ */
+export function historyUsage({ key, state, certificate, changeCount, isCompacted }: CertifiedKey): number {
+  if (changeCount === 0) return 0;
+  const capacity = ruleCapacity(key);
+  const isSmall = !isCompacted && certificate.length < capacity / 2;
+  const bytes = isSmall ? certificate.length : permanentBytes(state);
+  return Math.max(changeCount / MAX_RULE_CHANGES, bytes / capacity);
+}
 
 /**
  * Checks that the certificate will still fit in a record after a reshare. Every participant checks

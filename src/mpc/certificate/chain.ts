@@ -29,6 +29,8 @@ import { needsVersion4, type ParsedCertificate } from './encoding.ts';
 import {
   firstLink,
   type HistoryDeps,
+  isHandover,
+  wasDealtByOldHolders,
   isResharing,
   type KeyHistory,
   storedConfirmations,
@@ -54,6 +56,7 @@ const matchesLink = (config: KeyConfig, key: KeyInfo): boolean =>
  */
 export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory {
   const { links, changes } = parts;
+  const isCompacted = needsVersion4(parts);
   let { hash } = firstLink(parts);
   let key = keyOfLink(firstLink(parts));
 
@@ -81,13 +84,15 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     }
     if (agreed.confirmations?.length !== storedConfirmations(agreed, change, config, deps)?.length)
       rejectCertificate('a configuration change has invalid confirmations');
+    const taken = { change, before: config, consents };
+    if (isCompacted && isHandover(taken) && !agreed.confirmations && !wasDealtByOldHolders(taken, links))
+      rejectCertificate(NO_RESHARE);
     return change.terms === null
       ? { applied: applied + 1, config, retired: consents }
       : { applied: applied + 1, config: change.terms, retired: undefined };
   };
 
   let position: Position = { applied: 0, config: keyConfigOf(key), retired: undefined };
-  const isCompacted = needsVersion4(parts);
   for (const link of links.slice(1)) {
     if (isCompacted && step(position) !== undefined) break;
     const linkKey = keyOfLink(link, { key, hash });

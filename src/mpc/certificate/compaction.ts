@@ -13,10 +13,10 @@ import { sameHolders } from '../key-config.ts';
 import { hasFlag } from '../proposal.ts';
 import { type AppliedChange, type Confirmation, confirmingQuorum } from './confirmation.ts';
 import type { AgreedChange } from './consents.ts';
-import type { ParsedCertificate } from './encoding.ts';
+import { linksFit, type ParsedCertificate } from './encoding.ts';
 import type { VerifiedLink } from './link.ts';
 
-/** The newest links are always kept, because late session messages refer to them. */
+/** The newest links are kept if they fit, because late session messages refer to them. */
 const RECENT_LINKS = 4;
 
 /**
@@ -42,12 +42,10 @@ export function compact(
     });
     return handovers.length > 0 && handovers.every(({ confirmations }) => confirmations);
   };
-  return {
-    links: links.filter(
-      (link, i) => i === 0 || i >= links.length - RECENT_LINKS || !isRedundant(link),
-    ),
-    changes: confirmed,
-  };
+  const keeping = (recent: number): readonly VerifiedLink[] =>
+    links.filter((link, i) => i === 0 || i >= links.length - recent || !isRedundant(link));
+  const kept = keeping(RECENT_LINKS);
+  return { links: linksFit(kept.map(({ bytes }) => bytes)) ? kept : keeping(1), changes: confirmed };
 }
 
 export const withConfirmations = (

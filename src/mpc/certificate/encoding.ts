@@ -95,7 +95,7 @@ function expand(deflated: Uint8Array): CertificateParts {
 }
 
 /** Links are slow to verify, so compression does not raise their limit. */
-const linksFit = (links: readonly Uint8Array[]): boolean =>
+export const linksFit = (links: readonly Uint8Array[]): boolean =>
   links.length <= MAX_LINKS &&
   links.reduce((sum, { length }) => sum + length, 0) <= LIMITS.recordBytes;
 

@@ -205,7 +205,21 @@ export function reopenHistory(
   const retired = isRetired
     ? last.consents.map((envelope) => openConsent(envelope, deps.clusterId, deps.open))
     : undefined;
-  return { ...parts, config, retired };
+  const history = { ...parts, config, retired };
+  return deps.isVerified ? history : withValidConfirmations(history, deps);
+}
+
+/** No receipt in a snapshot covers the confirmations, and `compact` relies on them. */
+function withValidConfirmations(history: KeyHistory, { clusterId }: HistoryDeps): KeyHistory {
+  if (history.changes.every(({ confirmations }) => confirmations === undefined)) return history;
+  const applied = appliedChanges(history);
+  const changes = history.changes.map(({ confirmations = [], ...agreed }, i) => {
+    const change = applied[i];
+    if (!change?.isReshare) return agreed;
+    const opened = openConfirmations(confirmations, keyIdIn(history), clusterId);
+    return withConfirmations(agreed, confirmingQuorum(change, opened));
+  });
+  return { ...history, changes };
 }
 
 /**
@@ -288,13 +302,13 @@ export function advance(
 const configAfter = ({ change, before }: ChangeStep): KeyConfig =>
   keyConfigOf(change.terms ?? before);
 
-const isHandover = (step: ChangeStep): boolean => !sameHolders(configAfter(step), step.before);
+export const isHandover = (step: ChangeStep): boolean => !sameHolders(configAfter(step), step.before);
 
 /**
  * Whether one of `links` gives shares to the step's new holders and was signed by a threshold of
  * its old holders.
  */
-const wasDealtByOldHolders = (step: ChangeStep, links: readonly VerifiedLink[]): boolean =>
+export const wasDealtByOldHolders = (step: ChangeStep, links: readonly VerifiedLink[]): boolean =>
   linksOf(configAfter(step), links).some(({ signed }) => {
     const signers = dkgPeers(signed.proposal);
     return (
@@ -378,6 +392,14 @@ function linksToKeep(
       ? []
       : linksOf(config, usable).filter((link) => epochOf(link) < epochOf(kept[0] ?? current));
   for (const [i, config] of [...configs.entries()].reverse()) {
+    const step = reshares[i - 1];
+    // Compaction has dropped the links of a confirmed change, unless it was a recovery. A search by
+    // holders could find a much older link, and would then skip all links in between.
+    if (step?.confirmations !== undefined) {
+      const own = earlier(config).find(({ signed }) => isRecoveryOf(signed.proposal, step.change.id));
+      if (own !== undefined) kept.unshift(own);
+      continue;
+    }
     if (i < configs.length - 1) {
       const last = highest(earlier(config));
       if (last !== undefined) kept.unshift(last);
@@ -407,7 +429,11 @@ function compactHistory(
   return { ...history, ...compact(history, appliedChanges(history), available) };
 }
 
-/** Drops intermediate links, oldest first, until the certificate fits. Never drops a change. */
+/**
+ * Drops intermediate links, oldest first, until the certificate fits. Never drops a change. A host
+ * that missed an unconfirmed reshare may need `key trust` once its link is gone, which is better
+ * than a key whose lost holders cannot be replaced.
+ */
 function trimToFit(history: KeyHistory, maxBytes: number): KeyHistory {
   const links = [...history.links];
   const { changes } = history;

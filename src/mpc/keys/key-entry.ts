@@ -118,15 +118,13 @@ export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry 
 
 export type Holders = Pick<KeyInfo, 'threshold' | 'parties'>;
 
-/** Every set of holders that a key has had, including those whose links compaction has dropped. */
-export const allHolders = memoizeWeak(
-  ({ key, earlierEpochs, state, isCompacted }: KeyEntry): readonly Holders[] => [
-    key,
-    ...earlierEpochs,
-    ...(isCompacted ? appliedChanges(state).filter(({ isReshare }) => isReshare) : []).map(
-      ({ after }) => after,
-    ),
-  ],
+/** The former sets of holders whose links compaction has dropped, newest first. */
+export const compactedHolders = memoizeWeak(
+  ({ key, earlierEpochs, state, isCompacted }: KeyEntry): readonly Holders[] =>
+    (isCompacted ? appliedChanges(state) : [])
+      .flatMap(({ isReshare, after }) => (isReshare ? after : []))
+      .filter((holders) => ![key, ...earlierEpochs].some((kept) => sameHolders(kept, holders)))
+      .reverse(),
 );
 
 /** Whether the entry's rules count as this host's own, so that a recovery can be compared to them. */

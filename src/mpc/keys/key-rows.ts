@@ -138,7 +138,7 @@ function reviewWrites({ key: { keyId }, needsReview, isRestored }: KeyEntry): Wr
 
 /**
  * Returns the writes that store an entry. Omits the certificate row if older releases would misread
- * the certificate, or do not know its suite.
+ * the certificate, or do not know its suite or format version.
  */
 export function putEntry(entry: KeyEntry): Writes {
   const { key, isPortable, isCompacted } = entry;

@@ -16,6 +16,7 @@ import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import { compactedHolders } from '../keys/key-entry.ts';
 import { earlierLinks } from '../keys/links.ts';
 import { usabilityOf } from '../keys/usability.ts';
 import type { KeyInfo } from '../types.ts';
@@ -258,7 +259,7 @@ export class Redundancy {
 
   #targetOf(entry: KeyEntry): Target {
     const { key, configHash } = entry;
-    const parties = [key, ...earlierLinks(entry, this.#deps.keyring)].flatMap(
+    const parties = [key, ...earlierLinks(entry, this.#deps.keyring), ...compactedHolders(entry)].flatMap(
       (link) => link.parties,
     );
     return {

@@ -11,6 +11,7 @@ import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
+import { compactedHolders } from '../keys/key-entry.ts';
 import { earlierLinks } from '../keys/links.ts';
 import {
   type Assessment,
@@ -43,7 +44,7 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
   return assessKey({
     self,
     key,
-    earlier: earlierLinks(entry, deps.keyring),
+    earlier: [...earlierLinks(entry, deps.keyring), ...compactedHolders(entry)],
     configHash,
     measurement: { ...measurement, holders },
     ...(deps.protection.list.length > 0 && { recovery: recoveryFacts(entry, services) }),

@@ -8,7 +8,7 @@ import { signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
 import { decodeChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { decodeParts, encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { withoutForeignRecovery } from '../../../src/mpc/certificate/foreign-recovery.ts';
-import { configHashAfter } from '../../../src/mpc/certificate/history.ts';
+import { configHashAfter, currentLink, reopenHistory } from '../../../src/mpc/certificate/history.ts';
 import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -26,6 +26,7 @@ let fixture: KeyFixture;
 let a: TestNode, b: TestNode, c: TestNode, d: TestNode, e: TestNode;
 let initial: KeyEntry;
 let earlySignature: unknown;
+let firstReshare: ReturnType<typeof currentLink>;
 let refusal: unknown;
 
 const signAgain = async ({ party }: TestNode) =>
@@ -42,7 +43,9 @@ beforeAll(async () => {
   [a, b, c, d, e] = fixture.nodes;
   initial = entryAt(a);
   await reshare(a, e);
+  firstReshare = currentLink(entryAt(a).state);
   earlySignature = await signAgain(a);
+  await reshare(a, b, c);
   for (const second of [b, d, b, d, b]) await reshare(a, second);
   while (entryAt(a).certificate.length < 123_000) {
     const { key: info, changeCount } = entryAt(a);
@@ -107,7 +110,7 @@ it.each([
   ['too few confirmations', () => confirmedBy(a)],
   ['a repeated confirmation', () => confirmedBy(a, a)],
   ['confirmations by the new holders', () => confirmedBy(a, e)],
-  ['the confirmations of another change', () => ({ confirmations: changeAt(2).confirmations })],
+  ['the confirmations of another change', () => ({ confirmations: changeAt(3).confirmations })],
 ])('is ignored if an old change of holders has %s', async (_, edit) => {
   const forged = withFirstChange(edit());
   const ring = await returning();
@@ -127,9 +130,26 @@ it('does not hide a recovery that ran without the holder that it names', async (
   expect((await withoutForeignRecovery(initial.state, evidence, true, deps)).changes).toEqual([]);
 });
 
+it('keeps the link of an unconfirmed reshare, and is invalid without it', async () => {
+  const { links, changes } = entryAt(a).state;
+  const { confirmations: _, ...unconfirmed } = changeAt(0);
+  const bare = { links, changes: changes.with(0, unconfirmed) };
+  expect(() => verifyCertificate(encodeParts(bare), clusterId)).toThrow(/without a reshare/);
+  const proven = encodeParts({ ...bare, links: links.toSpliced(1, 0, firstReshare) });
+  const { entry } = await (await returning()).add(proven);
+  expect((await (await returning()).add(entry.certificate)).entry.key).toEqual(entryAt(a).key);
+});
+
+it('loses forged confirmations when it is read from a snapshot', () => {
+  const forged = withFirstChange(confirmedBy(a, e));
+  const { changes } = reopenHistory(forged, entryAt(a).state.config, { clusterId });
+  expect(changes.slice(0, 2).map((one) => one.confirmations?.length)).toEqual([undefined, 2]);
+});
+
 it('still returns a signature by holders whose link is gone', async () => {
+  fixture.cluster.records.byAddress.clear();
   await fixture.restart(a);
-  expect(await signAgain(a)).toEqual(earlySignature);
+  expect(await signAgain(d)).toEqual(earlySignature);
 });
 
 it('is refused if it expands beyond its limits', () => {

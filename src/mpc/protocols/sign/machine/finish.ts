@@ -56,12 +56,10 @@ export function acceptResult(context: StepContext, envelope: Uint8Array): void {
       'received an existing signature, but a fresh signature was requested',
     );
   }
-  const { key } = start;
   requireVerifiable(start, deps.suite, opened.record.signature);
   // The key may have been reshared since this session began, and the new holders may have signed
   // the request. A fresh signature always comes from this session's own holders.
-  const others = proposal.fresh ? [] : (deps.epochs?.() ?? []);
-  const epochs = others.filter(({ epoch }) => epoch !== key.epoch);
+  const epochs = proposal.fresh ? [] : (deps.epochs?.() ?? []);
   const result = verifyResult(opened, { ...start, suite: deps.suite, epochs });
   if (state.result !== undefined && compareResults(result, state.result) >= 0) return;
   const first = state.phase !== 'completed';

@@ -91,8 +91,8 @@ export interface SigningDeps extends MachineDeps {
   readonly nonces?: NoncePort;
   /** Access to the OT setups. Present exactly for ECDSA keys. */
   readonly ot?: OtPort;
-  /** Returns the currently known epochs (generations of shares) of the key, newest first. */
-  readonly epochs?: () => readonly KeyInfo[];
+  /** Returns the holders in every known epoch (generation of shares) of the key. */
+  readonly epochs?: () => readonly Pick<KeyInfo, 'threshold' | 'parties'>[];
   /** The monotonic clock in ms. It serves only to detect that this host was paused. */
   readonly now: () => number;
 }
