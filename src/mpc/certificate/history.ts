@@ -19,6 +19,7 @@ import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { compareText, equalBytes, taggedHashHex, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-config.ts';
 import { dkgPeers, hasFlag, isRecoveryOf } from '../proposal.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
@@ -129,9 +130,12 @@ export const configHash = ({ changes, config, retired }: KeyHistory): string =>
 export const configHashAfter = ({ number, terms }: DecodedChange): string =>
   terms === null ? RETIRED_HASH : toHex(keyConfigHash(number + 1, terms));
 
+/** Cached, because every state proof is compared with the whole history. */
+const hashBefore = memoizeWeak((body: Uint8Array): string => toHex(decodeChange(body).before));
+
 /** Whether an earlier configuration in the history had this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
-  changes.some(({ body }) => toHex(decodeChange(body).before) === hash);
+  changes.some(({ body }) => hashBefore(body) === hash);
 
 function describeChange(change: DecodedChange, before: KeyConfig): AppliedChange {
   const after = change.terms ?? before;
