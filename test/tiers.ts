@@ -155,6 +155,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'node/failed-writes/services.long',
   'node/records/capacity.long',
   'ucxl/versions/contents.long',
+  'mpc/service/long-history',
   'node/long-roster',
 ];
 

@@ -91,7 +91,13 @@ function ruleCapacity(config: KeyConfig): number {
  * The fraction of the space for rule changes that is used. Reshares can take it above 1. Below one
  * half it may be an upper bound, so that `status` need not compress every certificate.
  */
-export function historyUsage({ key, state, certificate, changeCount, isCompacted }: CertifiedKey): number {
+export function historyUsage({
+  key,
+  state,
+  certificate,
+  changeCount,
+  isCompacted,
+}: CertifiedKey): number {
   if (changeCount === 0) return 0;
   const capacity = ruleCapacity(key);
   const isSmall = !isCompacted && certificate.length < capacity / 2;

@@ -30,10 +30,10 @@ import {
   firstLink,
   type HistoryDeps,
   isHandover,
-  wasDealtByOldHolders,
   isResharing,
   type KeyHistory,
   storedConfirmations,
+  wasDealtByOldHolders,
 } from './history.ts';
 import { epochOf, keyOfLink, rejectCertificate } from './link.ts';
 
@@ -85,7 +85,12 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     if (agreed.confirmations?.length !== storedConfirmations(agreed, change, config, deps)?.length)
       rejectCertificate('a configuration change has invalid confirmations');
     const taken = { change, before: config, consents };
-    if (isCompacted && isHandover(taken) && !agreed.confirmations && !wasDealtByOldHolders(taken, links))
+    if (
+      isCompacted &&
+      isHandover(taken) &&
+      !agreed.confirmations &&
+      !wasDealtByOldHolders(taken, links)
+    )
       rejectCertificate(NO_RESHARE);
     return change.terms === null
       ? { applied: applied + 1, config, retired: consents }

@@ -45,7 +45,10 @@ export function compact(
   const keeping = (recent: number): readonly VerifiedLink[] =>
     links.filter((link, i) => i === 0 || i >= links.length - recent || !isRedundant(link));
   const kept = keeping(RECENT_LINKS);
-  return { links: linksFit(kept.map(({ bytes }) => bytes)) ? kept : keeping(1), changes: confirmed };
+  return {
+    links: linksFit(kept.map(({ bytes }) => bytes)) ? kept : keeping(1),
+    changes: confirmed,
+  };
 }
 
 export const withConfirmations = (

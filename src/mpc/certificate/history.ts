@@ -306,7 +306,8 @@ export function advance(
 const configAfter = ({ change, before }: ChangeStep): KeyConfig =>
   keyConfigOf(change.terms ?? before);
 
-export const isHandover = (step: ChangeStep): boolean => !sameHolders(configAfter(step), step.before);
+export const isHandover = (step: ChangeStep): boolean =>
+  !sameHolders(configAfter(step), step.before);
 
 /**
  * Whether one of `links` gives shares to the step's new holders and was signed by a threshold of
@@ -400,7 +401,9 @@ function linksToKeep(
     // Compaction has dropped the links of a confirmed change, unless it was a recovery. A search by
     // holders could find a much older link, and would then skip all links in between.
     if (step?.confirmations !== undefined) {
-      const own = earlier(config).find(({ signed }) => isRecoveryOf(signed.proposal, step.change.id));
+      const own = earlier(config).find(({ signed }) =>
+        isRecoveryOf(signed.proposal, step.change.id),
+      );
       if (own !== undefined) kept.unshift(own);
       continue;
     }

@@ -15,8 +15,7 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
-import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
-import { compactedHolders } from '../keys/key-entry.ts';
+import { compactedHolders, isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { earlierLinks } from '../keys/links.ts';
 import { usabilityOf } from '../keys/usability.ts';
 import type { KeyInfo } from '../types.ts';
@@ -259,9 +258,11 @@ export class Redundancy {
 
   #targetOf(entry: KeyEntry): Target {
     const { key, configHash } = entry;
-    const parties = [key, ...earlierLinks(entry, this.#deps.keyring), ...compactedHolders(entry)].flatMap(
-      (link) => link.parties,
-    );
+    const parties = [
+      key,
+      ...earlierLinks(entry, this.#deps.keyring),
+      ...compactedHolders(entry),
+    ].flatMap((link) => link.parties);
     return {
       keyId: key.keyId,
       link: key.sid,

@@ -10,8 +10,8 @@ import type { RedundancyView } from '../api/responses.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
-import type { KeyEntry } from '../keys/keyring.ts';
 import { compactedHolders } from '../keys/key-entry.ts';
+import type { KeyEntry } from '../keys/keyring.ts';
 import { earlierLinks } from '../keys/links.ts';
 import {
   type Assessment,

@@ -36,7 +36,12 @@ async function usage(threshold: number, count: number, reshares: number, ruleCha
     );
     return { body: change.body, consents, ...(number < reshares && { confirmations }) };
   });
-  return historyUsage({ key, state: { ...chain, changes }, changeCount: changes.length, isCompacted: true } as never);
+  return historyUsage({
+    key,
+    state: { ...chain, changes },
+    changeCount: changes.length,
+    isCompacted: true,
+  } as never);
 }
 
 it.each([

@@ -8,7 +8,11 @@ import { signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
 import { decodeChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { decodeParts, encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { withoutForeignRecovery } from '../../../src/mpc/certificate/foreign-recovery.ts';
-import { configHashAfter, currentLink, reopenHistory } from '../../../src/mpc/certificate/history.ts';
+import {
+  configHashAfter,
+  currentLink,
+  reopenHistory,
+} from '../../../src/mpc/certificate/history.ts';
 import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';

@@ -28,7 +28,10 @@ it('signs, catches up and is restored after 100 replacements', { timeout: 1_800_
   holders.forEach(age);
   let recoveryKeys = await protect(holders);
   for (const node of holders) await unlock(node, recoveryKeys);
-  await holders[0]!.party.createKey({ name: key, suite: 'ed25519', threshold: 3, participants: idsOf(holders) }, forever());
+  await holders[0]!.party.createKey(
+    { name: key, suite: 'ed25519', threshold: 3, participants: idsOf(holders) },
+    forever(),
+  );
   await keyEverywhere(cluster);
   const { groupKey } = entryAt(holders[0]!).key;
   const settled = async ({ epoch }: { epoch: number }) => {
