@@ -181,8 +181,10 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       for (const log of logs) log.append({ actor: 'self', action: 'job.submit', outcome: 'ok' });
       return Promise.all(logs.map((log) => log.checkpoint()));
     },
-    check: async () =>
-      expect(await c.ada.call('GET', '/v1/audit/verify')).toMatchObject({ valid: true }),
+    async check() {
+      expect(c.ada.node.audit.log.state).toMatchObject({ waiting: 0, lost: 0 });
+      expect(await c.ada.call('GET', '/v1/audit/verify')).toMatchObject({ valid: true });
+    },
   }),
 
   signing(c) {
