@@ -3,7 +3,7 @@
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import { formatChange, isChange, parseChange } from '../../src/access/history-file.ts';
 import { formatLink, parseLink } from '../../src/access/link.ts';
@@ -58,7 +58,7 @@ const invitation = await invitationTo('lab');
 const key = { name: 'ca', suite: 'ed25519', threshold: 2, parties: 3 };
 const joinToken = signEnrollmentToken(
   CLUSTER,
-  { ...key, jti: random.bytes(16), ttlMs: 1, addresses: [] },
+  { ...key, jti: new Uint8Array(random.bytes(16)), ttlMs: 1, addresses: [] },
   ada,
 );
 const token = formatToken({ id: 'ab'.repeat(8), secret: '-'.repeat(43), pin, endpoints });
@@ -119,7 +119,8 @@ it('does not take a damaged line for the rest of the one before it', async () =>
 });
 
 it('reads a bootstrap list with commas, quotes and bare CRs', async () => {
-  using dir = mkdtempDisposableSync(join(tmpdir(), 'bzzz-peers-'));
+  const dir = mkdtempDisposableSync(join(tmpdir(), 'bzzz-peers-'));
+  onTestFinished(() => dir.remove());
   const file = join(dir.path, 'peers');
   writeFileSync(file, '# x, y\r"a:1", “b:2”,\r[fd00::7]:3 # z\r');
   const { peers } = await loadPeers({ nodes: [], file }, { log: quietLogger });

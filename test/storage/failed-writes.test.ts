@@ -16,7 +16,7 @@ let failure: Failure | undefined;
 beforeEach(async () => {
   // Skip the delay between attempts to reopen.
   let now = 0;
-  vi.spyOn(systemClock, 'now').mockImplementation(() => ++now * 1_000);
+  vi.spyOn(systemClock, 'now').mockImplementation(() => (++now * 1_000) as never);
   dir = await mkdtemp(join(tmpdir(), 'bzzz-failed-'));
   store = await openStore(join(dir, 'db'), 'create');
   failure = undefined;
@@ -29,7 +29,8 @@ afterEach(async () => {
   await rm(dir, { recursive: true });
 });
 
-const fails = (work: Promise<unknown>) => expect(work).rejects.toMatchObject({ code: 'DISK_FAILED' });
+const fails = (work: Promise<unknown>) =>
+  expect(work).rejects.toMatchObject({ code: 'DISK_FAILED' });
 
 async function rowsAfterRestart(): Promise<object> {
   await store.close();
@@ -41,7 +42,12 @@ async function rowsAfterRestart(): Promise<object> {
 it('undoes a failed write that reached the log, and never shows it', async () => {
   const { root } = store;
   failure = 'logged';
-  await fails(root.batch([{ type: 'del', key: 't/old' }, { type: 'put', key: 't/new', value: TWO }]));
+  await fails(
+    root.batch([
+      { type: 'del', key: 't/old' },
+      { type: 'put', key: 't/new', value: TWO },
+    ]),
+  );
   failure = 'lost';
   await fails(root.put('t/next', ONE));
   await fails(root.get('t/new'));
@@ -50,23 +56,27 @@ it('undoes a failed write that reached the log, and never shows it', async () =>
   expect(await rowsAfterRestart()).toEqual({ old: 1, next: 2 });
 });
 
-it.each(['lost', 'logged'] as const)('retries a %s write, but not over a later one', async (how) => {
-  const { root } = store;
-  failure = how;
-  await fails(root.del('t/old', { retry: true }));
-  await fails(root.put('t/new', ONE, { retry: true }));
-  await fails(root.put('t/plain', ONE));
-  failure = undefined;
-  await root.put('t/new', TWO);
-  expect(await root.get('t/old')).toBeUndefined();
-  expect(await rowsAfterRestart()).toEqual({ new: 2 });
-});
+it.each(['lost', 'logged'] as const)(
+  'retries a %s write, but not over a later one',
+  async (how) => {
+    const { root } = store;
+    failure = how;
+    await fails(root.del('t/old', { retry: true }));
+    await fails(root.put('t/new', ONE, { retry: true }));
+    await fails(root.put('t/plain', ONE));
+    failure = undefined;
+    await root.put('t/new', TWO);
+    expect(await root.get('t/old')).toBeUndefined();
+    expect(await rowsAfterRestart()).toEqual({ new: 2 });
+  },
+);
 
 it('bounds the retries, keeps room for synced ones, and tries them when it closes', async () => {
   const large = new Uint8Array(0.7 * BACKLOG_BYTES);
   failure = 'lost';
   for (const key of ['t/a', 't/b']) await fails(store.root.put(key, large, { retry: true }));
-  for (const key of ['t/c', 't/d']) await fails(store.root.put(key, large, { retry: true, sync: true }));
+  for (const key of ['t/c', 't/d'])
+    await fails(store.root.put(key, large, { retry: true, sync: true }));
   failure = undefined;
   expect(await rowsAfterRestart()).toEqual({ old: 1, a: 0, c: 0 });
 });

@@ -1,7 +1,7 @@
 /** Tests what hosts accept from a compacted key certificate. long-history.test.ts tests its size. */
 import { deflateRawSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { fromHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
@@ -156,6 +156,17 @@ it('still returns a signature by holders whose link is gone', async () => {
   expect(await signAgain(d)).toEqual(earlySignature);
 });
 
+// Not a wire sample, because the output of DEFLATE depends on the implementation.
+it('has a stable format', () => {
+  const hex =
+    'a2617604686465666c6174656458395b9c58c69c9a9399975ddce8c8989e9c9198979e5adcb83825293fa5d2912923393faf3835af0428c99c0b64a76516e526966402051b1d5900';
+  const [link, body, consent, confirmation] = [1, 2, 3, 4].map((byte) => Uint8Array.of(byte));
+  expect(decodeParts(fromHex(hex)!)).toMatchObject({
+    links: [link],
+    changes: [{ body, consents: [consent], confirmations: [confirmation] }],
+  });
+});
+
 it('is refused if it expands beyond its limits', () => {
   const decoding = (expanded: Uint8Array) => () =>
     decodeParts(encode({ v: 4, deflated: new Uint8Array(deflateRawSync(expanded)) }));
@@ -169,8 +180,8 @@ it('is kept from release 0.5', async () => {
   const pull = async (request: Uint8Array) =>
     wire.readCertsResponse(await e.deps.direct.request(d.peerId, TOPICS.certificates, request))
       .certificates;
-  expect(await pull(encode({ v: 1, known: [] }))).toEqual([]);
-  expect(await pull(wire.certsRequest([]))).toHaveLength(1);
+  expect(await pull(wire.certsRequest([]))).toEqual([]);
+  expect(await pull(wire.certsRequest([], undefined, true))).toHaveLength(1);
 
   const [kv, raiseFormat] = [memoryKeyValue(), vi.fn(async () => {})];
   const ring = await returning(kv, raiseFormat);
