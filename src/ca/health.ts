@@ -15,7 +15,6 @@ import {
   type ListContent,
   type ManagedKey,
   type Revocations,
-  ROOT_DAYS,
 } from './types.ts';
 import { WARN_AT } from './warning-thresholds.ts';
 
@@ -156,16 +155,16 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         verb,
       );
     }
-    if (facts.hasInvalidConstraints && chainUntil !== undefined) {
-      // The hosts store a new root only if it outlasts the old one.
-      const isLongLived = chainUntil >= wallMs + ROOT_DAYS * DAY_MS;
+    if (facts.hasInvalidConstraints) {
+      // The latest expiry wins, and a faulty host may have withheld an invalid root to send it later.
+      // Only the longest lifetime outlasts every earlier root.
       add(
         'constraints',
         `Firefox and rustls reject the certificates of CA ${name}, because its name constraints have an invalid DNS name, such as an IP address`,
         ca.nameConstraints
           ? quoting(
-              'once every host runs 0.6 or later, run',
-              isLongLived ? `bzzz cert ca ${name} --days 7305` : `bzzz cert ca ${name}`,
+              'once every host and client runs 0.6 or later, run',
+              `bzzz cert ca ${name} --days 7305`,
               ', and replace the root on clients',
             )
           : quoting(

@@ -12,8 +12,7 @@ export const HOUR_MS = 60 * MINUTE_MS;
 export const DAY_MS = 24 * HOUR_MS;
 /** The largest tolerated difference between two hosts' clocks. */
 export const CLOCK_SKEW_MS = 10 * MINUTE_MS;
-/** The default and the longest lifetime of a root certificate. */
-export const ROOT_DAYS = 3_650;
+/** The longest lifetime of a root certificate. */
 export const MAX_ROOT_DAYS = 7_305;
 const MIB = 1_048_576;
 

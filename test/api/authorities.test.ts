@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { parseLink } from '../../src/access/link.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
@@ -15,6 +16,7 @@ import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';
 import { testCa, testCsr } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
+import { loginText } from '../client/login-hosts.ts';
 
 const world = new World();
 const STAFF = { name: 'staff', principals: ['deploy'] };
@@ -118,6 +120,7 @@ it('creates the root of 0.5 while a host needs it, and corrects it afterwards', 
   const oldHosts = vi.spyOn(node.network.tags, 'supports');
   oldHosts.mockImplementation((_, tag) => tag !== 'ip-root/1');
   expect((await create('mixed')).stderr).toContain('rustls reject this root');
+  expect(problems()[0]?.remedy).toContain('--days 7305');
   expect((await cli('cert ca mixed --days 5000 --out -')).stderr).toContain('reject this root');
   writeFileSync(`${dir}/ip.csr`, testCsr([], undefined, commonName('10.0.0.5')));
   const issue = 'cert issue --ca mixed --csr @ip.csr --out @ip.crt';
@@ -126,6 +129,7 @@ it('creates the root of 0.5 while a host needs it, and corrects it afterwards', 
   expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['CN=10.0.0.5', 4]);
 
   oldHosts.mockRestore();
+  expect((await cli('cert ca mixed --out -')).stderr).toContain('do not distribute');
   const [, remedy] = /`bzzz (.*)`/.exec(problems()[0]?.remedy ?? '') ?? [];
   expect((await cli(`${remedy} --out -`)).stderr).toContain('corrected name constraints');
   expect((await cli('cert renew @ip.crt --force')).stderr).toContain('only as an alternative');
@@ -158,7 +162,8 @@ it('shows a token or user only the CA that it may use', async () => {
   const { clusterId } = node.roster.view;
   const keys = [['staff', node.party.key('staff').keyId as KeyId] as const];
   const users = [admin('ann'), user('rob', { may: ['revoke:staff'] })];
-  await call('POST', '/v1/access/init', listBody(firstList(users, { clusterId, keys })));
+  for (const host of [world.target, world.honest, world.mallory])
+    await host.call('POST', '/v1/access/init', listBody(firstList(users, { clusterId, keys })));
   const rob = await logIn(
     { clusterId, peerId, port, pin: node.accessLists.ownAddress?.pin ?? '' },
     'rob',
@@ -166,4 +171,23 @@ it('shows a token or user only the CA that it may use', async () => {
   expect((await rob.call('GET /v1/ca')).json).toMatchObject([{ name: 'staff' }]);
   expect(await rob.status('GET /v1/ca/staff/certificates')).toBe(200);
   expect(await rob.status('GET /v1/ca/other/certificates')).toBe(403);
+});
+
+it('creates the root of 0.5 for a logged-in client of that release', async () => {
+  const { node, peerId, port } = world.target;
+  const { clusterId } = node.roster.view;
+  const pin = node.accessLists.ownAddress?.pin ?? '';
+  const ann = await logIn({ clusterId, peerId, port, pin }, 'ann');
+  const body = { name: 'old', suite: 'ed25519', names: ['10.0.0.5'], nameConstraints: true };
+  expect((await ann.call('POST /v1/ca', body)).text).toContain('rustls reject this root');
+
+  const link = parseLink((await cli('access link')).stdout.trim());
+  const line = 'cert init new --suite ed25519 --names 10.0.0.5 --name-constraints --out -';
+  const { code, stdout, stderr } = await cli(line, world.target, {
+    BZZZ_TOKEN: loginText(link, 'ann'),
+  });
+  expect(code, stderr).toBe(0);
+  expect(toHex(new X509Certificate(stdout).raw)).toContain(
+    toHex(constraintsExtension(body.names).value),
+  );
 });

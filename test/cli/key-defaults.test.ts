@@ -153,3 +153,17 @@ it('passes on that a link is hardened', async () => {
     expect(trustedLink({ linkedHosts: parsed.hosts, link: parsed })).toEqual(one);
   }
 });
+
+it('omits the encoding of name constraints for a host with 0.5', async () => {
+  const { hosts, bzzz } = await setUp();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) => {
+      if ('constraintEncoding' in request.fields)
+        throw new BzzzError('BAD_REQUEST', 'invalid body: unknown field constraintEncoding');
+      return serve(request, response);
+    };
+  }
+  const { sent } = await bzzz('cert init k --names 10.0.0.5 --name-constraints --out -');
+  expect(sent).toMatchObject({ nameConstraints: true });
+});

@@ -4,6 +4,7 @@
  * @module
  */
 import { z } from 'zod';
+import { loginNameOf } from '../../access/types.ts';
 import { decodeField } from '../../base/api-input.ts';
 import { text, type ViewOf } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -15,9 +16,10 @@ import { planCa } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { PAGE } from '../../ca/service/messages.ts';
 import { sshWarnings } from '../../ca/ssh/compatibility.ts';
-import { CA_LIMITS, DAY_MS, ROOT_DAYS } from '../../ca/types.ts';
+import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
+import { CONSTRAINT_ENCODINGS, type ConstraintEncoding } from '../../ca/x509/name-constraints.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import {
   isX509Key,
@@ -39,7 +41,7 @@ import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority, constraintEncoding } from './authorities.ts';
 import { resolvePeers } from './keys.ts';
 
-const ROOT_LIFETIME_MS = ROOT_DAYS * DAY_MS;
+const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
 const SIGN_TIMEOUT_MS = 30_000;
 const DEFAULT_HOLDERS = 5;
 const LIST_RETRY = { attempts: 5, ms: 500 } as const;
@@ -61,6 +63,9 @@ const initRequest = createKeyRequest
     url: text(256).optional(),
     nameConstraints: z.boolean().optional().meta({
       description: 'Confines an X.509 root to the domains in the rules and the URL, permanently',
+    }),
+    constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
+      description: 'The newest encoding that the client accepts. A login defaults to `legacy`.',
     }),
   });
 type KeyRequest = Omit<CreateKeyRequest, 'threshold'> & { readonly threshold?: number | undefined };
@@ -118,15 +123,16 @@ function checkRepeat({ roster }: Node, key: KeyView, request: KeyRequest): void 
 }
 
 async function signFirstMessages(
-  { node, clock }: NodeContext,
+  { clock }: NodeContext,
   authority: Authority,
+  encoding: ConstraintEncoding,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<void> {
   const { key, chain, lists } = authority.state;
   if (isX509Key(key) && chain === undefined) {
     const validity = validityFrom(clock.wallMs(), ROOT_LIFETIME_MS);
-    const root = rootMessage(key, validity, undefined, constraintEncoding(node));
+    const root = rootMessage(key, validity, undefined, encoding);
     await authority.issue(root, { timeoutMs }, signal);
   }
   // The other holders propose a list too, and an attempt that loses to theirs ends without one.
@@ -237,17 +243,26 @@ const init = operation({
   body: initRequest,
   response: setupResponse,
   isExpensive: true,
-  async run(context, { body, signal }) {
+  async run(context, { body, caller, signal }) {
     const { node } = context;
     const party = memberParty(node);
     const { names, principals, max, acme, challenges, wildcards, subject, url, ...rest } = body;
-    const { nameConstraints, ...fields } = rest;
+    const { nameConstraints, constraintEncoding: accepted, ...fields } = rest;
     const request = resolvePeers(node, { ...fields, ...planCa(body) });
     const existing = party.keys().find(({ name, shadowed }) => name === body.name && !shadowed);
     if (existing !== undefined) checkRepeat(node, existing, request);
     const { keyId } = existing ?? (await party.createKey(withHolders(node, request), signal));
     const authority = await authorityOf(node, keyId);
-    await signFirstMessages(context, authority, body.timeoutMs ?? SIGN_TIMEOUT_MS, signal);
+    // A logged-in client of 0.5 verifies the root, and would reject the CA that it just created.
+    const isOldClient = accepted ? accepted === 'legacy' : loginNameOf(caller) !== undefined;
+    const encoding = isOldClient ? 'legacy' : constraintEncoding(node);
+    await signFirstMessages(
+      context,
+      authority,
+      encoding,
+      body.timeoutMs ?? SIGN_TIMEOUT_MS,
+      signal,
+    );
     return setupResult(node, authority);
   },
 });

@@ -327,6 +327,7 @@ export interface NodeRoutes {
       subject?: string;
       url?: string;
       nameConstraints?: boolean;
+      constraintEncoding?: 'standard' | 'legacy';
     };
     result: {
       name: string;

@@ -79,12 +79,14 @@ async function managedRoot(ca: ManagedCa, days: number) {
   const stored = old && { certificates: [old.encoded] };
   const root = rootFields(key, validFor(days), stored, constraintEncoding);
   const warnings: string[] = [];
-  if (old && old.until > root.until)
-    warnings.push(`the hosts keep their root, which lasts until ${timeText(old.until)}`);
+  const isKept = old !== undefined && old.until > root.until;
+  if (isKept) warnings.push(`the hosts keep their root, which lasts until ${timeText(old.until)}`);
   if (key.ca.nameConstraints && hasInvalidSubtree(root)) warnings.push(legacyRootWarning(key));
   else if (storedEncoding(key, stored) === 'legacy')
     warnings.push(
-      'this root has corrected name constraints, which commands of bzzz 0.5 reject; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
+      isKept
+        ? `do not distribute this root, because the hosts still issue certificates for the invalid name constraints of theirs; run \`bzzz cert ca ${key.name} --days 7305\` to replace it`
+        : 'this root has corrected name constraints, which commands of bzzz 0.5 reject; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
     );
   return { root, warnings };
 }
