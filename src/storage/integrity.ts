@@ -19,7 +19,7 @@ import {
   verifyDatabase,
 } from './leveldb/verify.ts';
 import { WatermarkWriter } from './leveldb/watermark.ts';
-import type { Database } from './reopen-after-failure.ts';
+import { type Database, requireDescriptors } from './reopen-after-failure.ts';
 
 /**
  * The key ranges of the record store, signing results, the audit log and files. No vote or
@@ -74,7 +74,7 @@ export async function verifyBeforeOpening(path: string, choose?: TableChoice): P
     throw thrown;
   });
   if (manifest?.tornAt === undefined) return;
-  // LevelDB refuses a manifest whose last record a power loss has left partly zero.
+  // LevelDB refuses a manifest with an invalid record, unless it is merely cut short.
   await requireUnlocked(path);
   try {
     // Read it again, because its writer may have completed the record before it released the lock.
@@ -111,7 +111,7 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
       if (systemCode(thrown) !== 'LEVEL_DATABASE_NOT_OPEN') mark.failed();
       throw thrown;
     }
-    if (ops.length > 0) mark.wrote(options?.sync === true);
+    if (ops.length > 0) await mark.wrote(options?.sync === true);
   }) as Database['batch'];
   db.close = async () => {
     await close();
@@ -123,6 +123,8 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
       if (isDamage(thrown)) damage.resolve(thrown);
       throw thrown;
     });
+    // New connections may have taken the descriptors during the verification.
+    await requireDescriptors(path);
     await open(options);
     await mark.start();
   };

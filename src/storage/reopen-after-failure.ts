@@ -207,15 +207,21 @@ async function requireWritable(db: Database, path: string, failure: unknown): Pr
   if (abandoned > 0) await releaseBallast(path, { ...needed, bytes: needed.bytes + abandoned });
   const lack = shortage(await availableSpace(path), needed);
   if (lack !== undefined) throw new BzzzError('DISK_FAILED', `no space left on the disk (${lack})`);
+  await requireDescriptors(path);
   const probe = join(path, 'room-probe');
   await using stack = new AsyncDisposableStack();
   const file = stack.use(await open(probe, 'w', 0o600));
   stack.defer(() => rm(probe, { force: true }));
-  for (let i = 1; i < SPARE_DESCRIPTORS; i++) stack.use(await open(probe, 'r'));
   // Only a write shows how much is left of a disk quota or of a limit on the file size.
   const isLimited = /quota exceeded|too large/i.test(reasonOf(failure));
   await file.writeFile(randomBytes(isLimited ? needed.bytes : PROBE_BYTES));
   await file.sync();
+}
+
+/** @throws EMFILE or ENFILE, unless enough descriptors are free to open the database safely. */
+export async function requireDescriptors(path: string): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  for (let i = 0; i < SPARE_DESCRIPTORS; i++) stack.use(await open(path, 'r'));
 }
 
 /** The size of the tables that the database does not use. */

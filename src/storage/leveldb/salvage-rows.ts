@@ -10,21 +10,20 @@ import type { Entry } from './cursor.ts';
 import { batchEntries, readLog } from './log-file.ts';
 import { fileName, fileNumbers } from './manifest.ts';
 import { tableEntries } from './table-file.ts';
-import { isDamage, readManifest, requireListedFiles } from './verify.ts';
+import { isDamage, missingFile, readManifest } from './verify.ts';
 
 /** Without a usable manifest, returns all files. An obsolete one can then bring back deleted rows. */
 async function liveFiles(dir: string): Promise<Record<'logs' | 'tables', readonly number[]>> {
   const names = await readdir(dir);
   const logs = fileNumbers(names, 'log');
-  try {
-    const manifest = await readManifest(dir);
-    requireListedFiles(dir, manifest, names);
-    const tables = manifest.tables.map(({ number }) => number);
-    return { logs: logs.filter((log) => log >= manifest.log), tables };
-  } catch (thrown) {
-    if (!isDamage(thrown)) throw thrown;
+  const manifest = await readManifest(dir).catch((thrown: unknown) => {
+    if (isDamage(thrown)) return undefined;
+    throw thrown;
+  });
+  if (manifest === undefined || missingFile(manifest, names))
     return { logs, tables: fileNumbers(names, 'ldb') };
-  }
+  const tables = manifest.tables.map(({ number }) => number);
+  return { logs: logs.filter((log) => log >= manifest.log), tables };
 }
 
 /** Copies the newest readable version of every row. It does not change `dir`. */

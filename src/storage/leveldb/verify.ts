@@ -20,7 +20,7 @@ export type TableChoice = (tables: readonly Table[]) => readonly Table[];
 
 export interface StoredManifest extends Manifest {
   readonly name: string;
-  /** The offset of an incomplete last record, if there is one. */
+  /** The offset of the first invalid record, if there is one. */
   readonly tornAt: number | undefined;
 }
 
@@ -70,7 +70,11 @@ async function verifyFiles(
   // Read the mark first, so that a concurrent writer cannot move it beyond the logs as read here.
   const { synced, damagedTable } = await readWatermark(dir);
   const manifest = await readManifest(dir);
-  requireListedFiles(dir, manifest, names);
+  const lost = missingFile(manifest, names);
+  if (lost !== undefined) {
+    const why = `either it was deleted, or ${manifest.name}, which lists it, is truncated`;
+    throw damaged(dir, lost, why);
+  }
   for (const log of new Set([...fileNumbers(names, 'log'), ...synced.keys()])) {
     if (log >= manifest.log) await verifyLog(dir, fileName(log, 'log'), synced.get(log) ?? 0);
   }
@@ -94,27 +98,26 @@ export async function readManifest(dir: string): Promise<StoredManifest> {
   const file = await readFile(join(dir, name)).catch(ignoreMissing);
   if (file === undefined) throw damaged(dir, name, 'CURRENT names it, but it does not exist');
   const { records, validBytes, isDamaged } = readLog(file, 'verify');
-  const manifest = isDamaged ? undefined : replayManifest(records);
-  if (manifest === undefined) throw damaged(dir, name, `it is unreadable from byte ${validBytes}`);
+  const manifest = replayManifest(records);
+  // On a full disk, a running compaction can append records after a torn one. LevelDB deletes no
+  // file after a failed write, so the earlier records still describe all the data.
+  if (manifest === undefined || (isDamaged && missingFile(manifest, await readdir(dir))))
+    throw damaged(dir, name, `it is unreadable from byte ${validBytes}`);
   return { ...manifest, name, tornAt: validBytes < file.length ? validBytes : undefined };
 }
 
 /**
  * This also detects a truncated manifest. LevelDB deletes a file only after it has synced the record
  * that replaces it, so a manifest that has lost such a record lists a deleted file.
- * @throws STORE_CORRUPT.
  */
-export function requireListedFiles(
-  dir: string,
-  { name, log, tables }: StoredManifest,
+export function missingFile(
+  { log, tables }: Manifest,
   names: readonly string[],
-): void {
+): string | undefined {
   const listed = tables.map(({ number }) => fileName(number, 'ldb'));
   if (log > 0) listed.push(fileName(log, 'log'));
   const present = new Set(names);
-  const lost = listed.find((file) => !present.has(file));
-  if (lost !== undefined)
-    throw damaged(dir, lost, `either it was deleted, or ${name}, which lists it, is truncated`);
+  return listed.find((file) => !present.has(file));
 }
 
 async function verifyLog(dir: string, name: string, synced: number): Promise<void> {

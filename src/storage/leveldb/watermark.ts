@@ -13,7 +13,7 @@
 import { constants, readdirSync, statSync } from 'node:fs';
 import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoreMissing } from '../../system/atomic-write.ts';
+import { systemCode } from '../../base/errors.ts';
 import { checksum } from './crc32c.ts';
 import { Cursor } from './cursor.ts';
 import { fileName, fileNumbers } from './manifest.ts';
@@ -22,6 +22,8 @@ const FILE = 'WATERMARK';
 const FIELD_BYTES = 6;
 /** A checksum, the damaged table, and the number and length of two logs. It fits in one sector. */
 const FILE_BYTES = 4 + 5 * FIELD_BYTES;
+/** Faults of the file itself. A shortage of descriptors or memory must not skip the check. */
+const UNREADABLE = ['ENOENT', 'EIO', 'EACCES', 'EISDIR'];
 
 export interface Watermark {
   /** The synced bytes, by the number of the log. */
@@ -31,7 +33,12 @@ export interface Watermark {
 }
 
 export async function readWatermark(dir: string): Promise<Watermark> {
-  const file = await readFile(join(dir, FILE)).catch(ignoreMissing);
+  const contents = await readFile(join(dir, FILE)).catch((thrown: unknown) => {
+    if (UNREADABLE.includes(systemCode(thrown))) return undefined;
+    throw thrown;
+  });
+  // The writer never truncates the file.
+  const file = contents?.subarray(0, FILE_BYTES);
   const synced = new Map<number, number>();
   if (file?.length !== FILE_BYTES || checksum(file.subarray(4)) !== file.readUInt32LE(0))
     return { synced, damagedTable: 0 };
@@ -59,9 +66,6 @@ export class WatermarkWriter {
   #damagedTable = 0;
   #file: FileHandle | undefined;
   #saving: Promise<void> = Promise.resolve();
-  #isQueued = false;
-  /** The contents of the next write. */
-  #fields: readonly number[] = [];
 
   constructor(dir: string) {
     this.#dir = dir;
@@ -73,8 +77,8 @@ export class WatermarkWriter {
     return this.#save();
   }
 
-  /** Records a successful write. */
-  wrote(isSynced: boolean): void {
+  /** Records a successful write. Await it before acknowledging, so that the mark survives a kill. */
+  async wrote(isSynced: boolean): Promise<void> {
     try {
       let [log] = this.#logs;
       let size = log ? sizeOf(log) : 0;
@@ -90,7 +94,7 @@ export class WatermarkWriter {
       log.written = size;
       if (isSynced) {
         log.synced = size;
-        void this.#save();
+        await this.#save();
       }
     } catch {
       // The directory is unreadable. Growth no longer shows which log is in use, so start over.
@@ -129,17 +133,14 @@ export class WatermarkWriter {
 
   #save(): Promise<void> {
     const logs = this.#logs.flatMap(({ number, synced }) => [number, synced]);
-    this.#fields = [this.#damagedTable, ...logs];
-    if (this.#isQueued) return this.#saving;
-    this.#isQueued = true;
-    this.#saving = this.#saving.then(() => this.#write()).catch(() => {});
+    const fields = [this.#damagedTable, ...logs];
+    this.#saving = this.#saving.then(() => this.#write(fields)).catch(() => {});
     return this.#saving;
   }
 
-  async #write(): Promise<void> {
-    this.#isQueued = false;
+  async #write(fields: readonly number[]): Promise<void> {
     const bytes = Buffer.alloc(FILE_BYTES);
-    for (const [i, field] of this.#fields.entries())
+    for (const [i, field] of fields.entries())
       bytes.writeUIntLE(field, 4 + i * FIELD_BYTES, FIELD_BYTES);
     bytes.writeUInt32LE(checksum(bytes.subarray(4)));
     this.#file ??= await open(join(this.#dir, FILE), constants.O_WRONLY | constants.O_CREAT, 0o600);

@@ -1,6 +1,7 @@
 /** The database's files: damage is reported, and the effects of a crash are not. */
 import {
   appendFileSync,
+  mkdirSync,
   mkdtempSync,
   readFileSync,
   rmSync,
@@ -11,11 +12,10 @@ import {
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { LevelDatastore } from 'datastore-level';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { startScrubbing } from '../../../src/daemon/scrubber.ts';
 import { startupTables } from '../../../src/storage/integrity.ts';
 import { salvageRows } from '../../../src/storage/leveldb/salvage-rows.ts';
-import { readWatermark } from '../../../src/storage/leveldb/watermark.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../../support/world.ts';
 import { contentsOf, copyDir, fileLike, flip, rowsOf, withStore } from './files.ts';
@@ -38,9 +38,6 @@ beforeAll(async () => {
   await store.root.put('vote', random.bytes(100), { sync: true });
   syncedBytes = sizeOf(fileLike(stopped, LOG));
   for (let i = 0; i < 9; i++) await store.root.put(`unsynced${i}`, random.bytes(5_000));
-  await vi.waitFor(async () =>
-    expect([...(await readWatermark(stopped)).synced.values()]).toContain(syncedBytes),
-  );
   copyDir(stopped, killed);
   rows = await rowsOf(store.root);
   await store.close();
@@ -121,6 +118,36 @@ describe.each(['with', 'without'])('after a crash %s a watermark', (mark) => {
 it('reports the loss of the last synced write after a crash', async () => {
   copyDir(killed, db);
   truncateSync(fileLike(db, LOG), syncedBytes - 1);
+  await expect(read()).rejects.toMatchObject(CORRUPT);
+});
+
+it('moves the watermark before it acknowledges a synced write', () =>
+  withStore(db, async (root) => {
+    const [mark, log] = [join(db, 'WATERMARK'), fileLike(db, LOG)];
+    const LENGTH_AT = 16;
+    for (let i = 0; i < 100; i++) {
+      await root.del('vote', { sync: true });
+      expect(readFileSync(mark).readUIntLE(LENGTH_AT, 6)).toBe(sizeOf(log));
+    }
+  }));
+
+it('opens if LevelDB appended to the manifest after a failed write', async () => {
+  const manifest = fileLike(db, MANIFEST);
+  const file = readFileSync(manifest);
+  appendFileSync(manifest, Buffer.concat([file.subarray(0, 20), file]));
+  expect(await read()).toEqual(rows);
+});
+
+it('ignores a watermark that cannot be read', async () => {
+  rmSync(join(db, 'WATERMARK'));
+  mkdirSync(join(db, 'WATERMARK'));
+  expect(await read()).toEqual(rows);
+});
+
+it('still uses a watermark that has grown', async () => {
+  appendFileSync(join(db, 'WATERMARK'), '\n');
+  await withStore(db, (root) => root.del('vote', { sync: true }));
+  truncateSync(fileLike(db, LOG));
   await expect(read()).rejects.toMatchObject(CORRUPT);
 });
 
