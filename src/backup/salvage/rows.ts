@@ -14,6 +14,7 @@ import type { KeyValue } from '../../base/ports.ts';
 import { loadHardState } from '../../election/store.ts';
 import { TermFence } from '../../election/term-fence.ts';
 import { markKeysRestored } from '../../mpc/keys/key-rows.ts';
+import { RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
 import { loadRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
 import { beginRun, formatFile } from '../../storage/format.ts';
@@ -27,7 +28,13 @@ import type { SalvagedHost } from './host-files.ts';
 import { beyondRepair, unlessCorrupt } from './unless-corrupt.ts';
 
 /** Grants that may have been withdrawn, and that cannot be suspended. No backup has them either. */
-const DISCARDED = ['rotated-tokens', 'invitations', 'endorsements'];
+const DISCARDED = [
+  'rotated-tokens',
+  'invitations',
+  'endorsements',
+  'replacements',
+  RESTORATION_TABLE,
+];
 
 async function clear(kv: KeyValue, prefix = ''): Promise<void> {
   for await (const [key] of kv.entries(prefix)) await kv.del(key);
@@ -106,8 +113,10 @@ async function trimRoster(kv: KeyValue, { self, genesis }: SalvagedHost): Promis
     return [
       'this host is the only voter in the salvaged roster; if the cluster has other voters, do not start it, but restore or replace it',
     ];
-  if (members.has(self)) return [];
+  const demote = `if the other hosts list this host as a voter, it could vote twice; run \`bzzz roster demote ${self}\` on another voter before you start it`;
+  if (members.has(self)) return [demote];
   return [
+    demote,
     'the salvaged roster does not list this host; run `bzzz invite` on a voter, then `bzzz join INVITATION` here',
   ];
 }
@@ -151,6 +160,10 @@ export async function markSalvaged(
     ...(await suspendAccess(root.sub(ACCESS_TABLE), host.genesis.clusterId)),
   ];
   for (const table of DISCARDED) await clear(root.sub(table));
+  // A lost denial would bring back the approval of a signing request.
+  for (const prefix of ['a/', 'n/']) await clear(root.sub('sessions'), prefix);
+  // The log of access lists may now end before its cursor, and new lists would revoke no tokens.
+  await clear(root.sub('access-changes'));
   await dropUnreadableVotes(root);
   await markKeys(root, host, nowMs);
   await root.sub('node').put('boot', encode(bootAfterRestore(boot, nowMs)));

@@ -10,7 +10,7 @@ import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 
 const OUTDATED =
-  'changes may be lost, including disabled keys and their rules; check each key with `bzzz key show NAME`';
+  'changes may be lost, so a key that you disabled on this host may sign again; check each key with `bzzz key show NAME`';
 
 async function salvage(context: Context): Promise<void> {
   const { salvageDataDir } = await import('../../backup/salvage/salvage.ts');
@@ -19,7 +19,8 @@ async function salvage(context: Context): Promise<void> {
   becomeOwner();
   await checkPrivateDir(dataDir);
   const salvaged = await salvageDataDir(dataDirPaths(dataDir), Date.now());
-  const warnings = [OUTDATED, ...salvaged.warnings];
+  const secrets = `${salvaged.replaced} still contains this host's keys and shares; delete it once the host works`;
+  const warnings = [OUTDATED, ...salvaged.warnings, secrets];
   context.result(
     { ...salvaged, dataDir, warnings },
     ({ peerId, cluster, shares, replaced }) =>

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { salvageDataDir } from '../../../src/backup/salvage/salvage.ts';
+import { RESTORATION_TABLE } from '../../../src/mpc/restoration/rows.ts';
 import { resumablesOf } from '../../../src/node/resumable.ts';
 import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { lastRun } from '../../../src/storage/format.ts';
@@ -73,6 +74,31 @@ it.each([
   const before = contentsOf(paths.dir);
   await expect(salvage()).rejects.toThrow(`${name} is corrupt and cannot be salvaged`);
   expect(contentsOf(paths.dir)).toEqual(before);
+});
+
+it('drops the consents that may have been withdrawn, and the cursor into the access lists', async () => {
+  const keys = [
+    'replacements!0',
+    `${RESTORATION_TABLE}!k/0`,
+    'sessions!a/0',
+    'access-changes!cursor',
+  ];
+  await withStore(paths.db, (root) =>
+    root.batch(keys.map((key) => ({ type: 'put', key, value: Uint8Array.of(9) }))),
+  );
+  await salvage();
+  await withStore(paths.db, async (root) => {
+    for (const key of keys) expect(await root.get(key), key).toBeUndefined();
+  });
+});
+
+it('warns a host that may have lost its promotion', async () => {
+  copyDir(join(top, 'cellar'), paths.dir);
+  await withStore(paths.db, async (root) => {
+    for await (const [key] of root.entries('roster!entry/', 'roster!entry/0000000002'))
+      await root.del(key);
+  });
+  expect((await salvage()).warnings.join()).toContain('bzzz roster demote');
 });
 
 it('starts after the salvage of truncated tables', { timeout: 120_000 }, async () => {
