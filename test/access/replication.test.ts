@@ -1,5 +1,5 @@
 /** Single scenarios on the simulator's hosts. test/sim/access combines them at random. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { encodeSignedList, nextList, type SignedList } from '../../src/access/list.ts';
 import { syncRpc } from '../../src/access/replication/wire.ts';
 import { type Host, World } from '../sim/access/world.ts';
@@ -135,4 +135,35 @@ it.each(['admitting', 'removing'])('is not resumed by a voter %s members', async
   await world.deliver();
   await world.wait();
   expect(stateOf(c)).toEqual(['suspended', first.hash]);
+});
+
+it('keeps a removal that it cannot store, whatever the removed administrator sends', async () => {
+  const { world, a, b, c } = await cluster();
+  const answerWith = (host: Host, list: SignedList) => {
+    const report = { head: list.hash, isSuspended: false, address: null };
+    host.handler = async () =>
+      syncRpc.response.encode({ ...report, lists: [encodeSignedList(list)] });
+    world.announce(host, 'changed');
+    return world.deliver();
+  };
+  const removal = signedBy(nextList([first], { users: [admin('lead2')] }), 'lead1');
+  const rival = withUser(first, 'intruder');
+  for (const host of [a, b]) await world.stop(host);
+  world.excused = c;
+  const changed = vi.fn();
+  c.lists!.onChange(changed);
+  const write = vi.spyOn(c.disk, 'set').mockImplementation(() => {
+    throw new Error('disk full');
+  });
+  await answerWith(a, removal);
+  await world.stop(a);
+  await answerWith(b, rival);
+  await world.stop(b);
+  expect(() => c.lists!.serving()).toThrow('cannot store');
+  write.mockRestore();
+  await expect(c.lists!.submit(rival)).rejects.toMatchObject({ code: 'CONFLICT' });
+  await world.wait();
+  expect(stateOf(c)).toEqual(['serving', removal.hash]);
+  // The first call cancels the requests that are running under the outdated list.
+  expect(changed.mock.calls).toMatchObject([[{ adopted: [] }], [{ adopted: [{}] }]]);
 });
