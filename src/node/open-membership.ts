@@ -4,14 +4,12 @@
  */
 import { loadAbstention } from '../backup/abstention.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
-import type { Logger } from '../base/ports.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
 import { ownName } from '../net/members/own-name.ts';
 import { InvitationStore } from '../roster/invitation-store.ts';
 import { pinAnchors, unpinAnchors, withPinnedAnchors } from '../roster/pinned-anchors.ts';
 import { RosterService } from '../roster/service.ts';
 import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
-import { formatFile, raiseFormat } from '../storage/format.ts';
 import { loadPendingSetup } from '../storage/pending-setup.ts';
 import type { LocalCore, Run } from './core.ts';
 import { ClusterCheck } from './setup/cluster-check.ts';
@@ -21,7 +19,7 @@ const JOINING = 'joining';
 
 /** @throws NOT_INITIALISED if this host is not in the roster and has no invitation. */
 export async function openMembership(run: Run, given: NodeFiles): Promise<LocalCore> {
-  const { store, signer, config, clock, random, log, logOf } = run;
+  const { store, signer, config, clock, random, logOf } = run;
   const joining = store.root.sub(JOINING);
   const pinned = async (): Promise<NodeFiles> => ({
     ...given,
@@ -34,12 +32,7 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
   if (expected === undefined || roster.status !== 'stranger')
     await pinAnchors(joining, given.invitation, roster);
   const files = await pinned();
-  await guardHardenedRoster(
-    store,
-    roster,
-    () => raiseFormat(store.root, formatFile(files.paths.db), 'harden'),
-    log,
-  );
+  await guardHardenedRoster(run, roster);
   const abstention = await loadAbstention({
     store: store.root.sub('node'),
     roster,
@@ -100,24 +93,12 @@ async function openRoster(run: Run, { genesis, invitation }: NodeFiles): Promise
 }
 
 /** Release 0.4 would take a hardened roster for a corrupt one. A newer data format tells it why. */
-async function guardHardenedRoster(
-  store: Run['store'],
-  roster: RosterService,
-  raise: () => Promise<void>,
-  log: Logger,
-): Promise<void> {
-  if (roster.view.hardenedAt !== undefined) return raise();
-  let isRaised = false;
-  const check = (): void => {
-    if (isRaised || roster.view.hardenedAt === undefined) return;
-    isRaised = true;
-    raise().catch((error: unknown) => {
-      isRaised = false;
-      log.warn({ error: errorText(error) }, 'failed to record the data format; retrying');
-    });
+function guardHardenedRoster(run: Run, roster: RosterService): Promise<void> {
+  const check = async (): Promise<void> => {
+    if (roster.view.hardenedAt !== undefined) await run.store.format.raise('harden', run);
   };
-  roster.onChange(check);
-  store.onRecovered(check);
+  roster.onChange(() => void check());
+  return check();
 }
 
 /** Deletes the invitation file once the node is admitted, because it contains a secret. */

@@ -61,7 +61,7 @@ const FEATURE_FORMATS = {
   /** A compacted key certificate. */
   history: 5,
 } as const;
-type Feature = keyof typeof FEATURE_FORMATS;
+export type Feature = keyof typeof FEATURE_FORMATS;
 
 /** Serializes the changes of features, by format file. */
 const featureChanges = new KeyQueue();

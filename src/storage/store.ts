@@ -18,6 +18,7 @@ import { releaseBallast } from './ballast.ts';
 import { blockFiles } from './block-files.ts';
 import { availableSpace, type Space, shortage, spaceToOpen } from './disk-space.ts';
 import { formatFile, readFormat } from './format.ts';
+import { FormatRaiser } from './format-raiser.ts';
 import { commitInGroups } from './group-commit.ts';
 import {
   guardIntegrity,
@@ -40,6 +41,7 @@ export interface Store extends Integrity {
   readonly db: Database;
   readonly root: KeyValue;
   readonly blockFiles: BlockFiles;
+  readonly format: Pick<FormatRaiser, 'raise'>;
   /**
    * Compacts a namespace, which purges its deleted and overwritten rows from the files. Safe to
    * call at any time.
@@ -171,10 +173,12 @@ export async function openStore(
   iterateInPages(db, settled);
   const sweeps = sweeper(db, path, reopening);
   const root = keyValueOf(db, '', readFailed);
+  const format = new FormatRaiser(root, formatFile(path));
   return {
     ...integrity,
     db,
     root,
+    format,
     blockFiles: blockFiles(path, root, reserve),
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
@@ -185,6 +189,7 @@ export async function openStore(
     reserve,
     freeSpace: () => reserve.maintain(),
     async close() {
+      await format.stop();
       await filter.close();
       await sweeps.idle();
       // This is the last chance for the writes that wait for a retry.
