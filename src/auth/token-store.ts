@@ -322,8 +322,8 @@ export class TokenStore {
   /**
    * Revokes a token with all of its secrets, and aborts the requests that use them. The id of a
    * previous secret revokes only that secret.
-   * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart,
-   * and stays in the list so that the revocation can be repeated.
+   * @throws NOT_FOUND; DISK_FAILED, in which case a restart before the disk works again undoes the
+   * revocation. The token stays in the list so that the revocation can be repeated.
    */
   revoke(idOrName: string): Promise<TokenInfo> {
     return this.#change(async () => {

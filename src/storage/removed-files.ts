@@ -100,7 +100,9 @@ export class RemovedFilesGuard {
 
   async #write(changes: readonly object[], options: object): Promise<void> {
     const before = this.#check();
-    if (before !== undefined && before.recovery !== 'flush') throw this.#error(before);
+    // Flush first. If the flush failed after the write, the rejected write would stay in effect.
+    if (before?.recovery === 'flush') await this.#flush();
+    else if (before !== undefined) throw this.#error(before);
     await this.#original.batch(changes, options);
     const after = this.#check();
     if (after?.recovery === 'flush') await this.#flush();

@@ -3,7 +3,10 @@
  * but may replay it from its log when the database is reopened. The caller has by then continued from
  * the old state, and its later writes would be mixed with the replayed one.
  *
- * The log is in memory. After a crash, a failed write can still take effect, but it is then the last.
+ * Only rows that no reader has seen are undone, so a failed write still takes effect in two cases:
+ *
+ * - The process ends before the database is reopened. The failed write is then the last.
+ * - A file is removed during the write, which LevelDB has then applied (removed-files.ts).
  * @module
  */
 import { equalBytes } from '../base/bytes.ts';

@@ -131,7 +131,7 @@ export class JobRecords {
       await this.#deps.kv.put(id, encode(settled), { retry: true });
     } else {
       this.#records.delete(id);
-      await this.#deps.kv.del(id);
+      await this.#deps.kv.del(id, { retry: true });
     }
   }
 
@@ -148,7 +148,7 @@ export class JobRecords {
       if (this.#records.size <= LIMITS.jobRecords) return;
       if (!record.settled) continue;
       this.#records.delete(id);
-      await this.#deps.kv.del(id);
+      await this.#deps.kv.del(id, { retry: true });
     }
   }
 }

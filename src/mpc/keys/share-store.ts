@@ -123,9 +123,12 @@ export class ShareStore {
    */
   async stop(entry: KeyEntry, reason: StopReason): Promise<void> {
     const { stops, clock } = this.#deps;
-    await this.#queue.run(entry.key.keyId, () =>
-      stops.stop(entry.key.keyId, reason, clock.wallMs()),
-    );
+    const { keyId } = entry.key;
+    await this.#queue.run(keyId, () => {
+      // The key is stopped even if the write fails, so wipe the decrypted share first.
+      this.#evict(keyId);
+      return stops.stop(keyId, reason, clock.wallMs());
+    });
     await this.update(entry);
   }
 

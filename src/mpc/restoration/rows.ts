@@ -37,7 +37,8 @@ export type StoredConsent = z.infer<typeof consentSchema>;
 export const putRestore = (kv: KeyValue, restore: Restore): Promise<void> =>
   kv.put(RESTORE, encode(restore));
 
-export const deleteRestore = (kv: KeyValue): Promise<void> => kv.del(RESTORE, { sync: true, retry: true });
+export const deleteRestore = (kv: KeyValue): Promise<void> =>
+  kv.del(RESTORE, { sync: true, retry: true });
 
 export function putConsent(kv: KeyValue, { change, config, hash }: RecoveryPlan): Promise<void> {
   const consent: StoredConsent = {
