@@ -39,6 +39,8 @@ const EXEMPT = {
   'the rows are rewritten periodically': ['fitness', 'issuer-keys'],
 };
 
+const FETCHED = ['access', 'keys', 'roster'];
+
 const opened = new Set<string>();
 const failed = new Set<string>();
 const unchanged = (_peer: unknown, _topic: unknown, body: Uint8Array): Uint8Array => body;
@@ -62,6 +64,7 @@ vi.mock(import('../../../src/storage/store.ts'), async (original) => {
   const openStore: typeof real.openStore = async (path, ...rest) => {
     const store = await real.openStore(path, ...rest);
     if (path.includes('/ada/')) instrument(store);
+    if (path.includes('/joiner/')) failFirstWrites(store);
     return store;
   };
   return { ...real, openStore };
@@ -94,6 +97,22 @@ function instrument(store: Store): void {
       });
     Object.assign(store.db, { [method]: recording });
   }
+}
+
+/** When the joining host first wrote to each namespace after its start. */
+const joinerWrites = new Map<string, number>();
+
+/** Fails the first seconds of writes to each namespace that a joining host fetches. */
+function failFirstWrites(store: Store): void {
+  const isFailing = (name: string): boolean => {
+    if (!joinerWrites.has(name)) joinerWrites.set(name, cluster.clock.now());
+    return cluster.clock.now() - joinerWrites.get(name)! < 2_000;
+  };
+  failCommits(store, (ops) => {
+    if (!cluster.hosts.some(({ node }) => node.store === store)) return undefined;
+    const names = ops.map(namespaceOf).filter((name) => FETCHED.includes(name));
+    return names.some(isFailing) ? 'logged' : undefined;
+  });
 }
 
 const allReady = (): Promise<void> =>
@@ -171,4 +190,16 @@ it('has made a write fail in every namespace', () => {
   const exempt = Object.values(EXEMPT).flat();
   expect([...opened].filter((name) => !failed.has(name) && !exempt.includes(name))).toEqual([]);
   expect(opened).toContain('election');
+});
+
+// This test is last, because the others expect three hosts.
+it('admits a joining host whose writes fail', { timeout: 300_000 }, async () => {
+  await cluster.join('joiner', 'persistent');
+  const { node } = cluster.hosts.at(-1)!;
+  await cluster.until('the new host has caught up', () => {
+    expect(node.roster.view.head).toEqual(cluster.ben.node.roster.view.head);
+    expect(node.accessLists.serving()).toEqual(cluster.ben.node.accessLists.serving());
+    expect(node.party.key('release').keyId).toBe(cluster.ben.node.party.key('release').keyId);
+  });
+  expect([...joinerWrites.keys()].sort()).toEqual(FETCHED);
 });

@@ -140,8 +140,8 @@ export class Cluster {
     await initNode(join(this.#root, 'ada'), 'lab', 'ada');
     await this.#run('ada');
     await this.until('ada leads', () => this.ada.node.leadership.election.isLeader);
-    await this.#join('ben', 'persistent');
-    await this.#join('mallory', role);
+    await this.join('ben', 'persistent');
+    await this.join('mallory', role);
     await this.until('all hosts know each other', () =>
       this.hosts.every(({ node: { network } }) => {
         const known = network.direct.connected().filter((peer) => network.announcer.latest(peer));
@@ -232,7 +232,7 @@ export class Cluster {
     if (name !== 'mallory') this.logs.push(host.lines);
   }
 
-  async #join(name: string, role: Role): Promise<void> {
+  async join(name: string, role: Role): Promise<void> {
     const { invitation } = await this.ada.call<{ invitation: string }>('POST', '/v1/invitations', {
       role,
     });
