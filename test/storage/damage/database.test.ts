@@ -61,7 +61,7 @@ const DAMAGE: Record<string, (path: string) => void> = {
   deletion: (path) => rmSync(path),
 };
 
-describe.each([LOG, TABLE, MANIFEST])('%s after a clean stop', (kind) => {
+describe.each([LOG, TABLE, MANIFEST])('P6: %s after a clean stop', (kind) => {
   it.each(Object.entries(DAMAGE))('reports %s, and changes nothing', async (name, damage) => {
     const path = fileLike(db, kind);
     damage(path);
@@ -82,7 +82,7 @@ it('salvages the blocks before the cut in a table', async () => {
   expect(left.length).toBeGreaterThan(40);
 });
 
-describe.each(['with', 'without'])('after a crash %s a watermark', (mark) => {
+describe.each(['with', 'without'])('P6: after a crash %s a watermark', (mark) => {
   beforeEach(() => {
     copyDir(killed, db);
     if (mark === 'without') truncateSync(join(db, 'WATERMARK'));
