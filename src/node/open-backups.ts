@@ -14,7 +14,7 @@ import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
 import { SnapshotMaker } from '../backup/snapshot/write.ts';
 import type { Checkpoint } from '../roster/chain.ts';
-import { locate } from '../system/mounts.ts';
+import { isMounted, locate } from '../system/mounts.ts';
 import type { Core } from './core.ts';
 import type { Cas } from './open-cas.ts';
 import type { Users } from './open-users.ts';
@@ -80,6 +80,7 @@ export async function openBackups(
     restorable: readRestorable,
     defaultDir,
     locate,
+    isMounted,
     isIntact: isSnapshotIntact,
     ...snapshotTriggers({ roster, keyring, party, authorities, settings, defaultDir }),
     kv: store.root.sub('node'),

@@ -55,6 +55,8 @@ it.skipIf(process.platform !== 'linux')('finds the disk of a path, mounted or no
   );
   expect(await missingMount(`${dir}/my disk2`, fstab)).toBeUndefined();
   expect(await missingMount('/proc/new', fstab)).toBeUndefined();
+  writeFileSync(fstab, `a ${dir} ext4\nb ${dir}/b ext4\n`);
+  expect(await missingMount(`${dir}/b/file`, fstab)).toBe(`${dir}/b`);
   symlinkSync('/proc', join(dir, 'link'));
   expect((await locate(join(dir, 'link/new/dir'))).mountPoint).toBe('/proc');
 });

@@ -44,9 +44,13 @@ function difference(
       ? `the disk for ${dir} is not mounted at ${usual.mountPoint}`
       : undefined;
   }
-  if (usual?.inode === now.inode) return undefined;
+  // A container's volume stays a mount point, but shows the empty directory below the host's mount
+  // point. That lies deeper in the system disk than the usual directory does in the backup disk.
+  if (usual !== undefined && depthOf(now) <= depthOf(usual)) return undefined;
   if (files === undefined) return `${dir} no longer exists, so its disk may not be mounted`;
   // Disks that are used in rotation have older snapshots.
   if (usual === undefined || files.some((name) => name.endsWith('.snap'))) return undefined;
   return `${dir} was replaced by a directory without snapshots, so its disk may not be mounted`;
 }
+
+const depthOf = ({ root }: Location): number => root.split('/').filter(Boolean).length;

@@ -37,6 +37,7 @@ export interface ScheduleDeps extends Env {
   /** It is in the data directory, so it is created again whenever it is missing. */
   readonly defaultDir: string;
   readonly locate: (dir: string) => Promise<Location>;
+  readonly isMounted: (mountPoint: string) => Promise<boolean>;
   /** The directory is undefined while automatic snapshots are off. */
   readonly settings: () => {
     readonly snapshotDir: string | undefined;
@@ -63,6 +64,8 @@ const MAX_DUE_MS = 600_000;
 const FIRST_RETRY_MS = 30_000;
 /** The interval between checks for a missing disk. They are cheap, and need no backoff. */
 const DISK_POLL_MS = 5_000;
+/** The interval at which an idle schedule reads the mount table. */
+const MOUNT_POLL_MS = 30_000;
 /** The pause after a save, as a multiple of its duration. It bounds the load of constant changes. */
 const COOLDOWN_FACTOR = 4;
 
@@ -82,7 +85,7 @@ const rowSchema = z.object({
       /** The size of its file. Release 0.4 did not record it. */
       bytes: field.uint.optional(),
       /** Release 0.5 did not record it. */
-      location: z.object({ mountPoint: z.string(), inode: z.string() }).optional(),
+      location: z.object({ mountPoint: z.string(), root: z.string() }).optional(),
     })
     .nullable(),
 });
@@ -98,6 +101,8 @@ export class SnapshotSchedule {
   readonly #restorable = new Map<string, Restorable>();
   /** The name of the last file that was verified. */
   #verified: string | undefined;
+  /** The mount point of the operator's directory at the last check. `/` needs no watching. */
+  #mountPoint = '/';
   #hasEvents = false;
   /** The time of the first event that no finished check has covered. */
   #dueSince: number | undefined;
@@ -139,7 +144,7 @@ export class SnapshotSchedule {
   async #run({ signal, sleep, wait }: TaskContext): Promise<void> {
     const { clock, settings } = this.#deps;
     let waitMs = settings().snapshotDir === undefined ? Number.POSITIVE_INFINITY : 0;
-    while (await wait(waitMs)) {
+    while (await this.#idle(waitMs, wait)) {
       this.#hasEvents = true;
       for (let round = 0; this.#hasEvents && round < DEBOUNCE.rounds; round++) {
         this.#hasEvents = false;
@@ -152,10 +157,22 @@ export class SnapshotSchedule {
     }
   }
 
+  /** Like `wait`, but also ends when the directory's disk is unmounted. */
+  async #idle(ms: number, wait: TaskContext['wait']): Promise<boolean> {
+    const { clock, isMounted } = this.#deps;
+    const end = clock.now() + ms;
+    while (this.#mountPoint !== '/' && end - clock.now() > MOUNT_POLL_MS) {
+      if (!(await wait(MOUNT_POLL_MS))) return false;
+      if (this.#hasEvents || !(await isMounted(this.#mountPoint))) return true;
+    }
+    return wait(Math.max(0, end - clock.now()));
+  }
+
   /** Saves a snapshot if one is due. Returns the time until the next check. */
   async #check(signal: AbortSignal): Promise<number> {
     const { clock, log, settings, fingerprint } = this.#deps;
     const { snapshotDir: dir } = settings();
+    this.#mountPoint = '/';
     if (dir === undefined) return this.#succeeded(Number.POSITIVE_INFINITY);
     let attempt = '';
     try {
@@ -170,9 +187,10 @@ export class SnapshotSchedule {
         const [usual, location] = [row.last.location, await this.#deps.locate(dir)];
         const wrong = isIntact ? undefined : await wrongDestination(dir, usual, location);
         if (wrong !== undefined) return this.#waitForDisk(wrong);
+        this.#mountPoint = location.mountPoint;
         if (
           isIntact &&
-          (usual?.mountPoint !== location.mountPoint || usual.inode !== location.inode)
+          (usual?.mountPoint !== location.mountPoint || usual.root !== location.root)
         ) {
           row = { ...row, last: { ...row.last, location } };
           await this.#store(row);
@@ -250,6 +268,7 @@ export class SnapshotSchedule {
     }
     const { size: bytes } = await stat(join(dir, name));
     const location = await this.#deps.locate(dir);
+    if (dir !== this.#deps.defaultDir) this.#mountPoint = location.mountPoint;
     const saved = { names, last: { atMs, dir, bytes, location, ...now } };
     await this.#store(saved);
     await rm(join(dir, ACCEPT_FILE), { force: true });

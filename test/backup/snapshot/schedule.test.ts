@@ -69,6 +69,7 @@ class Host {
       clusterName: 'lab',
       defaultDir: join(this.dir, 'default'),
       locate: async (dir) => this.location ?? locate(dir),
+      isMounted: async (path) => path === (this.location?.mountPoint ?? path),
       settings: () => this.settings,
       fingerprint: () => ({ ...this.fingerprint }),
       subscribe: (listener) => {
@@ -152,8 +153,8 @@ it.each([
   expect(await host.run(3 * HOUR)).toBe(2);
 });
 
-const DISK = { mountPoint: '/mnt', inode: '2' };
-const SYSTEM_DISK = { mountPoint: '/', inode: '2' };
+const DISK = { mountPoint: '/mnt', root: '/' };
+const SYSTEM_DISK = { mountPoint: '/', root: '/' };
 
 /** Saves one snapshot, and then moves its directory away. */
 async function withoutDirectory(name: string, before?: Location, after?: Location) {
@@ -171,7 +172,7 @@ async function withoutDirectory(name: string, before?: Location, after?: Locatio
 it.each([
   ['a missing directory', SYSTEM_DISK, false, 'is not mounted at /mnt'],
   ['an empty mount point', SYSTEM_DISK, true, 'is not mounted at /mnt'],
-  ["a container's empty volume", { ...DISK, inode: '7' }, true, 'may not be mounted'],
+  ["a container's empty volume", { ...DISK, root: '/mnt/backup' }, true, 'may not be mounted'],
 ])('waits for the disk of %s, also after a restart', async (_, location, isThere, text) => {
   const { host, dir, away } = await withoutDirectory('backup', DISK, location);
   if (isThere) mkdirSync(dir);
@@ -188,7 +189,7 @@ it.each([
 
 it.each([
   ['the operator has accepted', SYSTEM_DISK, 'use-this-disk', false],
-  ['is used in rotation', { ...DISK, inode: '7' }, 'old.snap', true],
+  ['is used in rotation', { ...DISK, root: '/mnt/backup' }, 'old.snap', true],
 ])('saves to another disk that %s', async (_, location, file, isKept) => {
   const { host, dir } = await withoutDirectory('backup', DISK, location);
   mkdirSync(dir);
@@ -199,10 +200,26 @@ it.each([
 it.each([
   ['the default directory', 'default', DISK, SYSTEM_DISK],
   ['a directory that was deleted from its disk', 'backup', undefined, undefined],
+  [
+    'the directory of a new pod',
+    'backup',
+    { ...DISK, root: '/pods/1' },
+    { ...DISK, root: '/pods/2' },
+  ],
   ['a directory that a new disk hides', 'backup', SYSTEM_DISK, DISK],
 ])('creates %s again', async (_, name, before, after) => {
   const { host } = await withoutDirectory(name, before, after);
   expect([await host.run(MINUTE), host.schedule.failure]).toEqual([2, undefined]);
+});
+
+it('notices an unmount within a minute while nothing changes', async () => {
+  const host = new Host();
+  host.location = DISK;
+  await (await host.restart()).run(10 * MINUTE);
+  rmSync(join(host.dir, readdirSync(host.dir)[0]!));
+  host.location = SYSTEM_DISK;
+  await host.run(MINUTE);
+  expect(host.schedule.failure?.text).toContain('is not mounted at /mnt');
 });
 
 it('learns the disk of a snapshot that release 0.5 saved', async () => {
