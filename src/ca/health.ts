@@ -89,6 +89,11 @@ export function overdueCertificates(
   const latest = { client: new Map<string, Latest>(), server: new Map<string, Latest>() };
   const lineages = new Map<string | undefined, number>();
   const checked: Entry[] = [];
+  // Neither expired certificates nor a few with many names may use up the limit.
+  late.sort(
+    (a, b) =>
+      Number(a.until <= wallMs) - Number(b.until <= wallMs) || a.names.length - b.names.length,
+  );
   for (const one of late) {
     if (latest[one.role].size >= MAX_OVERDUE_NAMES) continue;
     for (const name of namesOf(one))

@@ -88,10 +88,9 @@ export class ProgramTable {
       commands.flatMap((one) => (matches(one) ? one.name : [])).sort(compareText);
     const ready = names((one) => one.presentUntil > now && one.heldUntil <= now);
     const failed = names((one) => one.heldUntil > now);
-    return {
-      ready: ready.slice(0, MAX_PROGRAMS),
-      failed: failed.slice(0, Math.max(0, MAX_PROGRAMS - ready.length)),
-    };
+    // A failure that is not announced causes neither a failover nor a warning.
+    const kept = failed.slice(0, Math.max(MAX_PROGRAMS / 2, MAX_PROGRAMS - ready.length));
+    return { ready: ready.slice(0, MAX_PROGRAMS - kept.length), failed: kept };
   }
 
   /** When `programs` changes next without a report. Infinite if it does not. */

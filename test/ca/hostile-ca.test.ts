@@ -106,4 +106,8 @@ it('checks a bounded number of names for overdue certificates', () => {
     }),
   );
   expect(overdueCertificates(entries, new Map(), 7 * DAY_MS)).toHaveLength(200);
+  for (const change of [{ names: ['wiki.lab'] }, { until: 8 * DAY_MS }]) {
+    const last = { ...entries.at(-1)!, ...change };
+    expect(overdueCertificates(entries.with(-1, last), new Map(), 7 * DAY_MS)).toContain(last);
+  }
 });

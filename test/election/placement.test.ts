@@ -46,6 +46,14 @@ describe('the rules', () => {
     expect(isBetter(programs(own), programs(leader))).toBe(expected);
   });
 
+  it.each(['a', 'j'])('takes over if %s fails among more programs than are announced', (broken) => {
+    const table = new ProgramTable(MINUTE);
+    for (const name of 'abcdefghij') table.report({ id: name, name, state: 'waiting' }, 1, 0);
+    const healthy = table.programs(0);
+    table.report({ id: broken, name: broken, state: 'failed' }, 1, 0);
+    expect(isBetter(healthy, table.programs(0))).toBe(true);
+  });
+
   it('never lets leadership go round in a circle', () => {
     const all = ['', 'a', 'A', 'aa', 'aA']
       .flatMap((a) => ['', 'b', 'B'].flatMap((b) => [a + b, `${a + b}?`]))

@@ -80,7 +80,15 @@ describe('AddressBook', () => {
     );
   });
 
-  it('keeps only the newest addresses, and four per unauthenticated source', () => {
+  it("keeps all of a peer's announced addresses from a DHT response", () => {
+    const addrs = Array.from(
+      { length: LIMITS.addressesPerPeer },
+      (_, i) => `/ip4/10.0.${i}.1/tcp/1`,
+    );
+    expect(new AddressBook().record('dht', ada, addrs, 0)).toEqual(addrs);
+  });
+
+  it('keeps only the newest addresses, and four from mDNS', () => {
     const book = new AddressBook();
     const at = (port: number) => `/ip4/10.0.0.1/tcp/${port}`;
     for (let i = 1; i <= 100; i++) book.record('announce', ada, [at(i)], i);

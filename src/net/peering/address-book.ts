@@ -57,8 +57,11 @@ export interface Addresses {
  * yet which peers are members.
  */
 const MAX_NON_MEMBERS = 256;
-/** The most claimed addresses per peer and source. */
-const MAX_CLAIMS = 4;
+/**
+ * The most claimed addresses per peer and source. A DHT response has lost the peer's ranking, so a
+ * whole announcement must fit.
+ */
+const MAX_CLAIMS = { mdns: 4, dht: LIMITS.addressesPerPeer } as const;
 
 /** Addresses are stored without the `/p2p/ID` suffix. */
 export class AddressBook {
@@ -84,7 +87,7 @@ export class AddressBook {
     const before = all(known);
     if (isClaim(source)) {
       const unproven = usable.filter((addr) => !known.proven.has(addr));
-      keepNewest(known.claims[source], unproven, nowMs, MAX_CLAIMS);
+      keepNewest(known.claims[source], unproven, nowMs, MAX_CLAIMS[source]);
     } else {
       if (source === 'announce') noteAnnounced(known, usable);
       const ranked = known.dialled ? [known.dialled, ...usable] : usable;

@@ -1,7 +1,7 @@
 /**
  * Checks ACME challenges on the network. Anonymous clients choose the name, so this guards against
- * server-side request forgery: it resolves the name once, connects only to port 80 or 443 of that
- * address, and never reports the content of a response.
+ * server-side request forgery: it resolves the name once, connects only to port 80 or 443 of its
+ * addresses, and never reports the content of a response.
  * @module
  */
 import { Resolver } from 'node:dns/promises';
@@ -28,6 +28,9 @@ import { ProbeTls } from './probe-tls.ts';
 type Settings = Pick<Config, 'acme' | 'acmeDnsServers' | 'acmeAllowedAddresses'>;
 type Dial = (port: number, address: string) => Socket;
 
+const MAX_ADDRESSES = 3;
+/** The connection timeout while another address remains. It allows two retransmissions. */
+const FALLBACK_MS = 3_500;
 const MAX_REDIRECTS = 3;
 const MAX_BODY_BYTES = 4_096;
 /** Also covers headers, chunk extensions and informational responses. */
@@ -93,6 +96,8 @@ class Probe {
   readonly #resolver = new Resolver({ timeout: 1_000, tries: 4 });
   /** What to report if the current step throws or times out. */
   #step: ProbeFailure;
+  /** Whether another address remains. The first one that accepts a connection decides the result. */
+  #canFallBack = false;
 
   constructor(
     challenge: Challenge,
@@ -131,14 +136,22 @@ class Probe {
       if (systemCode(thrown) !== 'ENODATA') throw thrown;
       return [];
     });
-    const [address] = addresses.length > 0 ? addresses : await this.#resolver.resolve6(name);
-    if (address === undefined) return { type: 'dns', detail: `${name} has no address` };
-    const isIn = (list: BlockList): boolean => list.check(address, familyOf(address));
-    if (isIn(REFUSED) && !isIn(subnets(acmeAllowedAddresses))) {
-      const detail = `${name} resolves to the reserved address ${address}, which is not in BZZZ_ACME_ALLOWED_ADDRESSES`;
-      return { type: 'connection', detail };
+    const all = addresses.length > 0 ? addresses : await this.#resolver.resolve6(name);
+    if (all.length === 0) return { type: 'dns', detail: `${name} has no address` };
+    const allowed = subnets(acmeAllowedAddresses);
+    const usable = all
+      .filter((one) => !REFUSED.check(one, familyOf(one)) || allowed.check(one, familyOf(one)))
+      .slice(0, MAX_ADDRESSES);
+    for (const [i, address] of usable.entries()) {
+      this.#canFallBack = i < usable.length - 1;
+      try {
+        return await (type === 'http-01' ? this.#checkHttp(address) : this.#checkAlpn(address));
+      } catch (thrown) {
+        if (!this.#canFallBack || this.#signal.aborted) throw thrown;
+      }
     }
-    return type === 'http-01' ? this.#checkHttp(address) : this.#checkAlpn(address);
+    const detail = `${name} resolves to the reserved address ${all[0]}, which is not in BZZZ_ACME_ALLOWED_ADDRESSES`;
+    return { type: 'connection', detail };
   }
 
   /** RFC 8555, section 8.4. */
@@ -211,10 +224,15 @@ class Probe {
     });
   }
 
-  #connect(address: string, port: 80 | 443): Promise<Socket> {
+  async #connect(address: string, port: 80 | 443): Promise<Socket> {
     const detail = `cannot connect to port ${port} of ${this.#challenge.name} (${address})`;
     this.#step = { type: 'connection', detail };
-    return this.#opened(this.#dial(port, address), 'connect');
+    const socket = this.#dial(port, address);
+    if (this.#canFallBack)
+      socket.setTimeout(FALLBACK_MS, () => socket.destroy(new Error('timed out')));
+    await this.#opened(socket, 'connect');
+    this.#canFallBack = false;
+    return socket.setTimeout(0);
   }
 
   async #connectTls(address: string, protocol: string): Promise<TLSSocket> {

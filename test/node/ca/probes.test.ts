@@ -8,7 +8,7 @@ import {
   connect,
   createServer as createTcpServer,
   type Server,
-  type Socket,
+  Socket,
 } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
@@ -79,8 +79,12 @@ function present({
   });
 }
 
+const [REFUSING, SILENT] = ['192.0.2.8', '192.0.2.9'];
+
 function dial(port: number, address: string): Socket {
-  const socket = connect(port === 80 ? httpPort : tlsPort, '127.0.0.1');
+  if (address === REFUSING) return new Socket().destroy(new Error('refused'));
+  const socket =
+    address === SILENT ? new Socket() : connect(port === 80 ? httpPort : tlsPort, '127.0.0.1');
   dialed.push(`${address} ${port}`);
   sockets.push(socket);
   return socket;
@@ -139,6 +143,21 @@ describe('a probe', () => {
     records = { AAAA: ['2001:db8::1'] };
     expect(await check('http-01')).toBe('valid');
     expect(dialed).toEqual(['2001:db8::1 80']);
+  });
+
+  it('skips reserved and unreachable addresses', async () => {
+    records = { A: ['127.0.1.1', REFUSING, SILENT, '192.0.2.1'] };
+    const result = check('http-01');
+    await expect.poll(() => sockets[0]?.timeout).toBe(3_500);
+    sockets[0]!.emit('timeout');
+    expect([await result, dialed]).toEqual(['valid', [`${SILENT} 80`, '192.0.2.1 80']]);
+  });
+
+  it('tries no other address once it has connected', async () => {
+    records = { A: ['192.0.2.1', '192.0.2.2'] };
+    respond = ({ socket }) => socket.destroy();
+    expect(await check('http-01')).toMatch('ECONNRESET');
+    expect(dialed).toEqual(['192.0.2.1 80']);
   });
 
   it('reports an unknown name', async () => {
