@@ -190,7 +190,7 @@ describe.skipIf(lacksSsh())('bzzz-ssh-revoked', () => {
     ];
     writeFileSync(file('config'), lines.join('\r\n'));
     const { code, stderr } = await start();
-    expect(stderr).toMatch(/missing.pub must contain exactly one SSH public key\n$/);
+    expect(stderr).toMatch(/cannot read .*missing.pub\n$/);
     expect([code, revoked(), revoked([1, 2], other)]).toEqual([1, [1], [2]]);
   });
 
