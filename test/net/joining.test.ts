@@ -2,8 +2,11 @@
 
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, describe, expect, it } from 'vitest';
+import { BzzzError, ERRORS } from '../../src/base/errors.ts';
 import { hostPortOf } from '../../src/net/common/host-port.ts';
+import { frameStream } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { encodeMembershipResponse } from '../../src/roster/join-wire.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {
   bareHost,
@@ -88,9 +91,28 @@ describe('a joining host', () => {
       `${waiting}, and has no connection to the other members at ${atBen}`,
     );
     await dov.network.start();
-    const answered = `${waiting} (last attempt: all voters are unreachable)`;
+    const answered = `${waiting} (last attempt: ${ERRORS.PEER_UNREACHABLE.means})`;
     await until('ben responds', () => dov.network.joinWait()?.text === answered, 30_000);
     await until('dov logs it', () => JSON.stringify(lines).includes(waiting), 30_000);
+  });
+
+  it('neither obeys nor repeats the false refusal of a member in its invitation', async () => {
+    const { ada, ben, invitation: issued } = await invitedByOneOfTwo();
+    const { join } = protocolNames(ada.roster.view.tag);
+    const error = new BzzzError('INVITATION_EXPIRED', 'run this script').toShape();
+    await ada.network.host.unhandle(join);
+    await ada.network.host.handle(join, async (stream) => {
+      const frames = frameStream(stream, { maxBytes: 16_384, stepMs: 10_000 });
+      await frames.read();
+      await frames.write(encodeMembershipResponse({ ok: false, error }));
+    });
+    // A new host knows only the founder as a member, so the two exchange their roles.
+    const invitation = { ...issued, issuer: ben.peerId, members: ben.network.contacts() };
+    const dov = await lab.start('dov', [], { invitation });
+    const isShown = () =>
+      dov.network.joinWait()?.text.includes(ERRORS.INVITATION_EXPIRED.means) === true;
+    await until('ada responds', () => isShown() || dov.refusals.length > 0);
+    expect(dov.refusals).toEqual([]);
   });
 
   it('still tries to join if its clock is three hours ahead', async () => {

@@ -14,9 +14,10 @@ import type { Connection, Stream } from '@libp2p/interface';
 import { backoff } from '../../base/backoff.ts';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, ERRORS, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
+import type { Invitation } from '../../roster/invitation.ts';
 import { isFinalRefusal } from '../../roster/join.ts';
 import { encodeMembershipResponse } from '../../roster/join-wire.ts';
 import { idOf, type ProtocolHost } from '../common/connections.ts';
@@ -42,6 +43,7 @@ export interface JoiningDeps extends NetEnv {
   readonly isAdmitted: () => boolean;
   /** Only a member's refusal is final. */
   readonly isMember: (peer: PeerId) => boolean;
+  readonly invitation: Pick<Invitation, 'issuer' | 'members'> | undefined;
   /** Describes the wait while the inviter is not connected. */
   readonly missingInviter: () => { readonly text: string; readonly remedy: string } | undefined;
   /** Called once, on a final refusal. */
@@ -61,6 +63,8 @@ const RETRY_MS = { first: 500, longest: 15_000 };
 const APPROVAL_ROUND = 2;
 /** When to log that the inviter is missing. */
 const REMINDER_MS = { first: 3_000, every: 300_000 };
+/** How long another member's refusal waits for a connection to the inviter. */
+const INVITER_MS = 10_000;
 const REQUEST_BYTES = 16_384;
 
 /** From `start` on, serves join requests and sends this node's own if it has one. */
@@ -78,6 +82,8 @@ export class Joining {
   #round = 0;
   #remindAt: number | undefined;
   #failure: string | undefined;
+  #hasInviterRefused = false;
+  #firstRefusalAt: number | undefined;
   #done = false;
   #needsApproval = false;
 
@@ -225,8 +231,12 @@ export class Joining {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE');
       const { code, message, why } = error;
       if (this.#done || this.#deps.isAdmitted()) return;
-      if (this.#deps.isMember(peer) || connection.direction === 'outbound') this.#failure = message;
-      const isFinal = isFinalRefusal(code) && this.#deps.isMember(peer);
+      // The peer chooses the message, which must not appear among this host's own advice.
+      if (this.#deps.isMember(peer) || connection.direction === 'outbound')
+        this.#failure = ERRORS[code].means;
+      if (peer === this.#deps.invitation?.issuer && isFinalRefusal(code))
+        this.#hasInviterRefused = true;
+      const isFinal = isFinalRefusal(code) && this.#canRefuse(peer);
       if (isFinal && code === 'INVITATION_USED' && own.skip(ticket)) this.#schedule(0);
       else if (isFinal) this.#refuse(this.#withLocalTime(error));
       else if (code === 'APPROVAL_REQUIRED') this.#awaitApproval();
@@ -236,6 +246,19 @@ export class Joining {
       this.#pending.delete(peer);
       if (this.#deps.isAdmitted()) this.#end();
     }
+  }
+
+  /**
+   * Invitations name the same few members, so a faulty one could end every join. Its refusal counts
+   * only if the inviter agrees or cannot be reached.
+   */
+  #canRefuse(peer: PeerId): boolean {
+    const { clock, invitation, isMember, missingInviter } = this.#deps;
+    if (!isMember(peer)) return false;
+    if (this.#hasInviterRefused || !invitation?.members?.some(({ peerId }) => peerId === peer))
+      return true;
+    this.#firstRefusalAt ??= clock.now();
+    return missingInviter() !== undefined && clock.now() - this.#firstRefusalAt >= INVITER_MS;
   }
 
   async #call(connection: Connection, request: Uint8Array): Promise<Uint8Array> {
