@@ -10,12 +10,19 @@ const MARKS = /[\s<>"'`‘’‚“”„«»‹›*]/g;
 /** The lookbehind keeps the search linear. */
 const OUTER_MARKS = new RegExp(`^${MARKS.source}+|(?<!${MARKS.source})${MARKS.source}+$`, 'g');
 const CODE_FENCE = /^[\s>]*(?:`{3,}|~{3,})[a-z]{0,12}\s*$/;
+/**
+ * Controls that reorder text are kept, so that the caller rejects them. Without them, a host name or
+ * an address would differ from the one on the screen.
+ */
+const INVISIBLE = /(?![\u202b\u202e\u2067]|(?<=\S)[\u061c\u200f]\S)\p{Cf}/gu;
 const MAX_WRAPPED_LINES = 256;
+/** The search for the end of a value is quadratic, so it gives up after this many characters. */
+const MAX_SEARCHED = 1_000_000;
 
 /** Returns one cleaned line for each line of the text, so that errors can give line numbers. */
 export const pastedLines = (text: string): readonly string[] =>
   text
-    .replaceAll(/\p{Cf}/gu, '')
+    .replaceAll(INVISIBLE, '')
     .replaceAll(/[\u2010\u2011]/g, '-')
     .split(/\r\n?|\n/)
     .map((line) =>
@@ -41,13 +48,17 @@ export function unwrapLines(
   read: (wrapped: string) => string | undefined,
 ): readonly string[] {
   const result = [...lines];
+  let searched = 0;
   for (const [first, line] of lines.entries()) {
     if (!start.test(line)) continue;
     const limit = Math.min(lines.length, first + MAX_WRAPPED_LINES);
     let end = first + 1;
     while (end < limit && !start.test(lines[end] ?? '')) end++;
     for (; end > first; end--) {
-      const value = read(lines.slice(first, end).join('\n'));
+      const wrapped = lines.slice(first, end).join('\n');
+      searched += wrapped.length;
+      if (searched > MAX_SEARCHED) return result;
+      const value = read(wrapped);
       if (value === undefined) continue;
       result.fill('', first, end)[first] = value;
       break;

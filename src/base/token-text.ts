@@ -11,7 +11,6 @@
  * @module
  */
 import { BzzzError } from './errors.ts';
-import { pastedLines, pastedValue, unwrapLines } from './pasted.ts';
 
 export interface TokenText {
   readonly id: string;
@@ -42,19 +41,6 @@ export const LOGIN_PREFIX = 'bzzz-login1.';
 export const isLoginText = (text: string): boolean => text.trimStart().startsWith(LOGIN_PREFIX);
 
 export const isToken = (text: string): boolean => PARTS.test(text);
-
-/** The addresses have no checksum, so wrapped lines are joined only if they end with a port. */
-const WHOLE = /^bzzz-(?:token1\.[^=]+=\.[^=]+:\d{1,5}|login1\.[\w-]{43}\.[\w-]+)$/;
-
-/**
- * Returns the tokens and login files in pasted text, and any other words for the caller to reject.
- * Lines that begin with `#` are comments.
- */
-export function pastedTokens(text: string): readonly string[] {
-  const words = pastedLines(text).flatMap((line) => (line.startsWith('#') ? [] : line.split(' ')));
-  const read = (wrapped: string): string | undefined => WHOLE.exec(pastedValue(wrapped))?.[0];
-  return unwrapLines(words, /^\W*bzzz-(?:token|login)1/, read).filter((word) => word !== '');
-}
 
 /** Whether a text holds a token, even a damaged one, and so must not be quoted in an error. */
 export const containsToken = (text: string): boolean =>

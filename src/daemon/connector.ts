@@ -13,8 +13,8 @@ import {
   connect as connectTo,
 } from '../client/node/connect.ts';
 import { ownsDaemon } from '../client/node/local-sockets.ts';
-import { readTokens } from '../client/node/token-file.ts';
-import { endpointsFromEnv, loginFromEnv, tokensFromEnv } from '../client/node/token-variables.ts';
+import { readTokens, tokensFromEnv } from '../client/node/token-file.ts';
+import { endpointsFromEnv, loginFromEnv } from '../client/node/token-variables.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError } from '../base/errors.ts';

@@ -5,7 +5,8 @@
  * @module
  */
 
-import { bearerOf, parseToken, pastedTokens } from '../base/token-text.ts';
+import { pastedTokens } from '../base/pasted-tokens.ts';
+import { bearerOf, parseToken } from '../base/token-text.ts';
 import { LOGIN_HEADER } from '../client/local-approvals.ts';
 import { isRoute } from './route.ts';
 

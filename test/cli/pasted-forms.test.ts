@@ -7,12 +7,12 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import { formatChange, isChange, parseChange } from '../../src/access/history-file.ts';
 import { formatLink, parseLink } from '../../src/access/link.ts';
-import { pastedValue } from '../../src/base/pasted.ts';
+import { pastedValue, unwrapLines } from '../../src/base/pasted.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { joinPastedWords } from '../../src/cli/terminal/pasted-values.ts';
 import { isPastedKey, sshFingerprints } from '../../src/cli/terminal/ssh-key-file.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
-import { tokensFromEnv } from '../../src/client/node/token-variables.ts';
+import { tokensFromEnv } from '../../src/client/node/token-file.ts';
 import { RecoveryKey } from '../../src/mpc/protection/recovery-key.ts';
 import { formatRecoveryLine, parseRecoveryList } from '../../src/mpc/protection/recovery-list.ts';
 import {
@@ -129,4 +129,30 @@ it('reads a bootstrap list with commas, quotes and bare CRs', async () => {
     '/dns/b/tcp/2',
     '/ip6/fd00::7/tcp/3',
   ]);
+});
+
+it.each(['-qq', '-i/tmp/key', '—json', '--name=a'])(
+  'keeps the option %s after a value',
+  (option) => {
+    for (const value of [invitation, link, joinToken])
+      expect(joinPastedWords([value, option])).toEqual([value, option]);
+  },
+);
+
+it.each([' # see wiki:80', '\ncellar:4750'])("does not add %j to a token's address", (rest) =>
+  expect(readTokens(token + rest)).rejects.toThrow('complete API token'),
+);
+
+it.each(['host\u202e21\u202c', 'host\u200f2\u200f1'])(
+  'refuses a reordered host name (%#)',
+  (name) => {
+    expect(() => parseRecoveryList(formatRecoveryLine(name, attic))).toThrow('invalid host name');
+  },
+);
+
+it('bounds the search for the ends of damaged values', () => {
+  const lines = Array.from({ length: 50_000 }, (_, i) => (i % 256 === 0 ? 'start' : 'x'));
+  let reads = 0;
+  unwrapLines(lines, /^start/, () => void reads++);
+  expect(reads).toBeLessThan(5_000);
 });

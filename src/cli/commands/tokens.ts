@@ -10,7 +10,6 @@ import { fileBytes, fileText } from '../../base/file-text.ts';
 import { pastedValue } from '../../base/pasted.ts';
 import { parseDuration } from '../../base/setting-values.ts';
 import { isToken, parseToken } from '../../base/token-text.ts';
-import { tokenLines } from '../../client/node/token-file.ts';
 import type { TokenView } from '../../schemas/token-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -112,6 +111,13 @@ async function rotate(context: Context, what: string, options: RotateOptions): P
   );
   context.result({ ...rest, file: out }, tokenText, ({ file }) => [file]);
 }
+
+/** Returns the lines of a token file that are neither empty nor comments. */
+const tokenLines = (text: string): readonly string[] =>
+  text
+    .split(/[\r\n]/)
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !line.startsWith('#'));
 
 const overlapMs = (text: string): number =>
   parseDuration(text) === 0 ? 0 : durationMs('--overlap', text);

@@ -6,14 +6,12 @@
 
 export { hasSavedLogin } from '../../base/home-shell.ts';
 export { CLIENT_HEADER } from '../../base/token-text.ts';
-export { readTokens } from '../../client/node/token-file.ts';
 export {
   endpointsFromEnv,
   hasTokens,
   hasTokenVariables,
   loginFromEnv,
   tokenFileFromEnv,
-  tokensFromEnv,
 } from '../../client/node/token-variables.ts';
 export { tokenWarnings } from '../../client/node/token-warnings.ts';
 export { isGiven } from '../../config/config.ts';

@@ -451,7 +451,8 @@ export class Context {
    * @throws BAD_USAGE if there are none.
    */
   async tokens(): Promise<readonly string[]> {
-    const { readTokens, tokenFileFromEnv, tokensFromEnv } = await import('./connection.ts');
+    const { tokenFileFromEnv } = await import('./connection.ts');
+    const { readTokens, tokensFromEnv } = await import('../../client/node/token-file.ts');
     const { env } = this.io;
     const file =
       this.options.tokenFile ??

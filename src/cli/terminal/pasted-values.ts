@@ -104,21 +104,24 @@ export async function withPastedValues(
 }
 
 const PASTED_START = /^bzzz(?:1|-link1\.|-join1)[\w-]{16}/i;
-/** An option, or another link. A line of base64url can start with a hyphen too. */
-const AFTER_PASTED = /^(?:--[a-z-]*(?:=.*)?$|-[a-zA-Z]$|LINK$|bzzz-link)/;
+const BASE32_LINE = /^[a-z\d]*$/i;
+/** Excludes options and another link. A line of base64url can start with a hyphen too. */
+const LINK_LINE = /^(?!--[a-z\d-]*$|-[a-zA-Z]{1,3}$|LINK$|bzzz-link)[\w-]*$/;
 
 /** Joins the words into which a shell has split a wrapped invitation, link or join token. */
 export function joinPastedWords(words: readonly string[]): readonly string[] {
   const joined: string[] = [];
-  let isInValue = false;
+  let continuation: RegExp | undefined;
   for (const word of words) {
-    if (isInValue && !AFTER_PASTED.test(pastedValue(word))) {
+    const value = pastedValue(word);
+    if (continuation?.test(value)) {
       joined.push(`${joined.pop()}\n${word}`);
       continue;
     }
-    isInValue = PASTED_START.test(pastedValue(word));
+    const line = value.startsWith('bzzz-link') ? LINK_LINE : BASE32_LINE;
+    continuation = PASTED_START.test(value) ? line : undefined;
     // A reply marker or a code fence is a word of its own.
-    while (isInValue && /^(?:>+|```[a-z]*)\r?$/.test(joined.at(-1) ?? '')) joined.pop();
+    while (continuation && /^(?:>+|```[a-z]*)\r?$/.test(joined.at(-1) ?? '')) joined.pop();
     joined.push(word);
   }
   return joined;

@@ -6,7 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { stateFolder } from '../../base/home-shell.ts';
-import { pastedTokens } from '../../base/token-text.ts';
+import { pastedTokens } from '../../base/pasted-tokens.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import { ANY_HOST } from '../retry-policy.ts';

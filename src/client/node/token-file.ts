@@ -1,12 +1,14 @@
 /**
- * Reads API tokens from a file or pipe. It writes nothing, so the file can be on a read-only file
- * system.
+ * Reads API tokens from a file, a pipe or `BZZZ_TOKEN`. It writes nothing, so the file can be on a
+ * read-only file system.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { pastedTokens } from '../../base/pasted-tokens.ts';
 import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
-import { containsToken, pastedTokens } from '../../base/token-text.ts';
+import { containsToken, isLoginText, isToken } from '../../base/token-text.ts';
+import { tokenFileFromEnv, tokenTextFromEnv, type Variables } from './token-variables.ts';
 
 const NAME_ANOTHER = 'specify a different file with BZZZ_TOKEN_FILE or --token-file';
 
@@ -40,9 +42,22 @@ export async function readTokens(path: string | undefined): Promise<readonly str
   return pastedTokens(fileText(bytes));
 }
 
-/** Returns the lines of a token file that are neither empty nor comments. */
-export const tokenLines = (text: string): readonly string[] =>
-  text
-    .split(/[\r\n]/)
-    .map((line) => line.trim())
-    .filter((line) => line !== '' && !line.startsWith('#'));
+/**
+ * Returns the tokens in `BZZZ_TOKEN`, or else those in the file that `BZZZ_TOKEN_FILE` names, or
+ * else those in `fallbackFile`.
+ * @throws BAD_CONFIG, which never quotes a token; the errors of {@link readTokens}.
+ */
+export async function tokensFromEnv(
+  env: Variables,
+  fallbackFile: string | undefined,
+): Promise<readonly string[]> {
+  const text = tokenTextFromEnv(env);
+  if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
+  // `$(cat FILE)` keeps the comments and line endings of a token file.
+  const tokens = pastedTokens(text);
+  if (tokens.some(isLoginText) || (tokens.length > 0 && tokens.every(isToken))) return tokens;
+  throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
+    why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',
+    hint: 'copy the token again, or use BZZZ_TOKEN_FILE for the path of a token file',
+  });
+}

@@ -7,10 +7,9 @@
 import { BzzzError } from '../../base/errors.ts';
 import { homeDirectory } from '../../base/home-shell.ts';
 import { expandHome, unquoted } from '../../base/setting-values.ts';
-import { isLoginText, isToken, pastedTokens, TOKEN_VARIABLES } from '../../base/token-text.ts';
-import { readTokens } from './token-file.ts';
+import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 
-type Variables = Readonly<Record<string, string | undefined>>;
+export type Variables = Readonly<Record<string, string | undefined>>;
 
 /** An empty variable counts as unset, as it does for settings. */
 const read = (env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string =>
@@ -46,25 +45,8 @@ export const endpointsFromEnv = (env: Variables): readonly string[] =>
     .map((endpoint) => endpoint.trim())
     .filter((endpoint) => endpoint !== '');
 
-/**
- * Returns the tokens in `BZZZ_TOKEN`, or else those in the file that `BZZZ_TOKEN_FILE` names, or
- * else those in `fallbackFile`.
- * @throws BAD_CONFIG, which never quotes a token; the errors of {@link readTokens}.
- */
-export async function tokensFromEnv(
-  env: Variables,
-  fallbackFile: string | undefined,
-): Promise<readonly string[]> {
-  const text = read(env, 'BZZZ_TOKEN');
-  if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
-  // `$(cat FILE)` keeps the comments and line endings of a token file.
-  const tokens = pastedTokens(text);
-  if (tokens.some(isLoginText) || (tokens.length > 0 && tokens.every(isToken))) return tokens;
-  throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
-    why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',
-    hint: 'copy the token again, or use BZZZ_TOKEN_FILE for the path of a token file',
-  });
-}
+/** The text of `BZZZ_TOKEN`. It is empty if the variable is not set. */
+export const tokenTextFromEnv = (env: Variables): string => read(env, 'BZZZ_TOKEN');
 
 /** The path in `BZZZ_TOKEN_FILE`, unless `BZZZ_TOKEN` overrides it. */
 export function tokenFileFromEnv(env: Variables): string | undefined {
