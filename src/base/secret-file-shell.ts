@@ -12,9 +12,8 @@ import { Socket } from 'node:net';
 import { addAbortSignal, Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { BzzzError, type ErrorCode, systemCode } from './errors.ts';
+import { alreadyRead, isStdin, readOnce, type Stream, sourceName, wasRead } from './pipes-shell.ts';
 import { limitText } from './size-text.ts';
-
-type Stream = AsyncIterable<string | Uint8Array>;
 
 export interface SecretOptions {
   /** Names the secret in messages, as in `token file`. */
@@ -34,16 +33,7 @@ export interface SecretOptions {
   readonly signal?: AbortSignal;
 }
 
-const STDIN = ['-', '/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'];
 const DESCRIPTOR = /^\/(?:dev|proc\/self)\/fd\/(\d+)$/;
-
-/** The pipes that have been read. `bytes` is set if the secret is read again. */
-const pipes = new Map<string | Stream, { what: string; bytes: Promise<Uint8Array> | undefined }>();
-
-export const isStdin = (path: string | undefined): boolean => STDIN.includes(path ?? '');
-
-/** Names a path in messages. */
-export const sourceName = (path: string): string => (path === '-' ? 'standard input' : path);
 
 /**
  * @returns the bytes, which the caller wipes, or undefined if the file does not exist.
@@ -62,15 +52,6 @@ export async function readSecret(
     const message = `cannot read ${what} ${sourceName(path)}`;
     throw new BzzzError(codes?.unreadable ?? 'DISK_FAILED', message, { hint, cause });
   }
-}
-
-/**
- * For a path that a command reads as data.
- * @throws BAD_USAGE if it is a pipe that has already supplied a secret, and would look empty.
- */
-export function checkUnread(path: string): void {
-  const used = pipes.get(isStdin(path) ? process.stdin : path);
-  if (used !== undefined) throw alreadyRead(path, used.what);
 }
 
 /**
@@ -99,15 +80,9 @@ function checkOwner(path: string, info: Stats, hint: string): void {
   });
 }
 
-const alreadyRead = (path: string, what: string): BzzzError =>
-  new BzzzError('BAD_USAGE', `${sourceName(path)} cannot be both the ${what} and another input`, {
-    why: 'a pipe can be read only once',
-    hint: 'specify one of them as a file, or with process substitution: <(COMMAND)',
-  });
-
 function readStdin(path: string, options: SecretOptions): Promise<Uint8Array> {
   const { stdin = process.stdin, what, check, hint } = options;
-  return once(stdin, path, options, async () => {
+  return readOnce(stdin, path, options, async () => {
     if (stdin instanceof Readable && stdin.readableDidRead) throw alreadyRead(path, what);
     const info = stdin === process.stdin ? fstatSync(0) : undefined;
     if (info?.isFile()) check?.(sourceName(path), info, hint);
@@ -124,12 +99,12 @@ async function readPath(path: string, options: SecretOptions): Promise<Uint8Arra
   const { check, codes, hint } = options;
   const inherited = DESCRIPTOR.exec(path)?.[1];
   // Reading an inherited pipe has closed it, and its number may now belong to another file.
-  const found = inherited !== undefined && pipes.has(path) ? undefined : await stat(path);
+  const found = inherited !== undefined && wasRead(path) ? undefined : await stat(path);
   if (found?.isDirectory()) {
     throw new BzzzError(codes?.directory ?? 'DISK_FAILED', `${path} is a directory`, { hint });
   }
   if (found === undefined || found.isFIFO() || found.isSocket()) {
-    return once(path, path, options, async () => {
+    return readOnce(path, path, options, async () => {
       // Opening an inherited pipe again would fail after `sudo -u`. Unlike a blocking read, a
       // socket lets the process exit while it waits for the writer.
       const flags = constants.O_RDONLY | constants.O_NONBLOCK;
@@ -160,22 +135,6 @@ async function openChecked(
     closeSync(fd);
     throw thrown;
   }
-}
-
-async function once(
-  pipe: string | Stream,
-  path: string,
-  { what, isReread = false }: SecretOptions,
-  read: () => Promise<Uint8Array>,
-): Promise<Uint8Array> {
-  const used = pipes.get(pipe);
-  if (used !== undefined) {
-    if (used.what !== what || used.bytes === undefined) throw alreadyRead(path, used.what);
-    return (await used.bytes).slice();
-  }
-  const bytes = read();
-  pipes.set(pipe, { what, bytes: isReread ? bytes : undefined });
-  return isReread ? (await bytes).slice() : bytes;
 }
 
 async function collect(stream: Stream, path: string, options: SecretOptions): Promise<Uint8Array> {

@@ -9,7 +9,7 @@ import { ChunkReader } from '../../base/chunk-reader.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
-import { isStdin } from '../../base/secret-file-shell.ts';
+import { isStdin } from '../../base/pipes-shell.ts';
 import type { Stanza } from '../../threshold/decrypt/age.ts';
 import type { Context } from '../terminal/context.ts';
 import { inputName, type Output, readParts, tryStat } from '../terminal/stream-files.ts';

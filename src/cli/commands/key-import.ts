@@ -5,7 +5,7 @@
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
+import { isStdin, sourceName } from '../../base/pipes-shell.ts';
 import { readPassphraseBytes } from '../../mpc/keys/keyfile.ts';
 import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';

@@ -11,7 +11,7 @@ import { resolve } from 'node:path';
 import { Option } from 'commander';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { isStdin } from '../../base/secret-file-shell.ts';
+import { isStdin } from '../../base/pipes-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import type { Config } from '../../config/config.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../../storage/datadir.ts';

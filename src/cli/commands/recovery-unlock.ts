@@ -9,7 +9,7 @@ import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { OWN_KEY_ONLY } from '../../base/hints.ts';
-import { sourceName } from '../../base/secret-file-shell.ts';
+import { sourceName } from '../../base/pipes-shell.ts';
 import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
 import { issuePass } from '../../mpc/protection/pass.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';

@@ -21,7 +21,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { sourceName } from '../../base/secret-file-shell.ts';
+import { sourceName } from '../../base/pipes-shell.ts';
 import { trustedLink } from '../../client/known-hosts.ts';
 import { DECRYPT_OFFLINE, isUnreadable, unreadableText } from '../../ucxl/encrypted/unreadable.ts';
 import { openSeals } from '../offline/sealed-shares.ts';

@@ -9,7 +9,7 @@ import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parsePastedHex } from '../../base/pasted-hex.ts';
-import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
+import { checkUnread, isStdin } from '../../base/pipes-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { limitText } from '../../base/size-text.ts';
 import { parseDuration } from '../../config/values.ts';

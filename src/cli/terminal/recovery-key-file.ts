@@ -12,7 +12,7 @@ import { BzzzError, systemCode } from '../../base/errors.ts';
 import { OFF_CLUSTER } from '../../base/hints.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
 import { pastedValue } from '../../base/pasted.ts';
-import { isStdin, sourceName } from '../../base/secret-file-shell.ts';
+import { isStdin, sourceName } from '../../base/pipes-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import {
   ageIdentitiesIn,

@@ -8,7 +8,7 @@ import type { Stats } from 'node:fs';
 import { access, constants, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { checkUnread, isStdin } from '../../base/secret-file-shell.ts';
+import { checkUnread, isStdin } from '../../base/pipes-shell.ts';
 import { systemAdvice } from '../../base/system-reason.ts';
 import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
 import { withByteProgress } from './byte-progress.ts';
