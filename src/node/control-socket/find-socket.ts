@@ -6,12 +6,12 @@
  */
 
 import { constants, readFileSync, statSync } from 'node:fs';
-import { access } from 'node:fs/promises';
+import { access, lstat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { temporaryCluster } from '../../base/home-shell.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
-import { dataDirPaths, exists } from '../../storage/datadir.ts';
+import { dataDirPaths } from '../../storage/datadir-paths.ts';
 import type { SocketAddress } from './socket.ts';
 
 /** The paths of the packaged system service. */
@@ -88,7 +88,7 @@ export const hasService = async (): Promise<boolean> =>
 export const hasIdentity = (dataDir: string): Promise<boolean> =>
   pathExists(dataDirPaths(dataDir).identityKey);
 
-const pathExists = (path: string): Promise<boolean> => exists(path).catch(() => false);
+const pathExists = (path: string): Promise<boolean> => lstat(path).then(Boolean, () => false);
 
 /** The error for a socket that this user may not open. */
 export function noAccess({ path, access: by }: SocketAddress, cause: unknown): BzzzError {
