@@ -36,6 +36,8 @@ export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
   readonly reserve?: Pick<DiskReserve, 'prepareDeletion' | 'onRecovered'> | undefined;
 }
 
+/** Contents that are deleted together, so that they share their database commits. */
+const BATCH_SIZE = 128;
 const RETRY_MS = { first: 1_000, max: 30_000 } as const;
 /** How long a replica that another host has sent may wait for its version. */
 const REPLICA_GRACE_MS = 600_000;
@@ -121,36 +123,49 @@ export class Eraser {
     const { purges, copies, reserve } = this.#deps;
     await purges.settle();
     const deleted: Revoked[] = [];
-    for (const content of purges.unerased) {
+    const { unerased } = purges;
+    for (let at = 0; at < unerased.length; at += BATCH_SIZE) {
       await reserve?.prepareDeletion();
-      if (await this.#delete(content.pin, signal)) deleted.push(content);
+      deleted.push(...(await this.#delete(unerased.slice(at, at + BATCH_SIZE), signal)));
     }
     if (deleted.length === 0 || signal.aborted) return;
     await copies.sweep(deleted);
     await purges.markErased(deleted);
   }
 
-  /** @returns false if the content must stay for now. */
-  async #delete(pin: string, signal: AbortSignal): Promise<boolean> {
-    const { purges, contents, copies } = this.#deps;
-    const isDue = (): boolean =>
-      purges.isRevoked(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
-    // A version that has not been applied yet may need the content.
-    const isSafe = (): boolean => purges.isSettled && isDue();
-    while (isDue() && !signal.aborted) {
-      await purges.settle();
-      const isDeleted = await this.#deletions.run(async () => {
-        let isKept = false;
-        await contents.drop([pin], undefined, () => {
-          isKept = !isSafe();
-          return isKept;
-        });
-        if (isKept || !isSafe()) return false;
-        await copies.delete(pin);
-        return true;
-      });
-      if (isDeleted) return true;
+  /** @returns the contents that were deleted. The others must stay for now. */
+  async #delete(batch: readonly Revoked[], signal: AbortSignal): Promise<readonly Revoked[]> {
+    const deleted = new Set<string>();
+    while (!signal.aborted) {
+      const due = batch
+        .map(({ pin }) => pin)
+        .filter((pin) => !deleted.has(pin) && this.#isDue(pin));
+      if (due.length === 0) break;
+      await this.#deps.purges.settle();
+      for (const pin of await this.#deletions.run(() => this.#deleteIfSafe(due))) deleted.add(pin);
     }
-    return false;
+    return batch.filter(({ pin }) => deleted.has(pin));
+  }
+
+  /** @returns the pins of which every copy was deleted. */
+  async #deleteIfSafe(pins: readonly string[]): Promise<readonly string[]> {
+    const { purges, contents, copies } = this.#deps;
+    // A version that has not been applied yet may need the content.
+    const isSafe = (pin: string): boolean => purges.isSettled && this.#isDue(pin);
+    const kept = new Set<string>();
+    await contents.drop(pins, undefined, (pin) => {
+      if (!isSafe(pin)) kept.add(pin);
+      return kept.has(pin);
+    });
+    const dropped = pins.filter((pin) => !kept.has(pin) && isSafe(pin));
+    // Even after a failure, a write must not start until the other deletions have ended.
+    for (const result of await Promise.allSettled(dropped.map((pin) => copies.delete(pin)))) {
+      if (result.status === 'rejected') throw result.reason;
+    }
+    return dropped;
+  }
+
+  #isDue(pin: string): boolean {
+    return this.#deps.purges.isRevoked(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
   }
 }

@@ -198,7 +198,8 @@ export class Purges {
       this.#isScanning = true;
       try {
         await this.#scan();
-        for (const pin of [...this.#unchecked]) await this.#check(pin);
+        const pins = [...this.#unchecked];
+        while (pins.length > 0) await this.#check(pins.splice(0, BATCH_SIZE));
         this.#hasScanned = true;
       } finally {
         this.#isScanning = false;
@@ -281,34 +282,44 @@ export class Purges {
     });
   }
 
-  /** Revokes a content if all its versions are purged, and otherwise makes it live. */
-  async #check(pin: string): Promise<void> {
-    const { kv } = this.#deps;
+  /** Revokes each content whose versions are all purged, and makes the others live. */
+  async #check(pins: readonly string[]): Promise<void> {
     await this.#indexReferences();
+    const results = await Promise.all(
+      pins.map(async (pin) => ({ pin, revocation: await this.#revocationOf(pin) })),
+    );
+    const rows = results.flatMap(({ pin, revocation }): KeyValueOp[] =>
+      revocation === undefined
+        ? [keys.revoked(pin), keys.todo(pin)].map((key) => ({ type: 'del', key }))
+        : [put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))],
+    );
+    if (results.some(({ revocation }) => revocation !== undefined)) rows.push(...this.#bootRows());
+    await this.#deps.kv.batch(rows);
+    for (const { pin, revocation } of results) {
+      if (revocation === undefined) {
+        this.#revoked.delete(pin);
+        this.#unerased.delete(pin);
+      } else {
+        this.#revoked.set(pin, revocation);
+        this.#unerased.set(pin, { pin, isLarge: revocation.isLarge });
+      }
+      this.#unchecked.delete(pin);
+    }
+  }
+
+  /** Returns undefined if the content is live. */
+  async #revocationOf(pin: string): Promise<Revocation | undefined> {
     let revocation: Revocation | undefined;
     for await (const [version, n] of this.#references(pin)) {
-      const row = await kv.get(keys.version(version.id));
-      if (row === undefined) {
-        revocation = undefined;
-        break;
-      }
+      const row = await this.#deps.kv.get(keys.version(version.id));
+      if (row === undefined) return undefined;
       const marker = await this.#versionAt(readNumber(row));
       const timeMs = Math.max(version.timeMs, marker?.timeMs ?? 0, revocation?.timeMs ?? 0);
       const isLarge = version.size > LIMITS.contentBytes || revocation?.isLarge === true;
       revocation = { n, timeMs, isLarge };
     }
-    if (revocation === undefined) {
-      await kv.batch([keys.revoked(pin), keys.todo(pin)].map((key) => ({ type: 'del', key })));
-      this.#revoked.delete(pin);
-      this.#unerased.delete(pin);
-    } else {
-      revocation.timeMs = Math.max(revocation.timeMs, this.revokedAt(pin) ?? 0);
-      const rows = [put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))];
-      await kv.batch([...rows, ...this.#bootRows()]);
-      this.#revoked.set(pin, revocation);
-      this.#unerased.set(pin, { pin, isLarge: revocation.isLarge });
-    }
-    this.#unchecked.delete(pin);
+    if (revocation) revocation.timeMs = Math.max(revocation.timeMs, this.revokedAt(pin) ?? 0);
+    return revocation;
   }
 
   async #indexReferences(): Promise<void> {
