@@ -259,11 +259,12 @@ export class VersionStore {
     }
     const added = versions.map((version): AddResult | Promise<AddResult> => {
       const content = version.pin === null ? undefined : contents?.get(version.pin);
-      const { refusal, isContentDeclined } = this.gate.admit(version, content, demand);
+      const { refusal, isContentDeclined, refund } = this.gate.admit(version, content, demand);
       if (refusal !== undefined) return { state: 'refused', reason: refusal };
       const { promise, resolve: done, reject: failed } = Promise.withResolvers<AddResult>();
       const origin = originOf(version);
       this.#pending.push({ version, origin, content, isContentDeclined, done, failed });
+      if (refund) promise.then(({ state }) => state === 'added' || refund(), refund);
       return promise;
     });
     void this.#write();

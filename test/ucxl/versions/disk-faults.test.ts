@@ -69,6 +69,35 @@ describe('a host with little free space', () => {
     expect(small.store.end).toBe(2);
   });
 
+  it('knows that it is behind, and catches up for a read or a conditional write', async () => {
+    const { lan, a, small } = await setUp(35);
+    const { antiEntropy, catchUp } = small.exchange;
+    expect(antiEntropy.checkForGap(1)).toBe(false);
+    const { version } = await lan.runUntilSettled(putText(a, 'one'));
+    expect(antiEntropy.checkForGap(1)).toBe(true);
+    await lan.runUntilSettled(catchUp.forRead(version.at));
+    expect(await small.store.has(version.id)).toBe(true);
+    await lan.runUntilSettled(putText(a, 'two'));
+    const putIf = (ifVersion: number) => lan.runUntilSettled(putText(small, 'x', { ifVersion }));
+    await expect(putIf(1)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect(await putIf(2)).toMatchObject({ version: { seq: 3 } });
+  });
+
+  it('limits the space that the purges of one member can take', async () => {
+    const { lan, a, small, setFree } = await setUp(0);
+    const { version } = await lan.runUntilSettled(putText(a, 'one'));
+    const { gate } = small.store;
+    const large = { ...version, envelope: new Uint8Array(2 ** 20) };
+    const passes = (): boolean => gate.admit(large, undefined, 'replication').refusal === undefined;
+    // These offers lack their parent, so they cost nothing.
+    const marker = { ...large, seq: 1e9, parents: [version.id], isPurge: true as const };
+    for (let i = 0; i < 5; i++) await lan.runUntilSettled(small.store.add([marker]));
+    expect(Array.from({ length: 5 }, passes)).toEqual([true, true, true, true, false]);
+    await setFree(100);
+    await setFree(0);
+    expect(passes()).toBe(true);
+  });
+
   it('refuses its own writes without any space, but not a purge', async () => {
     const { lan, a, small } = await setUp(0);
     await lan.runUntilSettled(putText(a, 'one'));
