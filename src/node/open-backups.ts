@@ -3,7 +3,6 @@
  * @module
  */
 
-import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
@@ -86,11 +85,9 @@ export async function openBackups(
     kv: store.root.sub('node'),
     clusterName: roster.view.clusterName,
     async save(path, signal) {
-      if (!(await isSameDisk(dirname(path), files.paths.db))) return snapshots.save(path, signal);
-      const { bytes } = await store.freeSpace();
-      // The default directory gets at most half of the free space.
-      const share = settings.current.snapshotDir === 'auto' ? bytes / 2 : bytes;
-      return snapshots.save(path, signal, Math.min(share, store.reserve.room('replica')));
+      const isDefault = settings.current.snapshotDir === 'auto';
+      const maxBytes = await store.reserve.roomForSnapshot(dirname(path), isDefault);
+      return snapshots.save(path, signal, maxBytes);
     },
     clock,
     random,
@@ -107,8 +104,4 @@ export async function openBackups(
     sealedHead = head;
   });
   return { hostState, backups, snapshots, snapshotSchedule };
-}
-
-async function isSameDisk(one: string, other: string): Promise<boolean> {
-  return (await stat(one)).dev === (await stat(other)).dev;
 }

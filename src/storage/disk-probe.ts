@@ -7,7 +7,7 @@
 
 import { utf8Bytes } from '../base/bytes.ts';
 import type { Clock } from '../base/ports.ts';
-import { MIN_FREE, type Space, shortage } from './disk-space.ts';
+import { type FreeSpace, MIN_FREE, type Space, shortage } from './disk-space.ts';
 import type { Store } from './store.ts';
 
 const KEY = 'probe';
@@ -36,7 +36,10 @@ export class DiskProbe {
   readonly #store: Pick<Store, 'root' | 'freeSpace'>;
   readonly #clock: Clock;
   #lastMs: readonly number[] = [];
-  #free: Space = { bytes: Number.POSITIVE_INFINITY, inodes: Number.POSITIVE_INFINITY };
+  #free: Omit<FreeSpace, 'totalBytes'> = {
+    bytes: Number.POSITIVE_INFINITY,
+    inodes: Number.POSITIVE_INFINITY,
+  };
   #isReading = false;
   #readAt = Number.NEGATIVE_INFINITY;
   #writingSince: number | undefined;
@@ -45,6 +48,12 @@ export class DiskProbe {
   constructor(store: Pick<Store, 'root' | 'freeSpace'>, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
+  }
+
+  /** The free space as `df` shows it, or undefined before the first measurement. */
+  get availableBytes(): number | undefined {
+    const { bytes, ballastBytes = 0 } = this.#free;
+    return Number.isFinite(bytes) ? bytes - ballastBytes : undefined;
   }
 
   get state(): DiskState {

@@ -25,6 +25,8 @@ export interface Space {
 export interface FreeSpace extends Space {
   /** The size of the file system. */
   readonly totalBytes: number;
+  /** The part of `bytes` that is ballast, which `df` shows as used. */
+  readonly ballastBytes?: number;
 }
 
 /** With less, the disk is full. */
@@ -86,7 +88,8 @@ export async function availableSpace(path: string): Promise<FreeSpace> {
  */
 export async function freeSpace(db: string): Promise<FreeSpace> {
   const [space, ballast] = await Promise.all([availableSpace(db), sizeOf(join(db, BALLAST_FILE))]);
-  return { ...space, bytes: space.bytes + Math.min(ballast, space.bytes, COUNTED_BALLAST_BYTES) };
+  const ballastBytes = Math.min(ballast, space.bytes, COUNTED_BALLAST_BYTES);
+  return { ...space, bytes: space.bytes + ballastBytes, ballastBytes };
 }
 
 /** Opening the database copies its write-ahead logs to tables, and rewrites its manifest. */

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { stat } from 'node:fs/promises';
 import type { DiskReserve, DiskUse } from '../base/disk-reserve.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -11,6 +12,7 @@ import type { Cancel } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { releaseBallast, resizeBallast } from './ballast.ts';
 import {
+  availableSpace,
   bytesToCompact,
   type FreeSpace,
   freeSpace,
@@ -101,6 +103,17 @@ export class SpaceKeeper implements DiskReserve {
     const { bytes, inodes, totalBytes } = this.#free;
     const reserve = reserveFor(use, totalBytes, this.#compactionBytes);
     return inodes < reserve.inodes ? 0 : Math.max(0, bytes - this.#taken - reserve.bytes);
+  }
+
+  /**
+   * The maximum size of an automatic snapshot in `dir`. The default directory gets at most half of
+   * its free space even on another device, which may be a subvolume of the database's disk.
+   */
+  async roomForSnapshot(dir: string, isDefault: boolean): Promise<number> {
+    const share = isDefault ? (await availableSpace(dir)).bytes / 2 : UNLIMITED;
+    if ((await stat(dir)).dev !== (await stat(this.#db)).dev) return share;
+    await this.#measure();
+    return Math.min(share, this.room('replica'));
   }
 
   refusal(use: DiskUse, bytes: number): BzzzError | undefined {

@@ -16,7 +16,7 @@ import type { Cancel, KeyValue, KeyValueOp, WriteOptions } from '../base/ports.t
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { releaseBallast } from './ballast.ts';
 import { blockFiles } from './block-files.ts';
-import { availableSpace, type Space, shortage, spaceToOpen } from './disk-space.ts';
+import { availableSpace, type FreeSpace, shortage, spaceToOpen } from './disk-space.ts';
 import { formatFile, readFormat } from './format.ts';
 import { FormatRaiser } from './format-raiser.ts';
 import { commitInGroups } from './group-commit.ts';
@@ -66,7 +66,7 @@ export interface Store extends Integrity {
   filterKeys(options: KeyFilterOptions): void;
   readonly reserve: SpaceKeeper;
   /** Measures the free space on the store's file system, and maintains the ballast. Never rejects. */
-  freeSpace(): Promise<Space>;
+  freeSpace(): Promise<FreeSpace>;
   close(): Promise<void>;
 }
 

@@ -12,13 +12,14 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
-import { sizeOfFiles } from '../../src/storage/disk-space.ts';
+import { DiskProbe } from '../../src/storage/disk-probe.ts';
+import { availableSpace, sizeOfFiles } from '../../src/storage/disk-space.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
-import { systemRandom } from '../../src/system/system.ts';
+import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { contentKey, EMPTY_DATASTORE, RULES } from '../dht/support.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { quietLogger } from '../support/world.ts';
+import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
 const reason = whyNoDisk();
 
@@ -200,6 +201,33 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     await expect(openStore(join(folder, 'db'), 'existing')).rejects.toMatchObject({
       why: '0 MiB free, 1 MiB required',
     });
+  });
+
+  it('leaves its ballast out of the free space that it exports', async () => {
+    const { bytes } = await store.freeSpace();
+    const probe = new DiskProbe({ ...store, root: memoryKeyValue() }, systemClock);
+    probe.tick(false);
+    await expect.poll(() => probe.availableBytes).toBe((await availableSpace(folder)).bytes);
+    expect(probe.availableBytes).toBeLessThan(bytes);
+  });
+
+  it('keeps automatic snapshots out of its reserve, but not off another disk', async () => {
+    const { reserve } = store;
+    expect(await reserve.roomForSnapshot(folder, false)).toBeGreaterThan(0);
+    fill(32 * 1_048_576);
+    expect(await reserve.roomForSnapshot(folder, false)).toBe(0);
+    expect(await reserve.roomForSnapshot(folder, true)).toBe(0);
+    const other = join(folder, 'snapshots');
+    mkdirSync(other);
+    mountDisk(other, 'size=2m,nr_inodes=0');
+    try {
+      expect(await reserve.roomForSnapshot(other, false)).toBe(Infinity);
+      expect(await reserve.roomForSnapshot(other, true)).toBe(1_048_576);
+      // Like btrfs, this file system reports zero inodes.
+      expect(await availableSpace(other)).toMatchObject({ inodes: Infinity });
+    } finally {
+      unmountDisk(other);
+    }
   });
 
   it('that is read-only fails to open with a clear error', async () => {

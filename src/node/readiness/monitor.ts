@@ -69,8 +69,7 @@ export class ReadinessMonitor {
 
   /** Free space on the data directory's disk, or undefined before the first probe. */
   get freeBytes(): number | undefined {
-    const { freeBytes } = this.#disk.state;
-    return Number.isFinite(freeBytes) ? freeBytes : undefined;
+    return this.#disk.availableBytes;
   }
 
   failedChecks(): readonly FailedCheck[] {
