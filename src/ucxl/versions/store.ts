@@ -279,7 +279,7 @@ export class VersionStore {
     const { kv, mayWrite, reserve } = this.#deps;
     const reason =
       recordQuotaError(version.author, origin, this.#counters.used, this.#limits) ??
-      (origin === 'own' ? reserve?.refusal('request', 2 * LIMITS.contentBytes) : undefined);
+      reserve?.refusal('request', 2 * LIMITS.contentBytes);
     if (reason !== undefined) return { state: 'refused', reason };
     return admit(new WriteBatch(kv), version, this.end, {
       mayWrite,

@@ -98,12 +98,41 @@ describe('a host with little free space', () => {
     expect(passes()).toBe(true);
   });
 
+  it('stores no proposal and serves no outdated consistent read without any space', async () => {
+    const { lan, a, small } = await setUp(0);
+    const noQuorum = { code: 'NO_QUORUM' };
+    const write = putText(a, 'one', { ifVersion: 0 });
+    await expect(lan.runUntilSettled(write)).rejects.toMatchObject(noQuorum);
+    expect(small.ballots.all).toMatchObject([{ hasProposal: false }]);
+    const { version } = await lan.runUntilSettled(putText(a, 'two', { at: OTHER }));
+    const read = small.exchange.catchUp.forRead(version.at);
+    await expect(lan.runUntilSettled(read)).rejects.toMatchObject(noQuorum);
+  });
+
   it('refuses its own writes without any space, but not a purge', async () => {
     const { lan, a, small } = await setUp(0);
     await lan.runUntilSettled(putText(a, 'one'));
     await expect(putText(small, 'two')).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect(await purge(lan, small)).toMatchObject({ purged: 1 });
   });
+});
+
+it('erases more than one batch of contents, except those that are still needed', async () => {
+  const lan = new TestLan();
+  const a = await lan.add('a');
+  const pins: string[] = [];
+  for (let i = 0; i < 140; i++) pins.push((await putText(a, `text ${i}`)).version.pin!);
+  await putText(a, 'text 0', { at: OTHER });
+  const copies = { delete: async () => {}, sweep: async () => {} };
+  const eraser = new Eraser({ ...a, copies, clock: lan.clock, log: quietLogger });
+  await eraser.protectWrite(pins[1]!);
+  eraser.start();
+  onTestFinished(() => eraser.stop());
+  await purge(lan, a);
+  await pass(lan, 3);
+  const isStored = await Promise.all(pins.map((pin) => a.contents.has(pin)));
+  expect(pins.filter((_, i) => isStored[i])).toEqual(pins.slice(0, 2));
+  expect(pins.filter((pin) => a.purges.isErased(pin))).toEqual(pins.slice(2));
 });
 
 describe.each([false, true])('a failed write (applied: %s)', (isApplied) => {
