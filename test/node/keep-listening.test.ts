@@ -1,12 +1,16 @@
 /** A Unix socket whose file or directory is removed while a server listens on it. */
 import { once } from 'node:events';
 import {
+  chmodSync,
   existsSync,
+  lchownSync,
+  mkdirSync,
   mkdtempSync,
   readFileSync,
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -77,3 +81,38 @@ it('leaves another file in its place alone, and returns when the path is free', 
   await reported('recreated');
   expect(await echo()).toBe('hello');
 });
+
+it('leaves the socket of a second daemon alone, also when it stops', async () => {
+  const { path, stop, reported } = await echoServer();
+  rmSync(path);
+  await reported('recreated');
+  rmSync(path);
+  // The first daemon's probes disconnect without reading.
+  await using second = createServer((socket) => socket.on('error', () => {}).end('second'));
+  await once(second.listen(path), 'listening');
+  await reported('already listening');
+  await stop();
+  expect(await text(connect(path))).toBe('second');
+});
+
+it('is not recreated in a directory that other users can enter', async () => {
+  const { path, reported } = await echoServer();
+  rmSync(path);
+  chmodSync(dirname(path), 0o755);
+  await reported('accessible to other users');
+  expect(existsSync(path)).toBe(false);
+});
+
+it.runIf(process.getuid?.() === 0).each(['directory', 'link'])(
+  "is not recreated in another user's %s",
+  async (kind) => {
+    const { path, dataDir, reported } = await echoServer();
+    const dir = dirname(path);
+    rmSync(dir, { recursive: true });
+    if (kind === 'link') symlinkSync(dataDir, dir);
+    else mkdirSync(dir, 0o700);
+    lchownSync(dir, 65_534, 65_534);
+    await reported('owned by another user');
+    expect(existsSync(path)).toBe(false);
+  },
+);

@@ -3,7 +3,7 @@
  * kernel does not tell the listener, which just gets no more connections, so the path is polled.
  * @module
  */
-import { existsSync, lstatSync } from 'node:fs';
+import { existsSync, lstatSync, renameSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { dirname } from 'node:path';
 import { coarseClock } from '../../base/coarse-clock.ts';
@@ -46,10 +46,20 @@ export async function keepListening(
   let closed: Promise<unknown> = Promise.resolve();
   let failure: string | undefined;
 
+  const isOwn = (id: string | undefined): boolean =>
+    id !== undefined && (id === original || id === recreated);
+  /** Closing a server unlinks its path, even if another daemon's socket is there by now. */
+  const close = (one: Server | undefined): Promise<void> =>
+    new Promise((done) => {
+      if (!one?.listening) return done();
+      const aside = `${path}.${process.pid}`;
+      const isAside = !isOwn(fileId(path)) && tryRename(path, aside);
+      one.close(() => done());
+      if (isAside) tryRename(aside, path);
+    });
   const recreate = async (): Promise<void> => {
     const next = substituteFor(server);
     await listenAt(next, address, () => {
-      // Closing a server unlinks its path, whichever socket is there. Do it while the path is free.
       closed = Promise.all([closed, close(substitute)]).then(() => {});
       substitute = next;
       recreated = undefined;
@@ -59,8 +69,7 @@ export async function keepListening(
   };
   const task = new Task(coarseClock(clock), async ({ sleep }) => {
     while (await sleep(POLL_MS)) {
-      const found = fileId(path);
-      if (found !== undefined && (found === original || found === recreated)) continue;
+      if (isOwn(fileId(path))) continue;
       if (dataDir !== undefined && !existsSync(dataDir) && !existsSync(dirname(path))) continue;
       try {
         await recreate();
@@ -87,8 +96,15 @@ function substituteFor(server: Server): Server {
   return substitute.on('drop', () => server.emit('drop'));
 }
 
-const close = (server: Server | undefined): Promise<void> =>
-  new Promise((done) => (server?.listening ? server.close(() => done()) : done()));
+function tryRename(from: string, to: string): boolean {
+  try {
+    renameSync(from, to);
+    return true;
+  } catch {
+    // The file is gone, or this user could not unlink it either.
+    return false;
+  }
+}
 
 /** Synchronous, because waking a worker thread every second would cost an idle daemon more. */
 function fileId(path: string): string | undefined {

@@ -74,7 +74,8 @@ async function claimSocketPath(socketAddress: SocketAddress): Promise<void> {
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');
   }
-  if (!(await checkSocketPath(socketAddress))) return;
+  // A missing directory must fail here, because another user could create it before the bind.
+  if (!(await checkDirAndPath(socketAddress))) return;
   if (await isAlive(path)) {
     throw new BzzzError('CONFLICT', `another process is already listening on ${path}`, {
       hint: `use or stop that process, or set ${optionOf(socketAddress)} to a different path`,
@@ -90,11 +91,13 @@ async function claimSocketPath(socketAddress: SocketAddress): Promise<void> {
  * link or another kind of file.
  */
 export async function checkSocketPath(socketAddress: SocketAddress): Promise<boolean> {
-  const { path, access } = socketAddress;
   checkLength(socketAddress);
-  const dir = dirname(path);
-  if (!(await exists(dir))) return false;
-  await checkPrivateDir(dir, ACCESS[access].dir);
+  return (await exists(dirname(socketAddress.path))) && checkDirAndPath(socketAddress);
+}
+
+async function checkDirAndPath(socketAddress: SocketAddress): Promise<boolean> {
+  const { path, access } = socketAddress;
+  await checkPrivateDir(dirname(path), ACCESS[access].dir);
   const found = await lstatIfExists(path);
   if (found === undefined || found.isSocket()) return found !== undefined;
   const what = found.isSymbolicLink() ? 'a symbolic link' : 'not a socket';
