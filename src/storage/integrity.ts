@@ -19,6 +19,7 @@ import {
   verifyDatabase,
 } from './leveldb/verify.ts';
 import { WatermarkWriter } from './leveldb/watermark.ts';
+import { isOpenWithoutLock } from './removed-lock.ts';
 import { type Database, requireDescriptors } from './reopen-after-failure.ts';
 
 /**
@@ -49,7 +50,7 @@ export const startupTables: TableChoice = (tables) => {
   });
 };
 
-export const lockedError = (path: string, cause: unknown): BzzzError =>
+export const lockedError = (path: string, cause?: unknown): BzzzError =>
   new BzzzError('STORE_LOCKED', `${path} is locked by another process`, {
     why: 'a daemon or another bzzz command is using the data directory',
     cause,
@@ -61,6 +62,7 @@ export const lockedError = (path: string, cause: unknown): BzzzError =>
  * @throws STORE_LOCKED.
  */
 export async function requireUnlocked(path: string): Promise<void> {
+  if (await isOpenWithoutLock(path)) throw lockedError(path);
   const { db } = new LevelDatastore(path, { createIfMissing: false, errorIfExists: true });
   await db.open().catch(({ cause }: Error) => {
     if (systemCode(cause) === 'LEVEL_LOCKED') throw lockedError(path, cause);

@@ -14,10 +14,10 @@
  * @module
  */
 import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
-import { writePrivateFile } from './datadir.ts';
+import { checkPrivateDir, writePrivateFile } from './datadir.ts';
 import type { Database } from './reopen-after-failure.ts';
 import type { Compactable } from './sweep.ts';
 
@@ -49,8 +49,8 @@ const LOG = /^(\d+)\.log$/;
 const MANIFEST = /^MANIFEST-(\d+)$/;
 /** A line of the property `leveldb.sstables`, with a table's number and size. */
 const TABLE = /^ (\d+):(\d+)\[/gm;
-/** Changes within one tick of the kernel's clock give a directory the same timestamp. */
-const TIMESTAMP_RESOLUTION_MS = 20;
+/** On some file systems, changes within this time give a directory the same timestamp. */
+const TIMESTAMP_RESOLUTION_MS = 2_000;
 /** Sorts before all keys in use. */
 const UNUSED_KEY = '!';
 
@@ -61,8 +61,11 @@ export class RemovedFilesGuard {
   readonly #original: Pick<Level, 'batch' | 'close' | 'compactRange'>;
   /** Read at the first check after each opening. */
   #open: OpenFiles | undefined;
-  /** The directory's last timestamp, and whether nothing was missing once that had settled. */
-  #seen = { stamp: '', at: 0, isIntact: false };
+  /**
+   * The directory's timestamp at the last scan, if that found nothing missing. One more scan is due
+   * at `until`, for changes that got the same timestamp.
+   */
+  #intact: { readonly stamp: string; readonly until: number } | undefined;
   /** While set, a newer log does not prove that the rows of the known one are on disk. */
   #isFlushPending = false;
   #isClosing = false;
@@ -104,14 +107,17 @@ export class RemovedFilesGuard {
     if (before?.recovery === 'flush') await this.#flush();
     else if (before !== undefined) throw this.#error(before);
     await this.#original.batch(changes, options);
+    // The acknowledgment depends on the log, so do not rely on a timestamp for it.
+    if (this.#open !== undefined && this.#stateOf(this.#open.log) !== 'same')
+      this.#intact = undefined;
     const after = this.#check();
     if (after?.recovery === 'flush') await this.#flush();
     else if (after !== undefined) throw this.#error(after);
-    if (this.#open !== undefined) this.#stateOf(this.#open.log);
   }
 
   /** A compaction deletes files that a manifest may name when it is put back. */
   async #compact(first: string, last: string): Promise<void> {
+    this.#intact = undefined;
     const removal = this.#check();
     if (removal !== undefined) throw this.#error(removal);
     await this.#original.compactRange(first, last);
@@ -135,16 +141,20 @@ export class RemovedFilesGuard {
     }
     await this.#original.close();
     this.#open = undefined;
-    this.#seen.isIntact = false;
+    this.#intact = undefined;
     this.#isFlushPending = false;
   }
 
   /** @throws unless the files on disk now have every acknowledged write. */
   async #recover(): Promise<void> {
+    this.#intact = undefined;
     const removal = this.#check();
     if (removal === undefined) return;
     if (removal.recovery === 'wait') throw this.#error(removal);
     if (removal.recovery === 'flush') await this.#flush();
+    // Another user may have created the data directory that contains the copy.
+    if (this.#open !== undefined && this.#stateOf(this.#open.manifest) === 'copy')
+      await checkPrivateDir(dirname(this.#path));
     if (this.#open !== undefined && this.#stat('CURRENT') === undefined) {
       const content = utf8Bytes(`${this.#open.manifest.name}\n`);
       await writePrivateFile(join(this.#path, 'CURRENT'), content, 'replace');
@@ -156,10 +166,11 @@ export class RemovedFilesGuard {
     const dir = this.#stat('');
     if (dir === undefined) return { name: '', recovery: 'wait' };
     const [stamp, now] = [`${dir.dev}:${dir.ino}:${dir.ctimeNs}`, performance.now()];
-    if (stamp !== this.#seen.stamp) this.#seen = { stamp, at: now, isIntact: false };
-    if (this.#seen.isIntact) return undefined;
+    const last = this.#intact;
+    if (stamp === last?.stamp && now < last.until) return undefined;
+    const until = stamp === last?.stamp ? Number.POSITIVE_INFINITY : now + TIMESTAMP_RESOLUTION_MS;
     const removal = this.#scan();
-    this.#seen.isIntact = removal === undefined && now - this.#seen.at > TIMESTAMP_RESOLUTION_MS;
+    this.#intact = removal === undefined ? { stamp, until } : undefined;
     return removal;
   }
 

@@ -30,6 +30,7 @@ import {
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
 import { RemovedFilesGuard } from './removed-files.ts';
+import { isOpenWithoutLock } from './removed-lock.ts';
 import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
 import { SpaceKeeper } from './space-keeper.ts';
 import { sweeper } from './sweep.ts';
@@ -150,6 +151,7 @@ export async function openStore(
   }
   await verifyBeforeOpening(path, willScrub ? startupTables : undefined);
   const lack = await makeRoomToOpen(path);
+  if (await isOpenWithoutLock(path)) throw lockedError(path);
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
   const options = {
     createIfMissing: mode === 'create',

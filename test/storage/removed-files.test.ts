@@ -1,9 +1,19 @@
 /** A real database whose files are removed or replaced while it is open. */
-import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { requireUnlocked } from '../../src/storage/integrity.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 
 const FAILED = { code: 'DISK_FAILED' };
@@ -37,7 +47,7 @@ beforeEach(async () => {
   store = await openStore(db, 'create');
   await put('in-table');
   await store.sweep('test');
-  // From now on, the guard relies on the directory's timestamp.
+  // Let the next change give the directory a new timestamp.
   await sleep(30);
   await put('in-log');
 });
@@ -55,6 +65,24 @@ it.each([/\.log$/, /^LOCK$/, /^CURRENT$/])(
     await expectRecovery();
   },
 );
+
+it('cannot be opened twice after the loss of LOCK', async () => {
+  // Within a process, LevelDB also compares paths. Another path stands for another process.
+  symlinkSync(db, aside);
+  rmSync(file(/^LOCK$/));
+  await expect(openStore(aside, 'existing')).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+  await expect(requireUnlocked(aside)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+  await expectRecovery();
+});
+
+it('continues with a copy only in a private data directory', async () => {
+  renameSync(db, aside);
+  cpSync(aside, db, { recursive: true });
+  chmodSync(dir, 0o777);
+  for (let i = 0; i < 2; i++) await expect(put('refused')).rejects.toMatchObject(FAILED);
+  chmodSync(dir, 0o700);
+  await expectRecovery();
+});
 
 it('saves the rows of a removed log when it closes', async () => {
   rmSync(file(/\.log$/));
@@ -92,7 +120,11 @@ it('does not continue with an older copy of the directory', async () => {
 
 it('ignores the files that LevelDB deletes itself', async () => {
   const first = file(/\.log$/);
+  const removals = new Set<string | undefined>();
+  const poll = setInterval(() => removals.add(store.removal()), 1);
+  onTestFinished(() => clearInterval(poll));
   for (let i = 0; i < 60; i++)
     await Promise.all([put(`${i % 7}`, 500_000), i > 40 && store.sweep('test')]);
   expect([existsSync(first), store.writeError()]).toEqual([false, undefined]);
+  expect([...removals]).toEqual([undefined]);
 });
