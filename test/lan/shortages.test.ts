@@ -30,7 +30,11 @@ interface Case {
 }
 
 const CASES: Readonly<Record<string, Case>> = {
-  'a full disk': { cause: SHORTAGES.space, log: /not ready.*(?:full|No space)/, doctor: /is full/ },
+  'a full disk': {
+    cause: SHORTAGES.space,
+    log: /not ready.*(?:full|no space)/i,
+    doctor: /is full/,
+  },
   'a lack of inodes': { cause: SHORTAGES.inodes, log: /not ready.*inodes/, doctor: /inodes/ },
   'a read-only disk': {
     cause: SHORTAGES['read-only'],
@@ -78,7 +82,7 @@ async function putLargeFile(host: Host): Promise<boolean> {
 
 async function doctor(host: Host): Promise<string> {
   const outcome = await host.command('doctor', '--json', '--timeout', '8s');
-  return outcome.result === 'ok' ? outcome.output : outcome.error;
+  return outcome.result === 'ok' ? outcome.output : (outcome.error ?? outcome.code);
 }
 
 async function hostThatIs(role: string): Promise<Host> {
