@@ -26,7 +26,6 @@ import { watchStalls } from '../base/stall-detector.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
-import { ageSealer } from '../mpc/protection/seal.ts';
 import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
 import type { SocketAddress } from '../node/control-socket/socket.ts';
@@ -100,10 +99,9 @@ async function run(
   // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
-  // Import these now, although only a reload or a new recovery list may need them. A later import
-  // fails if an upgrade has deleted this release's files or no descriptor is free, and Node caches
-  // the failure.
-  await Promise.all([import('yaml'), ageSealer.load?.()]);
+  // Import the parser now, although only a reload may need it. A later import fails if an upgrade
+  // has deleted this release's files or no descriptor is free, and Node caches the failure.
+  await import('yaml');
   // Node keeps the compile cache of every loaded file in memory until it is flushed.
   flushCompileCache();
   const events = new EventLog(clock);
@@ -157,8 +155,6 @@ async function run(
     dataDir: config.dataDir,
   });
   const resources = new ResourceWatcher(config, { clock, log });
-  const load = (fileText?: string): Promise<EffectiveConfig> =>
-    resources.requireConfigFile().then(() => reload(fileText));
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
   const listenOnPeerPort = async ({ source }: NodeFiles): Promise<void> => {
@@ -222,7 +218,12 @@ async function run(
         log.error({ code: error.code, hint: error.hint }, error.message);
         if (!end.signal.aborted) end.now();
       });
-      const reloader = new ConfigReloader(effective, { load, node, setLogLevel: setLevel });
+      const reloader = new ConfigReloader(effective, {
+        load: reload,
+        node,
+        setLogLevel: setLevel,
+        onReloaded: () => resources.configReloaded(),
+      });
       hangup.handle(() => void reloader.reload());
       const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));
       running.resolve(context);

@@ -4,9 +4,10 @@
  * fails. It never writes them again, because an operator may have deleted a secret on purpose.
  * @module
  */
+import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { coarseClock } from '../base/coarse-clock.ts';
-import { BzzzError, systemCode } from '../base/errors.ts';
+import { systemCode } from '../base/errors.ts';
 import type { Env } from '../base/ports.ts';
 import { Task } from '../base/task.ts';
 import { type Warning, warning } from '../base/warning.ts';
@@ -55,7 +56,8 @@ const listenAddress = (name: string): Resource => ({
   exists: () => hasAddress(name),
 });
 
-const CONFIG_REMEDY = 'put the file back, or create an empty one to use the default settings';
+const CONFIG_REMEDY =
+  'put the file back; without it, a reload or restart resets its settings, including the signing policy';
 const PERMANENT_ADDRESS = /^\/ip[46]\/(?:0\.0\.0\.0|127\.[\d.]+|::1?)\//;
 
 function resourcesOf(config: Config): readonly Resource[] {
@@ -110,18 +112,14 @@ export class ResourceWatcher {
       .map((resource) => resource.warning);
   }
 
-  /**
-   * Call before a reload. Without the file, it would reset every setting, including the signing
-   * policy, to its default.
-   * @throws BAD_CONFIG if the configuration file has been removed.
-   */
-  async requireConfigFile(): Promise<void> {
+  /** A reload without the configuration file applies the defaults, so the file is no longer needed. */
+  configReloaded(): void {
     const path = this.#configFile;
-    if (!this.#misses.has(path) || (await fileExists(path)) !== false) return;
-    throw new BzzzError('BAD_CONFIG', `configuration file ${path} not found`, {
-      why: 'it was removed while the daemon was running',
-      hint: CONFIG_REMEDY,
-    });
+    if (existsSync(path) || !this.#misses.delete(path)) return;
+    this.#log.warn(
+      { hint: 'if that is not intended, put the file back and reload the daemon' },
+      `${path} was removed, so its settings now have their default values`,
+    );
   }
 
   /** Checks one resource at a time, so that a hung disk blocks only one worker thread. */

@@ -71,6 +71,7 @@ export interface ReloaderDeps {
   readonly load: (fileText?: string) => Promise<EffectiveConfig>;
   readonly node: Reloadable;
   readonly setLogLevel: (level: Config['logLevel']) => void;
+  readonly onReloaded?: () => void;
 }
 
 /** Owns the running daemon's effective configuration. */
@@ -169,6 +170,7 @@ export class ConfigReloader {
         'some changed settings take effect only after a restart',
       );
     }
+    this.#deps.onReloaded?.();
     events.emit('config.reloaded', { ...changes });
     return changes;
   }

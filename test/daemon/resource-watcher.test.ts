@@ -40,14 +40,15 @@ it.each(['identity.key', 'share.key', 'http.key', 'genesis.cbor', 'config.yaml',
   },
 );
 
-it('requires a configuration file only if there has been one', async () => {
-  const { path, watcher } = await watching('config.yaml');
-  await watcher.check();
-  await watcher.requireConfigFile();
+it('warns once when a reload replaces a removed configuration file with the defaults', async () => {
+  const { path, logged, watcher } = await watching('config.yaml');
+  watcher.configReloaded();
   writeFileSync(path, '');
   await watcher.check();
+  watcher.configReloaded();
+  expect(logged).toEqual([]);
   rmSync(path);
-  await expect(watcher.requireConfigFile()).rejects.toMatchObject({ code: 'BAD_CONFIG' });
-  writeFileSync(path, '');
-  await watcher.requireConfigFile();
+  watcher.configReloaded();
+  for (let i = 0; i < 3; i++) await watcher.check();
+  expect([logged, watcher.warnings()]).toEqual([[expect.stringContaining('default values')], []]);
 });
