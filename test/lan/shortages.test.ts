@@ -99,9 +99,12 @@ async function expectVote(host: Host): Promise<void> {
   const witness = others.find((one) => one !== stopped)!;
   await stopped.stop('SIGKILL');
   try {
-    if (before.peerId === host.peerId)
-      await host.post('/v1/leader/transfer', { to: witness.peerId });
-    await waitFor('a new leader', async () => (await leaderOn(witness)).term > before.term);
+    await waitFor('a new leader', async () => {
+      if ((await leaderOn(witness)).term > before.term) return true;
+      if (before.peerId === host.peerId)
+        must(await host.post('/v1/leader/transfer', { to: witness.peerId }));
+      return false;
+    });
   } finally {
     stopped.start();
   }
@@ -127,6 +130,7 @@ describe.skipIf(missing !== undefined)('a temporary shortage', () => {
       BZZZ_LISTEN: '/ip4/0.0.0.0/tcp/4750',
       BZZZ_MDNS_ENABLED: 'true',
       BZZZ_HTTP_LISTEN: ':8750',
+      BZZZ_MIN_TERM: '5s',
     };
     const build = buildAt(root);
     cluster = new Cluster({ size: 3, isHardened: false, build, logs, hasDisks: true, env });
