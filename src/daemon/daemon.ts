@@ -99,8 +99,8 @@ async function run(
   // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
-  // Import the parser now, although only a reload may need it. A later import fails if an upgrade
-  // has deleted this release's files or no descriptor is free, and Node caches the failure.
+  // Import the YAML parser now, although only a configuration reload may need it. A package upgrade
+  // can delete this release's files while the daemon runs, and a later import would fail.
   await import('yaml');
   // Node keeps the compile cache of every loaded file in memory until it is flushed.
   flushCompileCache();

@@ -3,8 +3,9 @@
  * descriptors that the database and the peers need. If they run out anyway, the process must survive.
  * @module
  */
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import os from 'node:os';
+import { isOutOfDescriptors, systemReason } from '../base/system-reason.ts';
 
 /**
  * The kernel's accept queue for a listening socket. Node's default of 511 is too small for a burst.
@@ -29,6 +30,22 @@ function processLimits(): string {
   } catch {
     // Without /proc, assume a high limit. Node raises the soft limit to the hard limit at startup.
     return '';
+  }
+}
+
+/** With fewer free descriptors, even one request can fail. */
+const MIN_FREE_DESCRIPTORS = 4;
+
+/** @returns why this process cannot open a few more files or sockets, or undefined if it can. */
+export function descriptorShortage(): string | undefined {
+  const opened: number[] = [];
+  try {
+    while (opened.length < MIN_FREE_DESCRIPTORS) opened.push(openSync(os.devNull, 'r'));
+    return undefined;
+  } catch (thrown) {
+    return isOutOfDescriptors(thrown) ? systemReason(thrown, os.devNull) : undefined;
+  } finally {
+    for (const fd of opened) closeSync(fd);
   }
 }
 

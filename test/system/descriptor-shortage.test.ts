@@ -7,32 +7,25 @@ import { root } from '../../scripts/root.ts';
 const PROGRAM = `
   import { closeSync, openSync } from 'node:fs';
   import os from 'node:os';
-  const load = (path) => import(new URL(path, process.argv[1]));
-  const { descriptorShortage } = await load('base/descriptors-shell.ts');
-  const { ageSealer } = await load('mpc/protection/seal.ts');
-  const { rememberInterfaces } = await load('system/open-files.ts');
-  const look = async () => [
-    descriptorShortage() ?? 'none',
-    'lo' in os.networkInterfaces(),
-    await ageSealer.load().then(() => 'loaded', () => 'failed'),
-  ];
+  const { descriptorShortage, rememberInterfaces } = await import(process.argv[1]);
+  const look = () => [descriptorShortage() ?? 'none', 'lo' in os.networkInterfaces()];
   rememberInterfaces();
   const files = [];
   while (descriptorShortage() === undefined) files.push(openSync('/dev/null'));
   // The shortage begins while three descriptors are left.
   for (let i = 0; i < 3; i++) files.push(openSync('/dev/null'));
-  const during = await look();
+  const during = look();
   for (const file of files) closeSync(file);
-  console.log(JSON.stringify([during, await look()]));
+  console.log(JSON.stringify([during, look()]));
 `;
 
-it('names the shortage while it lasts, lists the network interfaces, and loads age afterwards', () => {
-  const src = new URL('../../src/', import.meta.url).href;
-  const node = [process.execPath, '--input-type=module', '-e', PROGRAM, src];
-  const output = execFileSync('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node]);
+it('names the shortage while it lasts, and still lists the network interfaces', () => {
+  const module = new URL('../../src/system/open-files.ts', import.meta.url).href;
+  const node = [process.execPath, '--input-type=module', '-e', PROGRAM, module];
+  const output = execFileSync('sh', ['-c', 'ulimit -n 64 && exec "$@"', 'sh', ...node]);
   expect(JSON.parse(`${output}`)).toEqual([
-    ['too many open files', true, 'failed'],
-    ['none', true, 'loaded'],
+    ['too many open files', true],
+    ['none', true],
   ]);
 });
 

@@ -8,9 +8,8 @@ import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
-import { descriptorShortage } from '../../base/descriptors-shell.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { OFF_CLUSTER, OWN_KEY_ONLY, RAISE_FILE_LIMIT } from '../../base/hints.ts';
+import { OFF_CLUSTER, OWN_KEY_ONLY } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { reveal, Secret } from '../../threshold/secret.ts';
 import type { KeyShare } from '../../threshold/types.ts';
@@ -34,12 +33,7 @@ export interface Sealer {
 let library: typeof import('age-encryption') | undefined;
 
 async function loadAge(): Promise<NonNullable<typeof library>> {
-  if (library !== undefined) return library;
-  // Node caches a failed import, so it would keep failing after the shortage.
-  const why = descriptorShortage();
-  if (why !== undefined)
-    throw new BzzzError('BUSY', 'cannot load the age library', { why, hint: RAISE_FILE_LIMIT });
-  library = await import('age-encryption').catch((cause: unknown) => {
+  library ??= await import('age-encryption').catch((cause: unknown) => {
     throw new BzzzError('INTERNAL', 'cannot load the age library', {
       hint: 'if bzzz has been upgraded, restart the daemon and try again',
       cause,

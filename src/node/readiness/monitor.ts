@@ -9,12 +9,12 @@
  */
 
 import { coarseClock } from '../../base/coarse-clock.ts';
-import { descriptorShortage } from '../../base/descriptors-shell.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
+import { descriptorShortage } from '../../system/open-files.ts';
 import {
   checkWarning,
   type FailedCheck,
