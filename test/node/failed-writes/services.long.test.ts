@@ -16,7 +16,7 @@ import { SCENARIOS, type Trial } from './scenarios.ts';
 
 interface Fault {
   readonly failure: Failure;
-  /** A brief fault outlasts the store's own retry of each write in a failed group. */
+  /** A brief fault usually outlasts the store's own retry of each write in a failed group. */
   readonly ms: number;
 }
 
@@ -169,7 +169,9 @@ it.each(Object.entries(SCENARIOS))(
     const trials: Trial[] = [];
     const runFrom = async (start: Start): Promise<boolean> => {
       let isReached = false;
-      for (const fault of IS_EXHAUSTIVE ? FAULTS : [FAULTS[trials.length % FAULTS.length]!]) {
+      // A brief fault can end before the store retries the namespace's write on its own.
+      const turn = typeof start === 'string' ? 0 : trials.length % FAULTS.length;
+      for (const fault of IS_EXHAUSTIVE ? FAULTS : [FAULTS[turn]!]) {
         await allReady();
         const trial = await prepare(cluster, services);
         trials.push(trial);
