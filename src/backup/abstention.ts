@@ -77,12 +77,12 @@ export class Abstention {
   }
 
   /** Why this host does not take part in elections, as `bzzz health` shows it. */
-  readonly reason = 'voting is disabled because this host was restored from a backup';
+  readonly reason = 'voting is disabled because this host was salvaged or restored from a backup';
 
   /** The error for requests that need this host's vote. */
   error(code: ErrorCode): BzzzError {
-    return new BzzzError(code, 'voting is disabled because this host was restored from a backup', {
-      why: 'this host has no record of the votes that it cast after the backup was created',
+    return new BzzzError(code, this.reason, {
+      why: 'this host may have lost the record of its latest votes',
       hint: this.#remedy,
     });
   }
@@ -127,7 +127,7 @@ export async function loadAbstention({
       from,
       hint: 'demote this host by running `bzzz roster demote HOST` on another voter, then restart this daemon',
     },
-    'this host was restored from a backup; voting is disabled until it has been demoted',
+    'this host was salvaged or restored from a backup; voting is disabled until it has been demoted',
   );
   const stop = roster.onChange(() => {
     if (mustAbstain(voters(), roster.self)) return;

@@ -40,7 +40,7 @@ export interface Resumable {
 const apiTokens = ({ tokens, deps }: Node): Resumable => ({
   kind: 'token',
   warnings: [
-    'the list includes any tokens that were revoked or rotated after the snapshot or backup; run `bzzz token revoke NAME` on those first',
+    'the list includes any tokens that were revoked or rotated after the snapshot or backup, or whose revocation was lost in a salvage; run `bzzz token revoke NAME` on those first',
     ...(deps.access === undefined
       ? ['the HTTP listener is off (BZZZ_HTTP_LISTEN), so no client can use a token']
       : []),

@@ -203,7 +203,7 @@ function resumeSteps(facts: StepFacts): readonly Step[] {
 
 function votingSteps({ self, abstention, nameOf, isHardened }: StepFacts): readonly Step[] {
   const name = nameOf(self);
-  const why = `${name} was restored from a backup and does not vote in elections`;
+  const why = `${name} was salvaged or restored from a backup and does not vote in elections`;
   const restart = step([name], `restart the daemon, because ${why}`);
   if (abstention === 'demoted') return [restart];
   const demote = `demote ${name}, which has forgotten its votes`;

@@ -178,7 +178,7 @@ function restoredHosts({ hosts }: RiskFacts): readonly Warning[] {
       const text = `${older} and may have lost its voting history`;
       return hasOlderDisk ? [warning('restored', text, demote)] : [];
     }
-    const text = `${host} was restored from a backup and does not vote in elections`;
+    const text = `${host} was salvaged or restored from a backup and does not vote in elections`;
     const restart = `restart the daemon on ${host}`;
     if (restored === 'demoted' || !isVoter) return [warning('restored', text, restart)];
     // A restored host abstains unless it is the only voter.

@@ -236,6 +236,7 @@ async function archive(context: Context, file: string, before: string): Promise<
       const { valid, last } = await verifyArchive(written());
       if (valid && last === end.seq) return;
       throw new BzzzError('DISK_FAILED', `the archive ${file} failed verification`, {
+        why: 'the audit log has missing or modified entries, or the file was not written correctly',
         hint: 'run `bzzz audit verify` to check whether the audit log has been modified',
       });
     },
