@@ -92,7 +92,7 @@ it('no version is lost when a backup is restored, and that host refuses conditio
   writeFileSync(passphrase, 'five random words are better\n', { mode: 0o600 });
   const backup = [join(cluster.home, 'host.backup'), '--passphrase-file', passphrase];
   await host.json(['backup', ...backup]);
-  await expectSurvivesRollback('restored from a backup', async () => {
+  await expectSurvivesRollback('was salvaged or restored from a backup', async () => {
     rmSync(host.dataDir, { recursive: true });
     await host.json(['restore', ...backup]);
   });

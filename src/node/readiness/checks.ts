@@ -143,8 +143,7 @@ function checkDisk({
   waitingMs,
 }: Measurements['disk']): string | undefined {
   const what = 'cannot write to the data directory';
-  if (refusal !== undefined)
-    return `${what}: ${refusal}; writes resume automatically once that is fixed`;
+  if (refusal !== undefined) return `${what}: ${refusal}`;
   const lack = shortage({ bytes: freeBytes, inodes: freeInodes }, MIN_FREE);
   if (lack !== undefined) return `the disk of the data directory is full (${lack})`;
   if (waitingMs >= HANGING_MS)
