@@ -173,7 +173,8 @@ export function parseInvitation(text: string): Invitation {
 function unwrap(text: string): Uint8Array {
   const packed = pastedValue(text).toLowerCase();
   if (packed === '') throw invalid('the invitation is empty');
-  if (packed.startsWith('bzzz-link1')) throw invalid('this is a login link for users; a host needs the output of `bzzz invite`');
+  if (packed.startsWith('bzzz-link1'))
+    throw invalid('this is a login link for users; a host needs the output of `bzzz invite`');
   if (packed.startsWith('bzzz-join1'))
     throw invalid('this is a join token for `bzzz session join TOKEN`');
   if (!packed.startsWith(PREFIX)) {

@@ -65,7 +65,7 @@ export const linkDigest = (link: string): string =>
  * window replace the clipboard.
  * @throws INTERRUPTED unless the user agrees.
  */
-export async function confirmPasted(io: Io, shown: string): Promise<void> {
+async function confirmPasted(io: Io, shown: string): Promise<void> {
   const prompt = `  ${shown}\nCompare this with the screen that you copied from. Press Ctrl-C if it differs, or else press Enter: `;
   if (!/^\s*(?:y|yes)?[\r\n]+$/i.test(await readPaste(io, prompt)))
     throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
@@ -114,7 +114,8 @@ export function joinPastedWords(words: readonly string[]): readonly string[] {
   let continuation: RegExp | undefined;
   for (const word of words) {
     const value = pastedValue(word);
-    if (continuation?.test(value)) {
+    // A shell never splits off an empty word. It is the output of a command that failed.
+    if (word !== '' && continuation?.test(value)) {
       joined.push(`${joined.pop()}\n${word}`);
       continue;
     }
