@@ -16,10 +16,10 @@ const TIERS = ['quick', 'ci', 'release', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** The most minutes that the files of a tier may cost in total. See {@link costOf}. */
-export const BUDGETS = { quick: 3, ci: 36, release: 100 } as const;
+export const BUDGETS = { quick: 3, ci: 36, release: 110 } as const;
 
 /** A file that takes longer than either limit, in seconds, is left to the ci tier. */
-const QUICK_FILE = { cpu: 2, wall: 8 };
+const QUICK_FILE = { cpu: 2, wall: 6 };
 
 /** Quick whatever their times: the main job, and the checks that any edit can break. */
 export const ALWAYS_QUICK: readonly string[] = [
@@ -34,7 +34,6 @@ export const ALWAYS_QUICK: readonly string[] = [
 export const RELEASE_ONLY: readonly string[] = [
   'backup/snapshot/files.long',
   'budget/budget.long',
-  'storage/damage/trials.long',
   'cli/offline/commands',
   'cli/users/long-history',
   'cluster/abuse',
@@ -55,13 +54,14 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/console',
   'cluster/content',
   'cluster/credentials',
-  'cluster/deb',
   'cluster/damaged-log',
   'cluster/damaged-share',
+  'cluster/deb',
   'cluster/dev',
   'cluster/disk-rollback',
   'cluster/ecdsa-wallet',
   'cluster/election',
+  'cluster/encrypt',
   'cluster/enrollment',
   'cluster/failover',
   'cluster/faults-new-holders',
@@ -69,16 +69,16 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faulty-member',
   'cluster/greedy-writer',
   'cluster/hardened',
-  'cluster/join-admin',
   'cluster/health',
   'cluster/host-keys',
+  'cluster/join-admin',
   'cluster/key-conflicts',
   'cluster/key-recovery',
   'cluster/key-rotation',
-  'cluster/lying-host-changes',
-  'cluster/lying-host-setup',
   'cluster/large-files',
   'cluster/login',
+  'cluster/lying-host-changes',
+  'cluster/lying-host-setup',
   'cluster/manage-people',
   'cluster/new-suites',
   'cluster/notifications',
@@ -114,6 +114,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/snapshot-rehearse',
   'cluster/standard-protocols',
   'cluster/stolen-disks',
+  'cluster/team-approvals',
   'cluster/tpm',
   'cluster/transit-agent',
   'cluster/user-approvals',
@@ -152,11 +153,12 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/records',
   'lan/shortages',
   'lan/versions',
-  'node/failed-writes/services.long',
-  'node/records/capacity.long',
-  'ucxl/versions/contents.long',
   'mpc/service/long-history',
+  'node/failed-writes/services.long',
   'node/long-roster',
+  'node/records/capacity.long',
+  'storage/damage/trials.long',
+  'ucxl/versions/contents.long',
 ];
 
 /** Files that compare latencies, count elections or test a daemon's capacity. They run alone. */
