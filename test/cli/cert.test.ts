@@ -506,7 +506,9 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       concat('leaf.crt', 'leaf.crt', 'middle.crt');
       expect(verdict() === OK).toBe(error === undefined);
       chain('own', 'middle', 'root');
-      if (error === undefined) expect(await warnings(CHAIN, ...sans)).toBe('');
+      // Other verifiers cannot check every kind of name that OpenSSL can.
+      const expected = names.includes('@') ? /^.*Firefox.*URI.*\n.*rustls.*email.*\s*$/ : /^$/;
+      if (error === undefined) expect(await warnings(CHAIN, ...sans)).toMatch(expected);
       else await fails(error, CHAIN, ...sans);
     });
 

@@ -120,7 +120,7 @@ it('P5: with too many open files, the node warns, refuses writes, and loses no a
   // Writes succeed until the store needs to open a new file.
   while (await put()) expect(kept.length).toBeLessThan(100);
   expect((await status()).warnings.join()).toMatch(
-    /cannot write to the data directory.*Too many open files/,
+    /cannot write to the data directory.*too many open files/i,
   );
   expect((await status()).ready).toBe(false);
   const { body: parts } = await line.call<readonly HealthStatus[]>('GET', '/v1/health');
@@ -128,7 +128,7 @@ it('P5: with too many open files, the node warns, refuses writes, and loses no a
 
   limitFiles(1_024);
   await until('it writes again', put);
-  expect((await status()).warnings.join()).not.toContain('Too many open files');
+  expect((await status()).warnings.join()).not.toMatch(/too many open files/i);
   expect((await status()).ready).toBe(true);
   line.close();
   await node.kill('SIGKILL');
