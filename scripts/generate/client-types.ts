@@ -159,7 +159,7 @@ export const ALWAYS_RETRIED: readonly string[] = ${JSON.stringify(safe.map(([rou
 
 /** The output files and the route prefixes that each one covers. The first match wins. */
 const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
-  ['keys', / \/v1\/(?:keys|sign)/],
+  ['keys', / \/v1\/(?:keys|sign|results)/],
   ['sessions', / \/v1\/sessions/],
   ['records', / \/v1\/records/],
   ['cluster', / \/v1\/(?:roster|replacements|leader|invitations|jobs|peers|leave|setup)/],

@@ -25,6 +25,7 @@ import { recordLinkRoutes } from './operations/record-links.ts';
 import { recordRoutes } from './operations/records.ts';
 import { recoveryRoutes } from './operations/recovery.ts';
 import { replacementRoutes } from './operations/replacements.ts';
+import { resultRoutes } from './operations/results.ts';
 import { resumeRoutes } from './operations/resume.ts';
 import { revocationRoutes } from './operations/revocations.ts';
 import { rosterRoutes } from './operations/roster.ts';
@@ -41,6 +42,7 @@ const TABLE = {
   ...replacementRoutes,
   ...leaderRoutes,
   ...keyRoutes,
+  ...resultRoutes,
   ...keyChangeRoutes,
   ...authorityRoutes,
   ...issuanceRoutes,

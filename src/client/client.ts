@@ -10,6 +10,7 @@ import type { Clock } from '../base/ports.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
+import { toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
@@ -33,6 +34,8 @@ import type {
   Published,
   Purged,
   ReadOptions,
+  Result,
+  ResultOptions,
   RouteInput,
   Routes,
   Signature,
@@ -133,6 +136,13 @@ export class Client implements Connector {
     this.#platform.anyHost?.check('POST', '', { share: options.share });
     checkRecipient({ share: options.share }, this.#daemons);
     return this.#signatures.sign(key, toBytes(message), options);
+  }
+
+  result(address: string, { message, ...options }: ResultOptions = {}): Promise<Result> {
+    if (message === undefined)
+      return this.call('GET /v1/results', { ...options, query: { address } });
+    const body = { address, message: toHex(toBytes(message)) };
+    return this.call('POST /v1/results/verify', { ...options, body });
   }
 
   get(address: string, options: ReadOptions = {}): Promise<Content> {

@@ -3,11 +3,13 @@
  * implement it.
  * @module
  */
+import type { Link } from '../access/link.ts';
 import type { LoginHosts } from './known-hosts.ts';
 import type { RouteInput, Routes } from './types.ts';
 
 /** The part of a login that the checks use. */
 export interface LoginState extends LoginHosts {
+  readonly link: Pick<Link, 'hosts' | 'hardened' | 'clusterId' | 'clusterName'>;
   /** Returns a fact that two hosts have confirmed earlier. */
   recall(subject: string): unknown;
   /** Lists the stored facts once, so that recalling an unknown subject needs no file access. */

@@ -72,6 +72,13 @@ export interface SignOptions extends CallOptions {
 
 export type Signature = Routes['POST /v1/sign']['result'];
 
+export type Result = Routes['GET /v1/results']['result'];
+
+export interface ResultOptions extends CallOptions {
+  /** The signed message, up to 1 MiB. The call fails unless the signature is valid for it. */
+  readonly message?: Uint8Array | string | undefined;
+}
+
 export interface ReadOptions extends CallOptions {
   /**
    * Include every write that a majority acknowledged before the call, or fail. Neither the offline
@@ -209,6 +216,8 @@ export type RouteInput<R extends keyof Routes> = CallOptions & {
 export interface Connector {
   /** Requests a threshold signature. A string is signed as UTF-8. */
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature>;
+  /** Reads the signature at an address that `sign` returned. A login verifies it. */
+  result(address: string, options?: ResultOptions): Promise<Result>;
   /**
    * Reads the content at an address. It is never older than a version that this program has seen.
    */

@@ -164,10 +164,16 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     messageHash: '',
     warnings: [],
   };
+  const result = {
+    ...{ address: '', requestId: keyId, key: name, keyId, suite, publicKey },
+    ...{ signature: '00', messageHash: keyId, verified: true, record: '00' },
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
     'GET /v1/records/unreadable': () => ({ count: 0, files: [], complete: true }),
+    'GET /v1/results': () => result,
+    'POST /v1/results/verify': () => result,
     'GET /v1/ca': () => [authority],
     'POST /v1/ca': () => ({ ...authority, warnings: [] }),
     'POST /v1/ca/:key/revoke': () => ({

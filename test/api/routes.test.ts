@@ -141,6 +141,8 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
     '/v1/keys/release/verify',
     { message: '00', signature: SIGNED.signature },
   ],
+  'GET /v1/results': [`/v1/results?address=${ADDRESS}`],
+  'POST /v1/results/verify': ['/v1/results/verify', { address: ADDRESS, message: '00' }],
   'POST /v1/sign': ['/v1/sign', { key: 'release', message: '00ff' }],
   'POST /v1/keys/:name/encrypt': ['/v1/keys/release/encrypt', { plaintext: 'aGk=' }],
   'POST /v1/decrypt': ['/v1/decrypt', { ciphertext: 'AQ==' }],

@@ -112,7 +112,10 @@ describe('on every route', () => {
     'GET /v1/status',
     'GET /v1/whoami',
   ];
+  // These check the key once they have found the result.
+  const RESULTS = ['GET /v1/results', 'POST /v1/results/verify'];
   const KEY_READS = [
+    ...RESULTS,
     'GET /v1/ca',
     'GET /v1/ca/:key',
     'GET /v1/ca/:key/certificates',
@@ -134,7 +137,10 @@ describe('on every route', () => {
       [...KEY_READS, 'POST /v1/sign', 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'],
     ],
     ['revoker', [...KEY_READS, 'POST /v1/ca/:key/revoke', 'POST /v1/ca/:key/lists']],
-    ['labeled', ['GET /v1/ca', 'GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
+    [
+      'labeled',
+      [...RESULTS, 'GET /v1/ca', 'GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age'],
+    ],
   ])('%s is refused by default', async (name, more) => {
     expect(await admitted(name)).toEqual([...FOR_ALL, ...more].sort());
   });

@@ -2,9 +2,12 @@
  * Request generators for each HTTP route and ssh-agent request. Each `n` gives a different valid
  * request.
  */
+
 import type { Operations } from '../../src/api/routes.ts';
+import type { RequestId } from '../../src/base/brands.ts';
 import type { AgentRequestType } from '../../src/base/budgets.ts';
 import { SshWriter } from '../../src/base/ssh-wire.ts';
+import { resultAddress } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { type Costs, hash, hex, page } from './row.ts';
 
 interface Call {
@@ -159,6 +162,11 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/keys/:name/verify': {
     request: (n) => ({ param: 'release', body: { message: hex(n), signature: hex(n) + hex(-n) } }),
   },
+  'GET /v1/results': query((n) => ({ address: resultAddress('lab', hex(n) as RequestId) })),
+  'POST /v1/results/verify': body((n) => ({
+    address: resultAddress('lab', hex(n) as RequestId),
+    message: hex(n),
+  })),
   'POST /v1/keys/forget': body((n) => ({ key: `key-${n}` })),
   'POST /v1/keys/import': body((n) => ({
     name: `key-${n}`,

@@ -102,7 +102,10 @@ const decrypted = (ciphertext: string): string => {
   ).toString();
 };
 
-const CASES: Readonly<Record<CheckedRoute, Case>> = {
+/** results.test.ts covers these, with real signatures. */
+const RESULT_ROUTES = ['GET /v1/results', 'POST /v1/results/verify'] as const;
+
+const CASES: Readonly<Record<Exclude<CheckedRoute, (typeof RESULT_ROUTES)[number]>, Case>> = {
   'GET /v1/keys': {
     truth: [{ publicKey: KEY.publicKey }],
     lies: {
@@ -246,7 +249,7 @@ it('has a case for every route that is declared as verified or confirmed', () =>
   const checked = ROUTES.filter(({ operation }) => typeof operation.trust === 'string');
   const names = checked.map(({ name }) => name.replaceAll(/:(\w+)/g, '{$1}'));
   for (const { lies } of Object.values(CASES)) expect(lies).not.toEqual({});
-  expect(Object.keys(CASES).sort()).toEqual(names.sort());
+  expect([...Object.keys(CASES), ...RESULT_ROUTES].sort()).toEqual(names.sort());
 });
 
 const DETECTED = { code: expect.stringMatching(/^(?:BAD_MESSAGE|BAD_REQUEST|CONFLICT)$/) };

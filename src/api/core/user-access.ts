@@ -3,14 +3,18 @@
  * them in `users` refuses those users.
  * @module
  */
+
 import {
   checkPath,
   coversPath,
   type Grant,
   limitedReader,
   maySeeKey,
+  maySign,
   userLacks,
 } from '../../auth/scope.ts';
+import type { KeyId } from '../../base/brands.ts';
+import type { ResultResponse } from '../../mpc/api/responses.ts';
 import { addressOf } from '../../node/records/content.ts';
 import { type Address, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
@@ -64,4 +68,11 @@ export const NAMED_FILE = {
 export function fileFilter(grant: Grant): ((address: Address) => boolean) | undefined {
   const login = limitedReader(grant);
   return login && ((address) => coversPath(login, 'read', address));
+}
+
+/** @throws UNAUTHORISED unless the caller may read everything, or sign with the result's key. */
+export function checkResultKey(grant: Grant, { address, keyId }: ResultResponse): void {
+  const login = limitedReader(grant);
+  if (login !== undefined && !maySign(grant, keyId as KeyId))
+    throw userLacks(login, `reading the record ${address}`, 'read');
 }

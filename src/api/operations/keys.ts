@@ -53,7 +53,7 @@ function requireKey(name: string | undefined): string {
  * Returns the message to sign or verify, from a binary or a structured body.
  * @throws BAD_REQUEST if it does not match its encoding; TOO_LARGE above 1 MiB.
  */
-function messageOf(
+export function messageOf(
   call: Call,
   json: { readonly message: string; readonly encoding: 'hex' | 'base64' | 'utf8' } | undefined,
 ): Uint8Array {

@@ -69,6 +69,19 @@ const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
   'POST /v1/keys/{name}/encrypt': async (client, input) =>
     (await import('./encrypt.ts')).encrypt(client, input),
   'POST /v1/keys': async (client, input) => (await import('./new-key.ts')).createKey(client, input),
+  'GET /v1/results': async (client, input) =>
+    (await import('./result.ts')).verifiedResult(
+      client,
+      String(input.query?.address ?? ''),
+      (host) => host.unchecked('GET /v1/results', input),
+    ),
+  'POST /v1/results/verify': async (client, input) =>
+    (await import('./result.ts')).verifiedResult(
+      client,
+      String(input.body?.address ?? ''),
+      (host) => host.unchecked('POST /v1/results/verify', input),
+      input.body,
+    ),
   'POST /v1/ca': async (client, input) =>
     (await import('./authorities.ts')).createCa(client, input),
   'GET /v1/ca/{key}': agreeing('GET /v1/ca/{key}', (one) => [

@@ -65,6 +65,8 @@ export const DECLARED = {
   'POST /v1/keys/import-private': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/verify': ['always', 'confirmed'],
   'POST /v1/sign': ['joined', 'one-host'],
+  'GET /v1/results': ['always', 'verified'],
+  'POST /v1/results/verify': ['always', 'verified'],
   'POST /v1/keys/{name}/refresh': ['if-unsent', 'confirmed'],
   'POST /v1/keys/{name}/reshare': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/rules': ['if-unsent', 'one-host'],
@@ -163,6 +165,7 @@ export const DECLARED = {
 /** The routes other than GET with `always`. The browser's bundle omits the table. */
 export const ALWAYS_RETRIED: readonly string[] = [
   'POST /v1/keys/{name}/verify',
+  'POST /v1/results/verify',
   'POST /v1/ca/{key}/lists',
   'POST /v1/keys/{name}/encrypt',
   'POST /v1/records/unseal',

@@ -155,6 +155,40 @@ export interface KeysRoutes {
       decisions?: Decision[];
     };
   };
+  'GET /v1/results': {
+    query: { address: string };
+    result: {
+      signature: string;
+      publicKey: string;
+      suite: Suite;
+      messageHash: string;
+      hash?: Hash;
+      path?: string;
+      requestId: string;
+      address: string;
+      key: string;
+      keyId: string;
+      verified: boolean;
+      record: string;
+    };
+  };
+  'POST /v1/results/verify': {
+    body: { message: string; encoding?: 'hex' | 'base64' | 'utf8'; address: string };
+    result: {
+      signature: string;
+      publicKey: string;
+      suite: Suite;
+      messageHash: string;
+      hash?: Hash;
+      path?: string;
+      requestId: string;
+      address: string;
+      key: string;
+      keyId: string;
+      verified: boolean;
+      record: string;
+    };
+  };
   'POST /v1/keys/{name}/refresh': {
     path: { name: string };
     body: { timeoutMs?: number };

@@ -406,6 +406,27 @@ export const signature = z.strictObject({
 });
 export type SignResponse = ViewOf<typeof signature>;
 
+export const result = signature
+  .pick({
+    signature: true,
+    publicKey: true,
+    suite: true,
+    messageHash: true,
+    hash: true,
+    path: true,
+    requestId: true,
+  })
+  .extend({
+    address: z.string(),
+    key: z.string().meta({ description: 'Name of the key' }),
+    keyId: hex,
+    verified: z.boolean().meta({
+      description: "Whether the signature was verified. If not, it is only one holder's claim.",
+    }),
+    record: hex.meta({ description: 'The record, signed by one holder' }),
+  });
+export type ResultResponse = ViewOf<typeof result>;
+
 export const verified = z.strictObject({ valid: z.boolean() });
 export type VerifyResponse = ViewOf<typeof verified>;
 

@@ -35,7 +35,7 @@ import type { SigningRequest } from '../../../policy/request.ts';
 import { requestIdOf } from '../../../request-id.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
 
-const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
+export const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
 
 export const resultDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/result/1`;
 

@@ -1,0 +1,98 @@
+/**
+ * Verifies the result at an address. The address is a hash of the key's ID, the message's hash and
+ * the ECDSA options, and two witnesses confirm the public key. If the signature cannot be verified
+ * without the message, two witnesses must vouch for it. A host vouches as the author of the record,
+ * or by reporting that it has verified the signature itself. Merely storing a record does not count.
+ * @module
+ */
+import { decodeField } from '../../base/api-input.ts';
+import { toHex } from '../../base/bytes.ts';
+import { contentPin } from '../../base/codec.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { openResult } from '../../mpc/protocols/sign/machine/result.ts';
+import { examineSignature } from '../../mpc/protocols/sign/signed-request.ts';
+import { parseResultAddress, type ResultAddress } from '../../ucxl/result-address.ts';
+import type { HostClient, LoginState } from '../host-client.ts';
+import { mayTrustOne, sharedRefusal, tooFewWitnesses } from '../quorum-read.ts';
+import { mostTelling } from '../retry-policy.ts';
+import type { Result, Routes } from '../types.ts';
+import { signingKey } from './signing-key.ts';
+
+/** Derives every field from the record and the confirmed key. @throws BAD_MESSAGE. */
+async function examineRecord(
+  client: HostClient,
+  login: LoginState,
+  { address, cluster, requestId, pin }: ResultAddress,
+  bytes: Uint8Array,
+  message: Uint8Array | undefined,
+): Promise<{ readonly author: string; readonly result: Result }> {
+  const { author, record } = openResult(bytes, login.link.clusterId);
+  const isSelected = pin === undefined || pin === contentPin(bytes);
+  if (record.requestId !== requestId || cluster !== login.link.clusterName || !isSelected)
+    throw falseResult(address);
+  const { keyId } = record;
+  const key = await signingKey(client, login, keyId);
+  if (key.keyId !== keyId || key.suite !== record.suite) throw falseResult(address);
+  const { isValid, fields } = await examineSignature(key, record, message);
+  if (isValid === false) throw falseResult(address);
+  const proof = { verified: isValid === true, record: toHex(bytes) };
+  return { author, result: { address, requestId, key: key.name, keyId, ...fields, ...proof } };
+}
+
+/**
+ * Asks all witnesses at once, and returns the first result that is proven.
+ * @throws NO_QUORUM if a result exists but is unproven; BAD_MESSAGE; the hosts' errors.
+ */
+export async function verifiedResult(
+  client: HostClient,
+  address: string,
+  read: (host: HostClient) => Promise<Result>,
+  signed?: Routes['POST /v1/results/verify']['body'],
+): Promise<Result> {
+  const { login } = client;
+  const hosts = await client.witnesses();
+  if (hosts === undefined || login === undefined) return read(client);
+  if (hosts.length === 0) throw tooFewWitnesses(login);
+  const target = parseResultAddress(address);
+  const decided = new AbortController();
+  const vouchers = new Map<string, readonly (string | undefined)[]>();
+  const claimed: Result[] = [];
+  const errors: BzzzError[] = [];
+  let proven: Result | undefined;
+  const ask = async (host: HostClient): Promise<void> => {
+    const response = await read(host.until(decided.signal));
+    const bytes = Buffer.from(String(response?.record), 'hex');
+    const message = signed && decodeField('message', signed.message, signed.encoding ?? 'hex');
+    const asker = client.until(decided.signal);
+    const { author, result } = await examineRecord(asker, login, target, bytes, message);
+    const ids = [...(vouchers.get(result.signature) ?? []), author];
+    if (response.verified === true) {
+      ids.push(host.peerId);
+      claimed.push(result);
+    }
+    vouchers.set(result.signature, ids);
+    if (!result.verified && hosts.filter(({ peerId }) => ids.includes(peerId)).length < 2) return;
+    proven ??= { ...result, verified: true };
+    decided.abort();
+  };
+  await Promise.all(
+    hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
+  );
+  if (proven !== undefined) return proven;
+  const refusal = errors.find(({ code }) => code === 'INTERRUPTED') ?? sharedRefusal(errors);
+  if (refusal !== undefined || vouchers.size === 0) throw refusal ?? mostTelling(errors);
+  const [only] = claimed;
+  if (only === undefined || vouchers.size > 1 || !mayTrustOne(login, false, errors)) {
+    throw new BzzzError('NO_QUORUM', `cannot confirm the signature at ${target.address}`, {
+      why: 'without the message, two hosts of your link must have verified the signature',
+      hint: "start the key's other holders, or pass the message to `result` or `bzzz verify`",
+    });
+  }
+  client.warn(`no other host of your link confirms the signature at ${target.address}`);
+  return only;
+}
+
+const falseResult = (address: string): BzzzError =>
+  new BzzzError('BAD_MESSAGE', `a host returned a false result for ${address}`, {
+    hint: 'start the other hosts and try again; one host may be compromised',
+  });

@@ -1,0 +1,80 @@
+/**
+ * Checks a signature against its request, for hosts and clients that took no part in the session.
+ *
+ * A result has only the SHA-256 of its message. That is enough for ECDSA with SHA-256. Every other
+ * signature covers a different digest, and anyone can forge a signature for a digest or a Schnorr
+ * challenge of their choice, so those need the message.
+ * @module
+ */
+import { createPublicKey, verify } from 'node:crypto';
+import type { KeyId } from '../../../base/brands.ts';
+import { equalBytes, sha256, toHex } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { formatPath } from '../../../threshold/suites/ecdsa-encoding.ts';
+import type { KeyView, SignResponse } from '../../api/responses.ts';
+import type { RequestParts } from '../../request-id.ts';
+
+export type KeyIdentity = Pick<KeyView, 'keyId' | 'name' | 'suite' | 'publicKey'>;
+
+interface SignedRequest extends Pick<RequestParts, 'messageHash' | 'ecdsa'> {
+  readonly signature: Uint8Array;
+}
+
+interface Examined {
+  /** Undefined if the signature cannot be verified without the message. */
+  readonly isValid: boolean | undefined;
+  readonly fields: Pick<
+    SignResponse,
+    'signature' | 'suite' | 'publicKey' | 'messageHash' | 'hash' | 'path'
+  >;
+}
+
+/**
+ * The curve libraries are loaded on first use, and Ed25519 needs none.
+ * @throws BAD_REQUEST if the request is for another message.
+ */
+export async function examineSignature(
+  key: KeyIdentity,
+  { messageHash, ecdsa, signature }: SignedRequest,
+  message?: Uint8Array,
+): Promise<Examined> {
+  if (message !== undefined && !equalBytes(sha256(message), messageHash)) {
+    throw new BzzzError('BAD_REQUEST', 'the result is for a different message', {
+      why: `the SHA-256 of the signed message is ${toHex(messageHash)}`,
+      hint: 'specify the exact bytes that were signed',
+    });
+  }
+  const { suite, publicKey } = key;
+  const fields = { signature: toHex(signature), suite, publicKey, messageHash: toHex(messageHash) };
+  if (!isEcdsaSuite(suite))
+    return { fields, isValid: message && (await verifySchnorr(key, message, signature)) };
+  if (ecdsa === undefined) return { fields, isValid: false };
+  const { deriveKey } = await import('../../../threshold/suites/bip32.ts');
+  const { verifyEcdsa } = await import('../../../threshold/suites/ecdsa.ts');
+  const { hash, path } = ecdsa;
+  const groupKey = Buffer.from(publicKey, 'hex');
+  const derived = deriveKey({ suite, keyId: key.keyId as KeyId, groupKey }, path).publicKey;
+  return {
+    fields: { ...fields, publicKey: toHex(derived), hash, path: formatPath(path) },
+    isValid:
+      message === undefined && hash === 'sha256'
+        ? verifyEcdsa(suite, derived, 'none', messageHash, signature)
+        : message && verifyEcdsa(suite, derived, hash, message, signature),
+  };
+}
+
+async function verifySchnorr(
+  { suite, publicKey }: KeyIdentity,
+  message: Uint8Array,
+  signature: Uint8Array,
+): Promise<boolean> {
+  // A BIP 340 public key omits the prefix of its even point.
+  const groupKey = Buffer.from(suite === 'secp256k1-tr' ? `02${publicKey}` : publicKey, 'hex');
+  if (suite === 'ed25519') {
+    const key = { kty: 'OKP', crv: 'Ed25519', x: groupKey.toString('base64url') };
+    return verify(null, message, createPublicKey({ key, format: 'jwk' }), signature);
+  }
+  const { frostSuiteOf } = await import('../../../threshold/suites/index.ts');
+  return frostSuiteOf(suite).verify(groupKey, message, signature);
+}
