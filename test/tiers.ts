@@ -58,6 +58,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/damaged-share',
   'cluster/deb',
   'cluster/dev',
+  'cluster/dev-hardened',
   'cluster/disk-rollback',
   'cluster/ecdsa-wallet',
   'cluster/election',

@@ -6,7 +6,7 @@
 import { readSavedLogin } from '../auth/credentials/saved-login.ts';
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
-import { hasSavedLogin } from '../base/home-shell.ts';
+import { hasSavedLogin, temporaryCluster } from '../base/home-shell.ts';
 import {
   type ConnectOptions,
   type Connector,
@@ -14,7 +14,7 @@ import {
 } from '../client/node/connect.ts';
 import { ownsDaemon } from '../client/node/local-sockets.ts';
 import { readTokens, tokensFromEnv } from '../client/node/token-file.ts';
-import { endpointsFromEnv, loginFromEnv } from '../client/node/token-variables.ts';
+import { endpointsFromEnv, hasTokens, loginFromEnv } from '../client/node/token-variables.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError } from '../base/errors.ts';
@@ -31,6 +31,15 @@ function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: Connect
   return loginFromEnv(env) ?? (hasSavedLogin(env) && (endpoints.length > 0 || !ownsDaemon()));
 }
 
+/** Under `bzzz dev --hardened`, such a program would pass its tests with the administrator's rights. */
+function checkIgnoredTokens(env: NodeJS.ProcessEnv): void {
+  if (!temporaryCluster(env) || !hasTokens(env) || loginFromEnv(env) || ownsDaemon()) return;
+  throw new BzzzError('BAD_CONFIG', 'connect() does not read BZZZ_TOKEN or BZZZ_TOKEN_FILE', {
+    why: "it would use the temporary cluster's saved login instead",
+    hint: 'call connect(await fromSettings()), or connect({ login: true }) for the saved login',
+  });
+}
+
 /**
  * Creates a client, which connects on first use.
  * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login is; NO_TOKEN if
@@ -38,6 +47,7 @@ function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: Connect
  */
 export function connect(options: ConnectOptions = {}): Connector {
   if (!usesSavedLogin(options)) return connectTo(options);
+  if (options.login === undefined) checkIgnoredTokens(process.env);
   const io = { env: process.env, isBackground: true };
   return connectTo({ ...options, login: readSavedLogin(io, options.onTokenWarning) });
 }

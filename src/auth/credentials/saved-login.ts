@@ -49,6 +49,7 @@ function cannotRenew(thrown: unknown): never {
 const cachesOf = (path: string): string => join(dirname(path), 'login');
 
 const REQUIRED_FIELD = new Map<unknown, string>([
+  ['key', 'seed'],
   ['ssh', 'fingerprint'],
   ['browser', 'issuer'],
   ['command', 'command'],

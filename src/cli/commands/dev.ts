@@ -21,7 +21,12 @@ export function addDev(program: Command, act: Act): void {
     .command('dev')
     .description('Run a temporary cluster of three hosts on this machine, or a program against it')
     .usage('[options] [ -- <program...>]')
-    .examples('bzzz dev', 'bzzz dev -- bash', 'bzzz dev --port 8200 -- npm test')
+    .examples(
+      'bzzz dev',
+      'bzzz dev -- bash',
+      'bzzz dev --port 8200 -- npm test',
+      'bzzz dev --hardened -- bash',
+    )
     .argument(
       '[program...]',
       'Run this program with the variables set, and exit with its exit code',
@@ -30,8 +35,9 @@ export function addDev(program: Command, act: Act): void {
       '--port <port>',
       'Port of the HTTP and transit APIs on 127.0.0.1 (default: a free port)',
     )
+    .option('--hardened', 'Set up the cluster as for production, and log in as its administrator')
     .action(
-      act<{ port?: string }>(async (context, options, args) => {
+      act<{ port?: string; hardened?: boolean }>(async (context, options, args) => {
         const words = programWords(program, 'dev', args);
         const port = parsePort(options.port);
         const { dataDir, config, socket, tokenFile, endpoint, login } = context.options;
@@ -41,7 +47,7 @@ export function addDev(program: Command, act: Act): void {
           'by a temporary cluster',
         );
         const { runDev } = await import('../local-cluster/dev.ts');
-        return runDev(context, port, words);
+        return runDev(context, { port, hardened: options.hardened === true }, words);
       }),
     );
 }

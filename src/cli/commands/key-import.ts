@@ -5,6 +5,7 @@
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { temporaryCluster } from '../../base/home-shell.ts';
 import { isStdin, sourceName } from '../../base/pipes-shell.ts';
 import { readPassphraseBytes } from '../../mpc/keys/keyfile.ts';
 import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
@@ -94,7 +95,7 @@ export async function importPrivateKey(
   });
   const original = isStdin(file) ? 'the original file' : file;
   const warnings = [
-    isTemporary((await context.settings()).config.dataDir)
+    temporaryCluster(context.io.env) || isTemporary((await context.settings()).config.dataDir)
       ? `keep ${original}, because key ${name} will be deleted with this temporary cluster`
       : `${original} still contains the full private key, which works without the holders and their rules; check that key ${name} works and back up the cluster, then delete the file and its copies, or move them offline. Before you do, note that key ${name} ${LIMITS_BY_CURVE[curve]}`,
     ...(isExposed ? [`${sourceName(file)} has permissions that let other users read it`] : []),

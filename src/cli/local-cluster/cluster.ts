@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { systemReason } from '../../base/system-reason.ts';
+import { inspectDaemon } from '../../client/node/busy-daemon.ts';
 import { SETTING_LIST, type SettingKey } from '../../config/config.ts';
 import type { StatusResponse } from '../../schemas/schemas.ts';
 import { checkPrivateDir, dataDirPaths } from '../../storage/datadir.ts';
@@ -118,11 +119,16 @@ export class LocalNode {
   }
 
   /** Waits until the node is a cluster member that is ready to sign. */
-  async ready(): Promise<void> {
-    const status = await eventually(`waiting for ${this.name} to become ready`, async () => {
+  ready(): Promise<void> {
+    return this.waitFor('become ready', ({ ready }) => ready);
+  }
+
+  /** Waits until the daemon's status passes `test`, and sets `peerId`. */
+  async waitFor(what: string, test: (status: StatusResponse) => boolean): Promise<void> {
+    const status = await eventually(`waiting for ${this.name} to ${what}`, async () => {
       if (!this.running) throw await this.#failure('the daemon exited');
       const now = (await this.client.invoke('GET /v1/status')) as StatusResponse;
-      return now.ready ? now : undefined;
+      return test(now) ? now : undefined;
     });
     this.peerId = status.peerId;
   }
@@ -135,7 +141,11 @@ export class LocalNode {
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     await this.#spawning;
     const child = this.#child;
-    if (child === undefined || !this.running) return;
+    if (child === undefined || !this.running) {
+      // The user may have restarted the daemon in another terminal.
+      await inspectDaemon(this.dir, async (pid) => process.kill(pid, signal));
+      return;
+    }
     child.signal('SIGCONT');
     child.signal(signal);
     await child.exited;
@@ -229,6 +239,7 @@ export class LocalCluster {
   readonly #name: string;
   readonly #settings: Settings;
   readonly #removed = new AbortController();
+  readonly #writers: Promise<unknown>[] = [];
 
   private constructor(name: string, folder: string, settings: Settings) {
     this.#name = name;
@@ -244,10 +255,14 @@ export class LocalCluster {
   /**
    * Starts the first host, which creates the cluster.
    * @param settings apply only to this host.
+   * @param options further options of `bzzz init`.
    */
-  async createFounder(settings: Settings = {}): Promise<LocalNode> {
+  async createFounder(
+    settings: Settings = {},
+    options: readonly string[] = [],
+  ): Promise<LocalNode> {
     const founder = this.#add('node1', settings);
-    await founder.command(['init', '--cluster', this.#name]);
+    await founder.command(['init', '--cluster', this.#name, ...options]);
     await founder.start();
     await founder.ready();
     return founder;
@@ -256,15 +271,23 @@ export class LocalCluster {
   /** Invites and starts further hosts. Does not wait until they are ready. */
   async join(founder: LocalNode, hosts: Readonly<Record<string, Role>>): Promise<void> {
     await Promise.all(
-      Object.entries(hosts).map(async ([name, role]) => {
-        const node = this.#add(name);
-        const { client } = founder;
-        const call = { json: { role } };
-        const { invitation } = await client.invoke('POST /v1/invitations', call);
-        await node.command(['join', '-'], invitation);
-        await node.start();
-      }),
+      Object.entries(hosts).map(([name, role]) => this.invite(founder, name, role)),
     );
+  }
+
+  /** Like `join`, for one host with its own settings and options of `bzzz join`. */
+  async invite(
+    founder: LocalNode,
+    name: string,
+    role: Role,
+    settings: Settings = {},
+    options: readonly string[] = [],
+  ): Promise<LocalNode> {
+    const node = this.#add(name, settings);
+    const { invitation } = await founder.client.invoke('POST /v1/invitations', { json: { role } });
+    await node.command(['join', '-', ...options], invitation);
+    await node.start();
+    return node;
   }
 
   /** Waits until all running nodes are ready and connected to each other. */
@@ -280,6 +303,25 @@ export class LocalCluster {
     });
   }
 
+  /** Waits until all nodes are connected voters, so that the cluster tolerates the loss of one. */
+  async waitForVoters(): Promise<void> {
+    await this.waitForMesh();
+    await eventually('waiting for all hosts to become voters', async () => {
+      const views = await Promise.all(
+        this.nodes.map(({ client }) => client.invoke('GET /v1/status')),
+      );
+      return views.every(({ voters }) => voters === views.length) || undefined;
+    });
+  }
+
+  /** Runs a step that would create the folder again if it overlapped with `remove`. */
+  delayRemoval<T>(step: () => Promise<T>): Promise<T> {
+    this.#removed.signal.throwIfAborted();
+    const running = step();
+    this.#writers.push(running);
+    return running;
+  }
+
   /** Restarts the daemons that were killed, and detaches all of them. */
   async release(): Promise<void> {
     await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
@@ -293,8 +335,9 @@ export class LocalCluster {
    */
   async remove(keep: boolean): Promise<void> {
     this.#removed.abort(new BzzzError('INTERRUPTED', 'the cluster was removed'));
+    await Promise.allSettled(this.#writers);
     await Promise.all(this.nodes.map((node) => node.end(keep ? 'SIGTERM' : 'SIGKILL')));
-    if (!keep) await rm(this.folder, { recursive: true, force: true });
+    if (!keep) await rm(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 
   #add(name: string, own: Settings = {}): LocalNode {

@@ -1,38 +1,41 @@
 /**
- * Implements `bzzz dev`: three daemons and a token, which last until a signal arrives or the user's
- * program exits.
+ * Implements `bzzz dev`: three daemons and a token or a login, which last until a signal arrives or
+ * the user's program exits.
  * @module
  */
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { isatty } from 'node:tty';
-import { BzzzError } from '../../base/errors.ts';
-import { systemReason } from '../../base/system-reason.ts';
 import { parseToken } from '../../base/token-text.ts';
 import { Program } from '../../system/program.ts';
 import type { Context } from '../terminal/context.ts';
 import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
 import { visible } from '../terminal/text.ts';
 import { cannotRun, checkProgram, exitCodeOf } from '../terminal/user-program.ts';
-import { DAEMON_UMASK, eventually, LocalCluster } from './cluster.ts';
+import { DAEMON_UMASK, LocalCluster } from './cluster.ts';
 import {
   clusterVariables,
   programEnvironment,
   shellCommands,
   type Variables,
 } from './environment.ts';
+import { startHardened } from './hardened.ts';
+import { checkPort } from './ports.ts';
 
 const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
 
+interface DevOptions {
+  /** The port of the first host's API, or 0 for a free one. */
+  readonly port: number;
+  readonly hardened: boolean;
+}
+
 /**
- * @param port the port of the HTTP listener, or 0 for a free one.
  * @param words the program and its arguments. Without them, the cluster runs until a signal arrives.
  * @returns the exit code.
  */
 export async function runDev(
   context: Context,
-  port: number,
+  { port, hardened }: DevOptions,
   words: readonly string[],
 ): Promise<number> {
   const [file, ...args] = words;
@@ -44,8 +47,11 @@ export async function runDev(
   const cluster = await LocalCluster.create('dev');
   try {
     context.inform('Starting three hosts...');
+    const start = hardened ? startHardened : startOrdinary;
     const started = await Promise.race([start(cluster, port), signals.received]);
     if (typeof started === 'string') return await exitCodeOf({ code: null, signal: started });
+    for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
+    if (hardened) context.inform('The cluster is hardened, and you are logged in to it as admin.');
     if (file !== undefined) {
       context.inform(`${summary(cluster)}\nThe cluster is deleted when ${visible(file)} exits.`);
       process.umask(umask);
@@ -83,19 +89,12 @@ class Signals implements Disposable {
 }
 
 /** Starts the daemons, and returns the variables that point clients at the first one. */
-async function start(cluster: LocalCluster, port: number): Promise<Variables> {
+async function startOrdinary(cluster: LocalCluster, port: number): Promise<Variables> {
   const founder = await cluster.createFounder({ httpListen: `127.0.0.1:${port}` });
   await cluster.join(founder, { node2: 'persistent', node3: 'persistent' });
-  await cluster.waitForMesh();
-  await eventually('waiting for three voters', async () => {
-    const views = await Promise.all(
-      cluster.nodes.map(({ client }) => client.invoke('GET /v1/status')),
-    );
-    return views.every(({ voters }) => voters === views.length) || undefined;
-  });
+  await cluster.waitForVoters();
   const json = { name: 'dev', may: SCOPES };
   const { token } = await founder.client.invoke('POST /v1/tokens', { json });
-  for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
   return {
     ...clusterVariables(cluster.folder, founder.dir),
     VAULT_ADDR: `http://${parseToken(token).endpoints[0]}`,
@@ -133,17 +132,4 @@ async function runProgram(
   const end = await Promise.race([program.exited, signals.received]);
   await program.stop();
   return exitCodeOf(typeof end === 'string' ? { code: null, signal: end } : end);
-}
-
-/** A daemon would keep running without its listener, and retry. */
-async function checkPort(port: number): Promise<void> {
-  const probe = createServer().listen(port, '127.0.0.1');
-  await once(probe, 'listening').catch((cause: unknown) => {
-    throw new BzzzError('BAD_USAGE', `cannot listen on 127.0.0.1:${port}`, {
-      why: systemReason(cause) ?? String(cause),
-      hint: 'choose another --port, or omit it to use a free port',
-      cause,
-    });
-  });
-  await once(probe.close(), 'close');
 }

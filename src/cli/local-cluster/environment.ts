@@ -19,17 +19,15 @@ const PROXY = /^(?:https?|all)_proxy$/i;
 /** The variables that select a server for bzzz, for Vault's clients, or for OpenBao's and OpenTofu. */
 const REDIRECTS = [
   ...TOKEN_VARIABLES,
+  'BZZZ_DATA_DIR',
   'BZZZ_CONTROL_SOCKET',
   'BZZZ_GROUP_SOCKET',
   'BZZZ_CONFIG',
   'RUSTLE_TOKEN_FILE',
   'RUSTLE_BZZZ_ENDPOINTS',
-  'BAO_ADDR',
-  'BAO_TOKEN',
-  ...['AGENT_ADDR', 'PROXY_ADDR', 'HTTP_PROXY', 'NAMESPACE', 'WRAP_TTL'].flatMap((name) => [
-    `VAULT_${name}`,
-    `BAO_${name}`,
-  ]),
+  ...['ADDR', 'TOKEN', 'AGENT_ADDR', 'PROXY_ADDR', 'HTTP_PROXY', 'NAMESPACE', 'WRAP_TTL'].flatMap(
+    (name) => [`VAULT_${name}`, `BAO_${name}`],
+  ),
 ];
 
 /** A daemon needs these to start, to find its compile cache, and to reach an identity provider. */
@@ -64,6 +62,13 @@ export const daemonEnvironment = (
   ...select(env, (name) => FOR_DAEMONS.test(name) || PROXY.test(name)),
   ...proxyExceptions(env),
   ...clusterVariables(folder, dataDir),
+  TMPDIR: folder,
+});
+
+/** For the client commands that set up a cluster. They save a login where the program finds it. */
+export const setupEnvironment = (env: Environment, folder: string): NodeJS.ProcessEnv => ({
+  ...select(env, (name) => FOR_DAEMONS.test(name) || name === 'XDG_STATE_HOME'),
+  TEMPORARY_BZZZ_CLUSTER: folder,
   TMPDIR: folder,
 });
 

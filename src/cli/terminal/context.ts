@@ -349,7 +349,9 @@ export class Context {
     const { connectorTokenFile, dataDir: ownDir } = settings.config;
     if (connectorTokenFile !== undefined && (hasEndpoint || isClientPackage())) return false;
     if (hasEndpoint || login === 'preferred') return true;
-    const isOwner = (await hasIdentity(ownDir)) || (await hasIdentity(SYSTEM.dataDir));
+    const isOwner =
+      (await hasIdentity(ownDir)) ||
+      (!temporaryCluster(env) && (await hasIdentity(SYSTEM.dataDir)));
     return !(isOwner || isNodeNamed(settings));
   }
 

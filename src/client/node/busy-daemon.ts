@@ -155,7 +155,7 @@ export async function isBound(socket: string): Promise<boolean> {
  * The lock is looked up in /proc (see proc(5)), because trying to take the lock could make
  * that daemon fail to start.
  */
-async function inspectDaemon<T>(
+export async function inspectDaemon<T>(
   dataDir: string,
   inspect: (pid: number, fds: readonly string[]) => Promise<T>,
 ): Promise<T | undefined> {

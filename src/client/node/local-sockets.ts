@@ -19,7 +19,8 @@ function ownSocket(): string | undefined {
 }
 
 /** Whether this user has named a daemon, or is the owner of one. */
-export const ownsDaemon = (): boolean => ownSocket() !== undefined || hasNode(SYSTEM_DIR);
+export const ownsDaemon = (): boolean =>
+  ownSocket() !== undefined || (!temporaryCluster(process.env) && hasNode(SYSTEM_DIR));
 
 /**
  * Returns the socket paths to try. As in the CLI, a user who has configured a socket or has their
