@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { ROUTES } from '../../src/api/routes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
 import { root } from '../root.ts';
+import { ALL_ROUTES } from './all-routes.ts';
 
 /** The subset of JSON Schema that zod emits. */
 interface Schema {
@@ -157,6 +158,33 @@ export const ALWAYS_RETRIED: readonly string[] = ${JSON.stringify(safe.map(([rou
   );
 }
 
+/** The API agent cannot import the operations, because the client package has no daemon. */
+function bindings(): readonly [path: string, text: string] {
+  const rows = ALL_ROUTES.flatMap((route) => {
+    const { name, operation, envelope } = route;
+    const binding = JSON.stringify({
+      body: operation.binary ?? (operation.body && 'json'),
+      status: 'status' in route && route.status !== 200 ? route.status : undefined,
+      envelope,
+      isEventStream: 'isEventStream' in route || undefined,
+    });
+    return binding === '{}' ? [] : `'${name.replaceAll(/:(\w+)/g, '{$1}')}': ${binding},`;
+  });
+  return sourceFile(
+    'bindings',
+    `interface Binding {
+  /** Every value but \`json\` also allows a binary body. */
+  readonly body?: 'json' | 'buffer' | 'stream' | 'message';
+  readonly status?: number;
+  readonly envelope?: 'ucxi';
+  readonly isEventStream?: true;
+}
+
+/** The routes that take a body, or whose response is not a plain 200. */
+export const BINDINGS: Readonly<Record<string, Binding>> = {\n${rows.join('\n')}\n};`,
+  );
+}
+
 /** The output files and the route prefixes that each one covers. The first match wins. */
 const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
   ['keys', / \/v1\/(?:keys|sign|results)/],
@@ -231,7 +259,12 @@ export function clientTypes(): ReadonlyMap<string, string> {
     ([name, schema]) =>
       `${imported.has(name) ? 'export ' : ''}type ${name} = ${definitionOf(schema, names)};`,
   );
-  return new Map([sourceFile('shared', `\n${aliases.join('\n\n')}`), declarations(), ...areas]);
+  return new Map([
+    sourceFile('shared', `\n${aliases.join('\n\n')}`),
+    declarations(),
+    bindings(),
+    ...areas,
+  ]);
 }
 
 const HEAD = '/** Generated from /openapi.json by `npm run generate client-types`. @module */';

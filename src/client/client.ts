@@ -57,6 +57,8 @@ export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'upd
   readonly idleClock: Clock;
   readonly random: (length: number) => Uint8Array;
   readonly store: WriteStore;
+  /** Stays with one host while it works, instead of balancing the load. */
+  readonly isSticky?: boolean;
   /** Aborted by `close`. Every running call listens to it. */
   readonly closed?: AbortController;
 }
@@ -106,7 +108,7 @@ export class Client implements Connector {
     const jitter = (): number => (random(1)[0] ?? 0) / 256;
     const report = this.#status.report.bind(this.#status);
     this.#dispatcher = new Dispatcher(
-      { retryAttempts },
+      { retryAttempts, isSticky: platform.isSticky === true },
       { hosts, race, anyHost, updateHosts, clock, jitter, report, closed: this.#closed.signal },
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
@@ -253,6 +255,11 @@ export class Client implements Connector {
     return host
       ? this.#dispatcher.runOn(this.#platform.hosts.indexOf(host), call)
       : this.#run(call);
+  }
+
+  /** For the API agent, which relays requests. */
+  get dispatcher(): Dispatcher {
+    return this.#dispatcher;
   }
 
   pending(): Promise<readonly QueuedWrite[]> {

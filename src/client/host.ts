@@ -31,6 +31,8 @@ export interface HostResponse {
   readonly status: number;
   /** The media type, without parameters. */
   readonly type: string;
+  /** With lowercase names. Only the Node transport provides them. */
+  readonly headers?: Readonly<Record<string, string | string[] | undefined>>;
   /** The body, which can be read once. Stopping early closes the connection. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }

@@ -55,6 +55,8 @@ const isKubernetesVariable = (name: string, value: string): boolean =>
 /** Variables that commands such as `leader run` pass to a child process, which may itself run bzzz. */
 const CHILD_VARIABLES: ReadonlySet<string> = new Set(
   [
+    'API_URL',
+    'API_TOKEN',
     'ADDRESS',
     'PATH',
     'VERSION',

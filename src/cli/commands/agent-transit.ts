@@ -4,31 +4,22 @@
  * @module
  */
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { BzzzError, errorText } from '../../base/errors.ts';
+import { rm } from 'node:fs/promises';
+import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 import { connect } from '../../client/node/connect.ts';
 import { readBytes } from '../../client/responses.ts';
 import { type HttpListenAddress, parseHttpListen } from '../../config/http-listen.ts';
-import { agentApp, tokenCheck } from '../../frontends/transit-agent/app.ts';
+import { agentApp } from '../../frontends/transit-agent/app.ts';
 import { clusterCalls } from '../../frontends/transit-agent/cluster-calls.ts';
-import { listen } from '../../frontends/transit-agent/listener.ts';
+import { listen, tokenCheck } from '../../frontends/transit-agent/listener.ts';
 import { type AgentState, openAgentState } from '../../frontends/transit-agent/state.ts';
 import { rememberInterfaces } from '../../system/open-files.ts';
-import { failureOf, Program } from '../../system/program.ts';
 import { systemClock as clock } from '../../system/system.ts';
 import { programVersion } from '../../system/version.ts';
 import type { Context } from '../terminal/context.ts';
-import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
-import { fields, visible } from '../terminal/text.ts';
 import { runWrapped } from '../terminal/wrapped-program.ts';
-
-interface TransitOptions {
-  readonly listen?: string;
-  readonly state?: string;
-}
+import { type HttpAgentOptions, reporter, serveUntilStopped, temporaryDir } from './agent-http.ts';
 
 /** These would override the agent's variables, or weaken TLS. OpenTofu prefers the prefix `BAO_`. */
 const CONFLICTING =
@@ -77,55 +68,15 @@ async function metricsOf(context: Context, host: string, signal: AbortSignal): P
   );
 }
 
-/** Lets systemd start the units that follow this one. Node cannot write to its datagram socket. */
-async function notifySystemd({ io: { env, err } }: Context): Promise<void> {
-  if (!env.NOTIFY_SOCKET) return;
-  const failure = await Program.run('systemd-notify', ['--ready'], {
-    env,
-    input: '',
-    leftovers: 'kill',
-  }).then(failureOf, errorText);
-  if (failure !== undefined) err.write(`warning: cannot notify systemd: ${failure}\n`);
-}
-
-async function serveUntilStopped(
-  context: Context,
-  address: string,
-  { tokenFile, certificateFile }: AgentState,
-): Promise<number> {
-  const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>();
-  for (const signal of FATAL_SIGNALS) process.on(signal, stop);
-  // The output often goes to a log, so it omits the token.
-  context.result(
-    { address, tokenFile, certificateFile },
-    () =>
-      fields([
-        ['address', address],
-        ['token file', tokenFile],
-        ['CA certificate', certificateFile],
-      ]),
-    () => [address],
-  );
-  context.inform('the agent is running; press Ctrl-C to stop it');
-  await notifySystemd(context);
-  await stopped;
-  for (const signal of FATAL_SIGNALS) process.off(signal, stop);
-  return 0;
-}
-
 /** Contacts no host before the first request. @returns the exit code. */
 export async function serveTransit(
   context: Context,
-  options: TransitOptions,
+  options: HttpAgentOptions,
   program: readonly string[],
 ): Promise<number> {
   const hasProgram = program.length > 0;
   const address = addressOf(options.listen ?? `127.0.0.1:${hasProgram ? 0 : 8751}`);
   const limits = { timeoutMs: context.timeoutMs, version: programVersion() };
-  // A program prints its own errors.
-  const report = (text: string): void => {
-    if (!hasProgram) context.io.err.write(`${visible(text)}\n`);
-  };
   // Vault's clients retry, so one round over the hosts is enough.
   const connector = connect({
     ...(await context.connectOptions()),
@@ -136,10 +87,14 @@ export async function serveTransit(
   });
   // An upgrade may delete the file before the first request.
   await import('../../client/checks/encrypt.ts');
-  const dir = options.state ?? (await temporaryDir());
+  const dir = options.state ?? (await temporaryDir('set TMPDIR, or specify --state DIR'));
   try {
     const state = await openAgentState(dir);
-    const deps = { clock, report, hasToken: tokenCheck(state.token) };
+    const deps = {
+      clock,
+      report: reporter(context, hasProgram),
+      hasToken: tokenCheck(state.token),
+    };
     const serve = agentApp({
       ...deps,
       calls: clusterCalls(limits, { connector, clock }),
@@ -156,11 +111,3 @@ export async function serveTransit(
     await connector.close();
   }
 }
-
-const temporaryDir = (): Promise<string> =>
-  mkdtemp(join(tmpdir(), 'bzzz-agent-')).catch((cause: unknown) => {
-    throw new BzzzError('DISK_FAILED', `cannot create a directory in ${tmpdir()}`, {
-      hint: 'set TMPDIR, or specify --state DIR',
-      cause,
-    });
-  });

@@ -2,7 +2,7 @@
  * The `agent` command. Like `ssh-agent`, it prints a shell command that sets `SSH_AUTH_SOCK`, so
  * that ssh and git can use the cluster's keys. The socket is the local daemon's, or with `--listen`
  * one that this command serves with a login or API tokens. With `--transit`, it serves Vault's
- * clients instead (agent-transit.ts).
+ * clients instead (agent-transit.ts), and with `--api` the HTTP API (agent-api.ts).
  * @module
  */
 import { basename, resolve } from 'node:path';
@@ -40,6 +40,7 @@ function shellOf(path = ''): Shell {
 interface AgentOptions {
   readonly shell?: Shell;
   readonly listen?: string;
+  readonly api?: boolean;
   readonly transit?: boolean;
   readonly state?: string;
 }
@@ -105,6 +106,16 @@ async function agent(
   options: AgentOptions,
   program: readonly string[],
 ): Promise<unknown> {
+  if (options.api && options.transit) {
+    throw new BzzzError('BAD_USAGE', '--api and --transit cannot be combined', {
+      hint: 'run one agent for each',
+    });
+  }
+  if (options.api) {
+    warnIgnored(context, { shell: options.shell }, 'with --api');
+    const { serveApi } = await import('./agent-api.ts');
+    return serveApi(context, options, program);
+  }
   if (options.transit) {
     warnIgnored(context, { shell: options.shell }, 'with --transit');
     const { serveTransit } = await import('./agent-transit.ts');
@@ -113,9 +124,9 @@ async function agent(
   if (options.state === undefined && program.length === 0) return sshAgent(context, options);
   throw new BzzzError(
     'BAD_USAGE',
-    `${program.length > 0 ? 'running a program' : '--state'} requires --transit`,
+    `${program.length > 0 ? 'running a program' : '--state'} requires --transit or --api`,
     {
-      hint: 'add --transit for clients of Vault, such as SOPS; for ssh and git, see `bzzz help agent`',
+      hint: 'add --transit for clients of Vault, such as SOPS, or --api for the HTTP API; for ssh and git, see `bzzz help agent`',
     },
   );
 }
@@ -123,21 +134,26 @@ async function agent(
 export function addAgent(program: Command, act: Act): void {
   program
     .command('agent')
-    .description("Let ssh, git and Vault's clients use cluster keys through an agent")
-    .argument('[program...]', 'With --transit, a program to run, and its arguments (after --)')
+    .description('Let ssh, git and other programs use cluster keys through an agent')
+    .argument(
+      '[program...]',
+      'With --api or --transit, a program to run, and its arguments (after --)',
+    )
     .examples(
       'bzzz agent',
       'bzzz agent --json',
       'bzzz agent --listen ~/.ssh/bzzz.sock',
+      'bzzz agent --api -- python3 shop.py',
       'bzzz agent --transit -- sops decrypt db.yaml',
       'bzzz agent --transit --token-file vault.login --state /var/lib/bzzz-agent',
     )
     .option(
       '--listen <address>',
-      'Run an ssh-agent on this socket; with --transit, HOST:PORT (default: 127.0.0.1:8751, or a free port for a program)',
+      'Run an ssh-agent on this socket; with --transit or --api, HOST:PORT (default: 127.0.0.1:8751 or 8752, or a free port for a program)',
     )
+    .option('--api', 'Serve the HTTP API as the logged-in user, for programs in any language')
     .option('--transit', "Serve Vault's transit API, for SOPS, Vault, OpenTofu and cosign")
-    .option('--state <dir>', "Keep the transit agent's token and certificate in this directory")
+    .option('--state <dir>', "Keep the agent's token and any certificate in this directory")
     .option(
       '--shell <shell>',
       'Shell syntax: sh, bash, zsh, csh or fish (default: detected from $SHELL)',
@@ -145,7 +161,11 @@ export function addAgent(program: Command, act: Act): void {
     )
     .action(
       act<AgentOptions>((context, options, args) =>
-        agent(context, options, programWords(program, 'agent --transit', args)),
+        agent(
+          context,
+          options,
+          programWords(program, `agent --${options.api ? 'api' : 'transit'}`, args),
+        ),
       ),
     );
 }

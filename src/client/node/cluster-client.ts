@@ -74,6 +74,15 @@ export class ClusterClient extends Client {
     return this.#options.login;
   }
 
+  get anyHost(): Platform['anyHost'] {
+    return this.#platform.anyHost;
+  }
+
+  /** Returns the client with which checks run. */
+  hostClient(signal: AbortSignal): HostClient {
+    return this.#clientOf(undefined, signal);
+  }
+
   /** Returns the current hosts. `isWitness` is undefined if the user trusts them. */
   async hosts(): Promise<
     readonly { host: Host; client: HostClient; isWitness: boolean | undefined }[]

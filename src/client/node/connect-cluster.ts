@@ -31,14 +31,14 @@ function outboxStore(named: string | undefined): WriteStore {
 }
 
 /** Like `connect`. An agent uses the result to talk to single hosts too. */
-export function connectCluster(options: ConnectOptions): ClusterClient {
+export function connectCluster(options: ConnectOptions, { isSticky = false } = {}): ClusterClient {
   const { endpoints = [], backend, outbox, onTokenWarning } = options;
   // Joining keeps an empty or ambiguous text invalid.
   const tokens = (options.tokens ?? []).map((text) => pastedTokens(text).join(' '));
   const closed = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, closed.signal);
-  const platform = { clock: hostClock, idleClock, random: hostRandom, closed };
+  const platform = { clock: hostClock, idleClock, random: hostRandom, closed, isSticky };
   if (backend === 'mock') {
     const hosts = [new MockHost(idleClock)];
     return new ClusterClient(

@@ -153,7 +153,8 @@ export class HttpHost implements Host {
       transmit(outgoingRequest));
     this.#observe?.(this.name, response.headers);
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
-    return { status: response.statusCode ?? 0, type, chunks: this.#read(response) };
+    const { statusCode: status = 0, headers } = response;
+    return { status, type, headers, chunks: this.#read(response) };
   }
 
   /** Applies a new address or pin to later requests. Undefined means that the host was removed. */

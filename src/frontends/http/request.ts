@@ -3,6 +3,7 @@
  * it.
  * @module
  */
+import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Context } from 'hono';
 import type { ApiRequest, RequestBody } from '../../api/api.ts';
@@ -108,8 +109,8 @@ function abortSignal(c: HttpContext): AbortSignal {
 }
 
 /** @throws BAD_REQUEST, UNSUPPORTED_MEDIA, TOO_LARGE. */
-async function parseBody(
-  { binary, budget }: Operation,
+export async function parseBody(
+  { binary, budget }: Pick<Operation, 'binary' | 'budget'>,
   incoming: IncomingMessage,
 ): Promise<RequestBody> {
   const type = (incoming.headers['content-type'] ?? '').split(';')[0]?.trim().toLowerCase();
@@ -155,4 +156,10 @@ function peekBody(operation: Operation, incoming: IncomingMessage, clock: Clock)
       )
       .finally(cancel);
   });
+}
+
+/** The request id and timestamp for a response body. A well-formed `X-Request-Id` is echoed. */
+export function responseMeta(c: HttpContext, clock: Clock): { requestId: string; wallMs: number } {
+  const given = c.req.header('x-request-id') ?? '';
+  return { requestId: /^[\w.-]{1,64}$/.test(given) ? given : randomUUID(), wallMs: clock.wallMs() };
 }

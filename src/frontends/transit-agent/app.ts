@@ -3,13 +3,11 @@
  * hosts' metrics with the agent's own credentials.
  * @module
  */
-import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { getRequestListener, type HttpBindings } from '@hono/node-server';
 import { type Context, Hono } from 'hono';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { sha256 } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { isUnavailable } from '../../client/retry-policy.ts';
@@ -35,15 +33,6 @@ type AgentContext = Context<{ Bindings: HttpBindings }>;
 
 /** With pipelining, the limit on connections does not bound the requests. */
 const MAX_REQUESTS = 256;
-
-/** Compares in constant time. Vault's clients send `X-Vault-Token`, and Prometheus a bearer token. */
-export const tokenCheck =
-  (token: string) =>
-  ({ headers }: IncomingMessage): boolean => {
-    const given =
-      headers['x-vault-token'] || /^bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
-    return timingSafeEqual(sha256(String(given ?? '')), sha256(token));
-  };
 
 function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: boolean): Backend {
   const limit = API_BUDGETS.work.request;

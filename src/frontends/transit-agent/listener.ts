@@ -1,16 +1,23 @@
 /**
- * The transit agent's HTTPS listener. It uses TLS even on loopback, because another local user could
- * take the port while the agent is down, and would receive the token and plaintexts.
+ * The listener of the transit agent and the API agent. The transit agent uses TLS even on loopback,
+ * because another local user could take the port while the agent is down, and would receive its
+ * long-lived token and plaintexts.
  * @module
  */
-import { type KeyObject, randomBytes } from 'node:crypto';
+import { type KeyObject, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
-import type { IncomingMessage, RequestListener } from 'node:http';
+import {
+  createServer as createPlainServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+} from 'node:http';
 import { createServer } from 'node:https';
 import { type AddressInfo, isIPv6, type Socket } from 'node:net';
 import os, { hostname } from 'node:os';
 import { hostCertificate } from '../../auth/listener/certificate.ts';
 import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
+import { sha256 } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -20,7 +27,8 @@ interface ListenerOptions {
   /** Empty means all interfaces. */
   readonly host: string;
   readonly port: number;
-  readonly key: KeyObject;
+  /** The TLS key. Undefined selects plain HTTP. */
+  readonly key: KeyObject | undefined;
   readonly maxConnections?: number;
 }
 
@@ -40,6 +48,15 @@ const MAX_CONNECTIONS = 256;
 /** The certificate follows changes of the clock and the addresses, which are common after boot. */
 const REISSUE_MS = 60_000;
 
+/** Compares in constant time. Vault's clients send `X-Vault-Token`, and the others a bearer token. */
+export const tokenCheck =
+  (token: string) =>
+  ({ headers }: IncomingMessage): boolean => {
+    const given =
+      headers['x-vault-token'] || /^bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
+    return timingSafeEqual(sha256(String(given ?? '')), sha256(token));
+  };
+
 function namesOf(host: string): readonly string[] {
   if (host !== '') return [host, 'localhost'];
   const interfaces = Object.values(os.networkInterfaces()).flatMap((one) => one ?? []);
@@ -55,7 +72,7 @@ export async function listen(
   { host, port, key, maxConnections = MAX_CONNECTIONS }: ListenerOptions,
   { clock, serve, hasToken, report }: ListenerDeps,
 ): Promise<AgentListener> {
-  const identity = () => ({
+  const identity = (key: KeyObject) => ({
     key: key.export({ type: 'pkcs8', format: 'pem' }),
     cert: hostCertificate({
       key,
@@ -64,13 +81,20 @@ export async function listen(
       nowMs: clock.wallMs(),
     }),
   });
-  const server = createServer({
-    ...identity(),
-    handshakeTimeout: LIMITS.controlBodyMs,
+  const timeouts = {
     headersTimeout: LIMITS.controlHeaderMs,
-    requestTimeout: LIMITS.controlBodyMs,
     connectionsCheckingInterval: LIMITS.controlHeaderMs,
-  });
+  };
+  const secure =
+    key &&
+    createServer({
+      ...identity(key),
+      ...timeouts,
+      handshakeTimeout: LIMITS.controlBodyMs,
+      requestTimeout: LIMITS.controlBodyMs,
+    });
+  // An upload to the API agent may take any time.
+  const server: Server = secure ?? createPlainServer({ ...timeouts, requestTimeout: 0 });
   const open = new Set<Socket>();
   /** The connections that have not sent the token. At the limit, the oldest one is closed. */
   const anonymous = new Map<string, Socket>();
@@ -101,11 +125,12 @@ export async function listen(
     });
   });
   server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));
-  const stopReissuing = every(clock, REISSUE_MS, () => server.setSecureContext(identity()));
+  const stopReissuing =
+    key && every(clock, REISSUE_MS, () => secure?.setSecureContext(identity(key)));
   return {
-    url: `https://${name || '127.0.0.1'}:${(server.address() as AddressInfo).port}`,
+    url: `${secure ? 'https' : 'http'}://${name || '127.0.0.1'}:${(server.address() as AddressInfo).port}`,
     close() {
-      stopReissuing();
+      stopReissuing?.();
       server.close();
       for (const socket of open) socket.destroy();
     },

@@ -1,0 +1,206 @@
+/** The API agent and the client library, with scripted hosts. */
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { type IncomingMessage, request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, it, onTestFinished } from 'vitest';
+import { BzzzError } from '../../../src/base/errors.ts';
+import { isChecked } from '../../../src/client/declarations.ts';
+import type { HostRequest, HostResponse } from '../../../src/client/host.ts';
+import { hostClock as clock, hostRandom, idleClock } from '../../../src/client/host-clock.ts';
+import { ClusterClient } from '../../../src/client/node/cluster-client.ts';
+import type { Login } from '../../../src/client/node/login.ts';
+import { ANY_HOST } from '../../../src/client/retry-policy.ts';
+import { BINDINGS } from '../../../src/client/routes/bindings.ts';
+import { memoryWrites } from '../../../src/client/write-store.ts';
+import { apiAgentApp } from '../../../src/frontends/api-agent/app.ts';
+import { listen, tokenCheck } from '../../../src/frontends/transit-agent/listener.ts';
+import { until } from '../../support/cluster.ts';
+
+const NAMES = ['a', 'b', 'c'];
+const BINARY = { 'content-type': 'application/octet-stream' };
+const broken = new BzzzError('DAEMON_UNREACHABLE', 'broken', { details: { sent: true } });
+
+function response(
+  type: string,
+  parts: readonly (string | Error)[],
+  status = 200,
+  headers = {},
+): HostResponse {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for (const part of parts) {
+      if (part instanceof Error) throw part;
+      yield Buffer.from(part);
+    }
+  }
+  return { status, type, headers: { 'content-type': type, ...headers }, chunks: chunks() };
+}
+const json = (value: unknown, status = 200, headers = {}): HostResponse =>
+  response('application/json', [JSON.stringify(value)], status, headers);
+
+async function start(
+  respond: (host: string, sent: HostRequest) => HostResponse | Promise<HostResponse>,
+) {
+  const sent: (HostRequest & { host: string })[] = [];
+  const hosts = NAMES.map((name) => ({
+    ...{ id: name, name, peerId: name, close() {} },
+    async send(one: HostRequest) {
+      if (one.path === '/livez') return json({});
+      sent.push({ ...one, host: name });
+      return respond(name, one);
+    },
+  }));
+  const login = {
+    ...{ link: { hosts }, linkedHosts: hosts, selectableHosts: hosts },
+    ...{ witnessIds: () => NAMES, recall() {}, async remember() {} },
+  } as unknown as Login;
+  const client = new ClusterClient(
+    { login, backend: 'real', retryAttempts: 0, onWarning() {} },
+    {
+      hosts,
+      clock,
+      idleClock,
+      random: hostRandom,
+      store: memoryWrites(),
+      anyHost: ANY_HOST,
+      isSticky: true,
+    },
+  );
+  const spoolDir = mkdtempSync(join(tmpdir(), 'bzzz-agent-test-'));
+  const deps = { clock, report() {}, hasToken: tokenCheck('secret') };
+  const serve = apiAgentApp({ ...deps, client, spoolDir });
+  const { url, close } = await listen(
+    { host: '127.0.0.1', port: 0, key: undefined },
+    { ...deps, serve },
+  );
+  onTestFinished(async () => {
+    close();
+    await client.close();
+    rmSync(spoolDir, { recursive: true });
+  });
+  async function ask(line: string, body?: string | Buffer, extra = {}) {
+    const [method, path] = line.split(' ');
+    const headers = {
+      authorization: 'Bearer secret',
+      'content-type': 'application/json',
+      ...extra,
+    };
+    const reply = await new Promise<IncomingMessage>((done, fail) =>
+      request(url, { method, path, headers, agent: false }, done).on('error', fail).end(body),
+    );
+    return { status: reply.statusCode, headers: reply.headers, text: await text(reply) };
+  }
+  return { ask, sent, spoolDir };
+}
+
+it.each([
+  [{ authorization: '' }, 401],
+  [{ authorization: 'Bearer secre' }, 401],
+  [{ origin: 'null' }, 403],
+  [{ host: '127.0.0.1.example.com' }, 403],
+])('refuses a request with %o', async (headers, status) => {
+  const { ask, sent } = await start(() => json({}));
+  expect(await ask('GET /v1/status', undefined, headers)).toMatchObject({ status });
+  expect(sent).toEqual([]);
+});
+
+it("relays a host's error unchanged, but neither the agent's token nor a redirect", async () => {
+  const error = { error: { code: 'CONFLICT', message: 'no', cause: 'detail' } };
+  const { ask, sent } = await start(() => json(error, 409, { 'retry-after': '3', location: '/' }));
+  const reply = await ask('GET /v1/status', undefined, { 'x-request-id': 'r' });
+  expect(reply).toMatchObject({
+    status: 409,
+    text: JSON.stringify(error),
+    headers: { 'retry-after': '3' },
+  });
+  expect(reply.headers.location).toBeUndefined();
+  expect(sent[0]?.headers).toEqual({ 'x-request-id': 'r' });
+  expect(await ask('PUT /v1/status')).toMatchObject({
+    status: 404,
+    headers: { allow: 'GET, HEAD' },
+  });
+});
+
+it.each([
+  ['/v1/keys/k/verify', 200],
+  ['/v1/%6beys/%6b/verif%79', 200],
+  ['/v1/status/../keys/k/verify', 200],
+  ['http://localhost/v1/keys/k/verify', 200],
+  ['/v1/keys/k/verify#/share', 400],
+  ['/v1/keys/k/verify/', 404],
+  ['//v1/keys/k/verify', 404],
+  ['/v1/keys/k%2Fverify', 404],
+  ['/v1/transit/verify/k', 404],
+])("never returns one host's false verdict for %s", async (path, status) => {
+  const { ask } = await start((host) => json({ keyId: 'id', valid: host === 'a' }));
+  for (const headers of [{}, BINARY, { 'content-type': 'Application/Octet-Stream; x=1' }]) {
+    const reply = await ask(`POST ${path}`, '{}', headers);
+    expect(reply.status, reply.text).toBe(status);
+    expect(reply.text).toContain(status === 200 ? '"valid":false' : '"error"');
+  }
+});
+
+it('can convert the binary body of every checked route', () => {
+  const routes = Object.entries(BINDINGS).flatMap(([route, { body = 'json' }]) =>
+    isChecked(route) && body !== 'json' ? route : [],
+  );
+  expect(['POST /v1/keys/{name}/verify', 'POST /v1/sign']).toEqual(expect.arrayContaining(routes));
+});
+
+it('repeats a large upload on the next host with the same idempotency key, and stays there', async () => {
+  const content = randomBytes(3_000_000);
+  const { ask, sent, spoolDir } = await start(async (host, { body }) => {
+    if (host === 'a') throw broken;
+    return json(body instanceof Blob && content.equals(await body.bytes()), 201);
+  });
+  expect(await ask('POST /v1/records/put', content, BINARY)).toMatchObject({
+    status: 201,
+    text: 'true',
+  });
+  expect(sent[0]?.headers).toHaveProperty('idempotency-key');
+  expect(sent[1]?.headers).toEqual(sent[0]?.headers);
+  await ask('GET /v1/status');
+  expect(sent.map(({ host }) => host)).toEqual(['a', 'b', 'b']);
+  await until('the upload is deleted', () => readdirSync(spoolDir).length === 0, 5_000);
+});
+
+it.each([
+  ['POST /v1/channels/publish', '{}', 1],
+  ['POST /v1/sign?fresh=1', '{"key":"k","message":"","fresh":false}', 1],
+  ['POST /v1/sign', '{"key":"k","message":""}', 3],
+  ['POST /v1/keys/import-private', '{"privateKey":"00"}', 0],
+])('sends %s with %s to %i hosts', async (line, body, count) => {
+  const { ask, sent } = await start((_, { method }) =>
+    method === 'GET' ? json({}) : Promise.reject(broken),
+  );
+  expect((await ask(line, body)).text).toContain('"error"');
+  expect(sent.filter(({ method }) => method === 'POST')).toHaveLength(count);
+});
+
+it('cuts the connection if a download breaks', async () => {
+  const { ask } = await start(() =>
+    response(BINARY['content-type'], ['half', broken], 200, { 'bzzz-size': '8' }),
+  );
+  await expect(ask('GET /v1/records/content')).rejects.toThrow();
+  expect((await ask('HEAD /v1/records/content')).headers['content-length']).toBe('8');
+});
+
+it('continues an event stream on another host, without the incomplete event', async () => {
+  const [first, second] = ['id: a.1\ndata: 1\n\n', 'id: b.1\ndata: 2\n\n'];
+  let opened = 0;
+  const { ask } = await start((host) => {
+    if (host === 'a' && opened++ > 0) throw broken;
+    return response('text/event-stream', host === 'a' ? [`${first}id: a.2\nda`, broken] : [second]);
+  });
+  expect((await ask('GET /v1/events?follow=0')).text).toBe(
+    `${first}event: lagged\ndata: {}\n\n${second}`,
+  );
+});
+
+it('reports at once that no host can open an event stream', async () => {
+  const { ask, sent } = await start(() => Promise.reject(broken));
+  expect((await ask('GET /v1/events')).text).toContain('DAEMON_UNREACHABLE');
+  expect(sent).toHaveLength(3);
+});
