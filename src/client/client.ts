@@ -10,8 +10,12 @@ import type { Clock } from '../base/ports.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
-import { toHex } from './hex.ts';
+import { fromBase64, toHex } from './hex.ts';
 import type { Host } from './host.ts';
+import { allKeys } from './key-pages.ts';
+import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
+import { KEY_NAME_HEADER } from './key-selection.ts';
+import { followLeaders } from './leaders.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
 import { type QueryValues, queryText, readJson } from './responses.ts';
@@ -26,9 +30,16 @@ import type {
   Connector,
   ConnectorOptions,
   Content,
+  CreateKeyOptions,
   Download,
+  EncryptionOptions,
   EventOptions,
+  ExportFormat,
+  ExportKeyOptions,
   Health,
+  Key,
+  Leader,
+  ListKeysOptions,
   Metrics,
   NodeEvent,
   Published,
@@ -42,6 +53,7 @@ import type {
   SignOptions,
   SubscribeOptions,
   UploadOptions,
+  VerifyOptions,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -128,6 +140,75 @@ export class Client implements Connector {
       hasFallenBack: () => this.#status.hasFallenBack,
       reconnectMs: this.#reconnectMs,
     });
+  }
+
+  /** The defaults and their checks are too large for the browser bundle. */
+  async createKey(_name: string, _options?: CreateKeyOptions): Promise<Key> {
+    throw new BzzzError('NOT_SUPPORTED', 'createKey is not available in browsers', {
+      hint: "create the key in Node.js, or use call('POST /v1/keys')",
+    });
+  }
+
+  async key(name: string, options: CallOptions = {}): Promise<Key> {
+    return this.call('GET /v1/keys/{name}', { ...options, path: keyPath(name) });
+  }
+
+  keys(options: ListKeysOptions = {}): AsyncGenerator<Key, void, undefined> {
+    return allKeys(this, options);
+  }
+
+  async exportKey(
+    key: string,
+    format: ExportFormat,
+    { path, ...options }: ExportKeyOptions = {},
+  ): Promise<string> {
+    const input = { ...options, path: keyPath(key), query: { format, path } };
+    return (await this.call('GET /v1/keys/{name}/export', input)).text.trimEnd();
+  }
+
+  async verify(
+    key: string,
+    message: Uint8Array | string,
+    signature: Uint8Array | string,
+    options: VerifyOptions = {},
+  ): Promise<boolean> {
+    const input = verifyInput(key, message, signature, options);
+    return (await this.call('POST /v1/keys/{name}/verify', input)).valid;
+  }
+
+  async encrypt(
+    key: string,
+    plaintext: Uint8Array | string,
+    options: EncryptionOptions = {},
+  ): Promise<string> {
+    const input = encryptInput(key, plaintext, options);
+    return (await this.call('POST /v1/keys/{name}/encrypt', input)).ciphertext;
+  }
+
+  async decrypt(
+    key: string,
+    ciphertext: Uint8Array | string,
+    options: EncryptionOptions = {},
+  ): Promise<Uint8Array> {
+    const headers = { [KEY_NAME_HEADER]: encodeURIComponent(keyPath(key).name) };
+    const input = decryptInput(ciphertext, options);
+    const result = await this.send('POST /v1/decrypt', input, undefined, headers);
+    // The ciphertext selects the key, so one customer could submit the data of another.
+    if (key === result.key || key === result.keyId) return fromBase64(result.plaintext);
+    throw new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
+  }
+
+  leader(options: CallOptions = {}): Promise<Leader> {
+    return this.call('GET /v1/leader', options);
+  }
+
+  leaders({
+    signal,
+    patienceMs = this.#reconnectMs,
+  }: SubscribeOptions = {}): AsyncGenerator<Leader, void, undefined> {
+    const read = (): Promise<Leader> => this.leader({ signal });
+    const { clock } = this.#platform;
+    return followLeaders({ signal, patienceMs }, { read, clock, closed: this.#closed.signal });
   }
 
   async sign(
@@ -222,6 +303,7 @@ export class Client implements Connector {
     route: R,
     input?: RouteInput<R>,
     host?: Host,
+    headers?: Readonly<Record<string, string>>,
   ): Promise<Routes[R]['result']> {
     const given: CallOptions & Partial<Record<'path' | 'query' | 'body', unknown>> = input ?? {};
     const [method = 'GET', pattern = ''] = route.split(' ');
@@ -249,7 +331,7 @@ export class Client implements Connector {
       daemonMs: kind === 'sign' ? Object(body).timeoutMs : undefined,
       ...(body === undefined
         ? {}
-        : { body: toBytes(JSON.stringify(body)), headers: () => JSON_TYPE }),
+        : { body: toBytes(JSON.stringify(body)), headers: () => ({ ...JSON_TYPE, ...headers }) }),
       read: async (response) => (await readJson(response)) as Routes[R]['result'],
     };
     return host

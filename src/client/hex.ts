@@ -1,5 +1,5 @@
 /**
- * Hex encoding that also works in browsers, which have no `Buffer`.
+ * Hex and base64 encodings that also work in browsers, which have no `Buffer`.
  * @module
  */
 
@@ -13,3 +13,12 @@ export function fromHex(text: string): Uint8Array {
     bytes[i] = Number.parseInt(text.slice(2 * i, 2 * i + 2), 16);
   return bytes;
 }
+
+export function base64(bytes: Uint8Array): string {
+  let text = '';
+  for (const byte of bytes) text += String.fromCharCode(byte);
+  return btoa(text);
+}
+
+export const fromBase64 = (text: string): Uint8Array =>
+  Uint8Array.from(atob(text), (one) => one.charCodeAt(0));

@@ -9,7 +9,7 @@ import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
 import type { Call, HostChoice } from './dispatcher.ts';
-import { toHex } from './hex.ts';
+import { base64, toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import type { RunCall } from './records.ts';
 import { queryText, readJson } from './responses.ts';
@@ -22,13 +22,7 @@ const CACHE_ENTRIES = 10_000;
  */
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
 /** Extra time, so that the daemon reports the timeout before the client does. */
-const GRACE_MS = 2_000;
-
-const base64 = (bytes: Uint8Array): string => {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
-};
+export const GRACE_MS = 2_000;
 
 export class Signatures {
   readonly #run: RunCall;

@@ -15,8 +15,9 @@ import type { KeysRoutes } from './routes/keys.ts';
 import type { NodeRoutes } from './routes/node.ts';
 import type { RecordsRoutes } from './routes/records.ts';
 import type { SessionsRoutes } from './routes/sessions.ts';
+import type { ExportFormat, Hash, Key, Suite } from './routes/shared.ts';
 
-export type { ChannelEvent };
+export type { ChannelEvent, ExportFormat, Hash, Key, QueuedWrite, Suite };
 
 /** All JSON routes of the daemon's API, keyed by `METHOD /path`. */
 export type Routes = ClusterRoutes & KeysRoutes & NodeRoutes & RecordsRoutes & SessionsRoutes;
@@ -78,6 +79,43 @@ export interface ResultOptions extends CallOptions {
   /** The signed message, up to 1 MiB. The call fails unless the signature is valid for it. */
   readonly message?: Uint8Array | string | undefined;
 }
+
+type KeyFields = Omit<Routes['POST /v1/keys']['body'], 'name' | 'suite' | 'guard' | 'timeoutMs'>;
+
+/** By default, up to five persistent hosts hold the key, and the threshold is a majority of them. */
+export type CreateKeyOptions = CallOptions & {
+  readonly [Field in keyof KeyFields]?: Readonly<KeyFields[Field]> | undefined;
+} & {
+  /** @default ed25519 */
+  readonly suite?: Suite | undefined;
+  /**
+   * Whether every holder verifies a user's signature on each request, and how many other users must
+   * approve it. @default true in a hardened cluster
+   */
+  readonly guard?: boolean | { readonly approvals: number } | undefined;
+};
+
+/** `timeoutMs` applies to each page. */
+export interface ListKeysOptions extends CallOptions {
+  readonly prefix?: string | undefined;
+  /** Start after this name. */
+  readonly after?: string | undefined;
+  /** The number of names per request, at most 1,000. @default 100 */
+  readonly pageSize?: number | undefined;
+}
+
+export type ExportKeyOptions = CallOptions & Pick<SignOptions, 'path'>;
+export type VerifyOptions = CallOptions & Pick<SignOptions, 'hash' | 'path'>;
+
+/** Decryption needs the values that were used for encryption. */
+export interface EncryptionOptions extends CallOptions {
+  /** A public name that the holders see, such as `prod/db`. */
+  readonly label?: string | undefined;
+  /** Authenticated, but neither secret nor included in the ciphertext. */
+  readonly associatedData?: Uint8Array | string | undefined;
+}
+
+export type Leader = Routes['GET /v1/leader']['result'];
 
 export interface ReadOptions extends CallOptions {
   /**
@@ -214,6 +252,41 @@ export type RouteInput<R extends keyof Routes> = CallOptions & {
 } & (Routes[R] extends { query: infer Q } ? { readonly query?: Loose<Q> } : unknown);
 
 export interface Connector {
+  /**
+   * Creates a key with the defaults of `bzzz key create`, or returns the key of an earlier call with
+   * the same options. With a login, that needs the permission `keys:PREFIX`. Not for browsers.
+   * @throws CONFLICT if a different key has the name.
+   */
+  createKey(name: string, options?: CreateKeyOptions): Promise<Key>;
+  /** Reads a key by its name or ID. @throws NOT_FOUND. */
+  key(name: string, options?: CallOptions): Promise<Key>;
+  /** Lists the keys in the order of their names, and fetches them page by page. */
+  keys(options?: ListKeysOptions): AsyncGenerator<Key, void, undefined>;
+  /** Returns a public key in a format such as `ethereum`, `xpub` or `pem`, without a final newline. */
+  exportKey(key: string, format: ExportFormat, options?: ExportKeyOptions): Promise<string>;
+  /** @param signature in hex, as `sign` returns it, or as bytes. A malformed one is invalid. */
+  verify(
+    key: string,
+    message: Uint8Array | string,
+    signature: Uint8Array | string,
+    options?: VerifyOptions,
+  ): Promise<boolean>;
+  /** Encrypts to a `tdh2` key, and returns the ciphertext in base64. */
+  encrypt(
+    key: string,
+    plaintext: Uint8Array | string,
+    options?: EncryptionOptions,
+  ): Promise<string>;
+  /** @param ciphertext in base64, or as bytes. @throws NOT_DECRYPTABLE. */
+  decrypt(
+    key: string,
+    ciphertext: Uint8Array | string,
+    options?: EncryptionOptions,
+  ): Promise<Uint8Array>;
+  /** @throws NO_LEADER. */
+  leader(options?: CallOptions): Promise<Leader>;
+  /** Yields the current leader, and then the leaders of later terms. */
+  leaders(options?: SubscribeOptions): AsyncGenerator<Leader, void, undefined>;
   /** Requests a threshold signature. A string is signed as UTF-8. */
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature>;
   /** Reads the signature at an address that `sign` returned. A login verifies it. */

@@ -17,7 +17,7 @@ import { readTokens, tokensFromEnv } from '../client/node/token-file.ts';
 import { endpointsFromEnv, hasTokens, loginFromEnv } from '../client/node/token-variables.ts';
 import type { Config } from '../config/config.ts';
 
-export { BzzzError } from '../base/errors.ts';
+export { BzzzError, type ErrorCode } from '../base/errors.ts';
 export type * from '../client/node/connect.ts';
 export { readTokens };
 

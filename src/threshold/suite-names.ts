@@ -16,6 +16,8 @@ export const DECRYPTION_SUITES = ['tdh2', 'x25519'] as const;
 /** A key keeps its suite for life, and the suite decides the key's only use. */
 export const SUITES = [...FROST_SUITES, ...ECDSA_SUITES, ...DECRYPTION_SUITES] as const;
 
+export const DEFAULT_SUITE = 'ed25519';
+
 export type FrostSuiteName = (typeof FROST_SUITES)[number];
 export type EcdsaSuiteName = (typeof ECDSA_SUITES)[number];
 export type DecryptionSuiteName = (typeof DECRYPTION_SUITES)[number];

@@ -108,6 +108,7 @@ describe('on every route', () => {
     'POST /v1/approvals/:id/approve',
     'POST /v1/approvals/:id/deny',
     'GET /v1/overview',
+    'GET /v1/leader',
     'GET /v1/roster',
     'GET /v1/status',
     'GET /v1/whoami',

@@ -123,6 +123,42 @@ export class PageConnector implements Connector {
     this.#inPage = inPage;
   }
 
+  createKey(...args: Parameters<Connector['createKey']>): ReturnType<Connector['createKey']> {
+    return this.#ask('createKey', ...args);
+  }
+
+  key(...args: Parameters<Connector['key']>): ReturnType<Connector['key']> {
+    return this.#ask('key', ...args);
+  }
+
+  keys(...args: Parameters<Connector['keys']>): ReturnType<Connector['keys']> {
+    return this.#follow('keys', ...args);
+  }
+
+  exportKey(...args: Parameters<Connector['exportKey']>): ReturnType<Connector['exportKey']> {
+    return this.#ask('exportKey', ...args);
+  }
+
+  verify(...args: Parameters<Connector['verify']>): ReturnType<Connector['verify']> {
+    return this.#ask('verify', ...args);
+  }
+
+  encrypt(...args: Parameters<Connector['encrypt']>): ReturnType<Connector['encrypt']> {
+    return this.#ask('encrypt', ...args);
+  }
+
+  decrypt(...args: Parameters<Connector['decrypt']>): ReturnType<Connector['decrypt']> {
+    return this.#ask('decrypt', ...args);
+  }
+
+  leader(...args: Parameters<Connector['leader']>): ReturnType<Connector['leader']> {
+    return this.#ask('leader', ...args);
+  }
+
+  leaders(...args: Parameters<Connector['leaders']>): ReturnType<Connector['leaders']> {
+    return this.#follow('leaders', ...args);
+  }
+
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature> {
     return this.#ask('sign', key, message, options);
   }
@@ -232,7 +268,7 @@ export class PageConnector implements Connector {
   }
 
   async *#follow<T>(
-    method: 'watch' | 'events' | 'subscribe',
+    method: 'watch' | 'events' | 'subscribe' | 'keys' | 'leaders',
     ...args: unknown[]
   ): AsyncGenerator<T, void> {
     const begin = (bzzz: Connector, [name, given]: [string, unknown[]]): unknown =>

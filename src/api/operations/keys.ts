@@ -11,6 +11,7 @@ import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { isPaged, MAX_PAGE_NAMES } from '../../base/key-page.ts';
 import { LIMITS } from '../../base/limits.ts';
 import * as r from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
@@ -118,6 +119,8 @@ const createKey = operation({
     memberParty(node).createKey(resolvePeers(node, body), signal),
 });
 
+const pageBound = z.string().max(LIMITS.nameBytes).optional();
+
 const listKeys = operation({
   summary: 'List keys (with ?signable=1, those that the caller can sign with on this host)',
   scope: 'read',
@@ -125,9 +128,22 @@ const listKeys = operation({
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: 'confirmed',
-  query: z.strictObject({ signable: flagParam }),
+  query: z.strictObject({
+    signable: flagParam,
+    prefix: pageBound.meta({ description: 'List only names that start with this text' }),
+    after: pageBound.meta({ description: 'Start after this name, the last of the previous page' }),
+    limit: countParam(MAX_PAGE_NAMES)
+      .refine((n) => n > 0, { message: 'at least 1' })
+      .optional()
+      .meta({ description: 'Maximum number of names. A page with fewer is the last one.' }),
+  }),
   response: z.array(s.key),
   run: ({ node }, { query, grant }) => {
+    if (isPaged(query)) {
+      if (!query.signable) return node.party.keyPage(query, (keyId) => maySeeKey(grant, keyId));
+      // The filter depends on the host, so no second host could confirm or continue the page.
+      throw new BzzzError('BAD_REQUEST', 'signable cannot be used with prefix, after or limit');
+    }
     const keys = node.party.keys().filter(({ keyId }) => maySeeKey(grant, keyId));
     if (!query.signable) return keys;
     return keys.filter(

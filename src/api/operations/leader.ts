@@ -31,6 +31,8 @@ function termView(record: TermRecord, self: PeerId): s.TermView {
 const getLeader = operation({
   summary: 'Get the current leader (returns 503 NO_LEADER if there is no leader)',
   scope: 'read',
+  // The status shows the leader to every user too.
+  users: { with: 'any' },
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: { oneHost: 'ownState' },

@@ -6,7 +6,7 @@
 
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { isDecryptionSuite, SUITES } from '../../threshold/suite-names.ts';
+import { DEFAULT_SUITE, isDecryptionSuite, SUITES } from '../../threshold/suite-names.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -37,22 +37,6 @@ interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;
 }
 
-/** Returns a majority of the holders, and the default holders if the options name none. */
-async function defaultSize(
-  client: ControlClient,
-  { parties, participants, composition }: ReturnType<typeof optionalKeyFields>,
-) {
-  const { defaultHolders } = await import('../../client/checks/key-defaults.ts');
-  const { majority } = await import('../../roster/entry.ts');
-  const given =
-    parties ??
-    participants?.length ??
-    (composition && Object.values(composition).reduce((a, b) => a + b, 0));
-  if (given !== undefined) return { threshold: majority(given) };
-  const holders = await defaultHolders(client);
-  return { ...holders, threshold: majority(holders.parties) };
-}
-
 /** No user has a permission for a new key, not even the administrator who created it. */
 async function printFirstUse(context: Context, key: KeyView): Promise<void> {
   const { name, suite, guard, allow } = key;
@@ -80,6 +64,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const fields = optionalKeyFields(options);
   await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
+  const { defaultSize } = await import('../../client/checks/key-defaults.ts');
   const size = threshold === undefined ? await defaultSize(client, fields) : { threshold };
   const guard = await defaultGuard(client, options);
   const json = {
@@ -189,7 +174,7 @@ export function addKeys(program: Command, act: Act): void {
       'bzzz key create backups --suite x25519 --threshold 2 --parties 3',
     )
     .argument('<name>', 'Name of the new key')
-    .option('--suite <suite>', `Type of key: ${SUITES.join(', ')}`, 'ed25519')
+    .option('--suite <suite>', `Type of key: ${SUITES.join(', ')}`, DEFAULT_SUITE)
     .option(...THRESHOLD);
   addNewKeyOptions(creating)
     .addHelpText(

@@ -20,7 +20,9 @@ export async function defaultGuard(
   client: ControlClient,
   options: GuardOptions,
 ): Promise<{ readonly guard?: { readonly approvals: number } }> {
-  return isChosen(options) || !(await isHardened(client)) ? {} : { guard: { approvals: 0 } };
+  if (isChosen(options)) return {};
+  const guard = await (await import('../../client/checks/key-defaults.ts')).defaultGuard(client);
+  return guard ? { guard } : {};
 }
 
 async function hasUsers(client: ControlClient): Promise<boolean> {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isPaged } from '../../base/key-page.ts';
 import { confirmedKey } from '../confirmed-key.ts';
 import type { CheckedRoute } from '../declarations.ts';
 import type { HostClient } from '../host-client.ts';
@@ -58,7 +59,10 @@ const agreeing =
 const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
 
 const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
-  'GET /v1/keys': listKeys,
+  'GET /v1/keys': async (client, input) =>
+    isPaged(input.query ?? {})
+      ? (await import('./key-page.ts')).confirmedPage(client, input)
+      : listKeys(client, input),
   'GET /v1/keys/{name}': confirmedKey,
   'GET /v1/keys/{name}/export': (client, input) => exportKey(client, input, false),
   'POST /v1/keys/{name}/verify': agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid),

@@ -1,5 +1,5 @@
 /**
- * The facts about a cluster from which commands derive the defaults of a new key or CA. The client
+ * The facts about a cluster from which commands and the library derive the defaults of a new key or CA. The client
  * applies the defaults itself, so that it can confirm the result (new-key.ts). With a login,
  * the facts come from its link or from two witnesses.
  * @module
@@ -8,9 +8,10 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
+import type { Key } from '../types.ts';
 import { trustedHosts } from './new-key.ts';
 
-const MIN_HOLDERS = 3;
+export const MIN_HOLDERS = 3;
 const MAX_HOLDERS = 5;
 
 /** @throws the errors of {@link quorumRead}. A guess could leave a key unguarded. */
@@ -26,9 +27,9 @@ export async function isHardened(client: HostClient): Promise<boolean> {
  * one voter may have admitted them.
  * @throws BAD_USAGE if there are fewer than three; the errors of {@link quorumRead}.
  */
-export async function defaultHolders(
+async function defaultHolders(
   client: HostClient,
-): Promise<{ readonly parties: number; readonly participants?: readonly string[] }> {
+): Promise<{ readonly parties: number; readonly participants?: string[] }> {
   const read = async (host: HostClient) =>
     (await host.unchecked('GET /v1/roster')).members
       .flatMap(({ peerId, role }) => (role === 'persistent' ? peerId : []))
@@ -49,4 +50,39 @@ export async function defaultHolders(
   if (trusted === undefined || (others === 0 && usable.length > parties)) return { parties };
   if (others > 0 && parties < MAX_HOLDERS) client.warn(`${omitted}, and will not hold the key`);
   return { parties, participants: usable.slice(0, parties) };
+}
+
+interface Size {
+  readonly parties?: number;
+  readonly participants?: readonly string[];
+  readonly composition?: Readonly<Record<string, number>>;
+}
+
+/** Returns a majority of the holders, and the default holders if the request names none. */
+export async function defaultSize(
+  client: HostClient,
+  { parties, participants, composition }: Size,
+): Promise<{ threshold: number; parties?: number; participants?: string[] }> {
+  const majority = (holders: number): number => Math.floor(holders / 2) + 1;
+  const given =
+    parties ??
+    participants?.length ??
+    (composition && Object.values(composition).reduce((a, b) => a + b, 0));
+  if (given !== undefined) return { threshold: majority(given) };
+  const holders = await defaultHolders(client);
+  return { ...holders, threshold: majority(holders.parties) };
+}
+
+export const defaultGuard = async (client: HostClient): Promise<Key['guard']> =>
+  (await isHardened(client)) ? { approvals: 0 } : undefined;
+
+/** For a key that was created without the defaults. It exists, so this never throws. */
+export async function warnOfMissingGuard(client: HostClient, { name, guard }: Key): Promise<void> {
+  if (guard !== undefined) return;
+  // If the hosts cannot tell, the warning says so.
+  const hardened = await isHardened(client).catch(() => undefined);
+  if (hardened === false) return;
+  client.warn(
+    `key ${name} is unguarded although the cluster ${hardened ? 'is' : 'may be'} hardened, so one compromised requester can use it; guard it with \`bzzz key rules ${name} --guard\`, and create keys with createKey() or with "guard": {"approvals": 0}`,
+  );
 }

@@ -55,7 +55,7 @@ export function withPeerIds<R extends Holders>(request: R, trusted: readonly Hos
 }
 
 /** Compares the holders with the request, and with the defaults for what the request leaves out. */
-function holderMismatch(key: Key, wanted: Holders): string | undefined {
+export function holderMismatch(key: Key, wanted: Holders): string | undefined {
   const participants = key.parties.map(({ peerId }) => peerId).sort();
   const roles = Object.entries(wanted.composition ?? {}).flatMap(([role, count]) =>
     Array.from({ length: count }, () => role),

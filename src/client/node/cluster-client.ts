@@ -8,8 +8,17 @@ import { Client, type Platform } from '../client.ts';
 import { isChecked, routeOf } from '../declarations.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
+import { encryptInput } from '../key-requests.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
-import type { RouteInput, Routes } from '../types.ts';
+import type {
+  CallOptions,
+  CreateKeyOptions,
+  EncryptionOptions,
+  Key,
+  Leader,
+  RouteInput,
+  Routes,
+} from '../types.ts';
 import type { ConnectOptions } from './connect-options.ts';
 import type { Login } from './login.ts';
 
@@ -55,7 +64,41 @@ export class ClusterClient extends Client {
     this.#platform = platform;
   }
 
+  override async createKey(name: string, options: CreateKeyOptions = {}): Promise<Key> {
+    const { createWithDefaults } = await import('../checks/create-key.ts');
+    const post = (input: RouteInput<'POST /v1/keys'>) => this.#checked('POST /v1/keys', input);
+    return createWithDefaults(this.#clientOf(undefined, options.signal), post, name, options);
+  }
+
+  /** Encrypts locally with tokens too, because a plaintext must not fail over between their hosts. */
+  override async encrypt(
+    key: string,
+    plaintext: Uint8Array | string,
+    options: EncryptionOptions = {},
+  ): Promise<string> {
+    const input = encryptInput(key, plaintext, options);
+    const { encrypt } = await import('../checks/encrypt.ts');
+    return (await encrypt(this.#clientOf(undefined, options.signal), input)).ciphertext;
+  }
+
+  override async leader(options: CallOptions = {}): Promise<Leader> {
+    const { currentLeader } = await import('../checks/leader.ts');
+    return currentLeader(this.#clientOf(undefined, options.signal), options);
+  }
+
   override async call<R extends keyof Routes>(
+    route: R,
+    input?: RouteInput<R>,
+  ): Promise<Routes[R]['result']> {
+    const result = await this.#checked(route, input);
+    if (route === 'POST /v1/keys') {
+      const { warnOfMissingGuard } = await import('../checks/key-defaults.ts');
+      await warnOfMissingGuard(this.#clientOf(undefined, input?.signal), result as Key);
+    }
+    return result;
+  }
+
+  async #checked<R extends keyof Routes>(
     route: R,
     input?: RouteInput<R>,
   ): Promise<Routes[R]['result']> {

@@ -32,7 +32,10 @@ export interface KeysRoutes {
     };
     result: Key;
   };
-  'GET /v1/keys': { query: { signable?: Flag }; result: Key[] };
+  'GET /v1/keys': {
+    query: { signable?: Flag; prefix?: string; after?: string; limit?: string };
+    result: Key[];
+  };
   'GET /v1/keys/{name}': { path: { name: string }; result: Key };
   'GET /v1/keys/{name}/export': {
     path: { name: string };

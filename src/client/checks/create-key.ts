@@ -1,0 +1,117 @@
+/**
+ * The library's `createKey`: it applies the defaults of `bzzz key create`, and accepts an existing key
+ * that has the requested configuration.
+ * @module
+ */
+import { differingField } from '../../base/canonical-json.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
+import { resolveMember } from '../../roster/reference.ts';
+import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
+import type { HostClient } from '../host-client.ts';
+import { hostClock } from '../host-clock.ts';
+import { GRACE_MS } from '../signatures.ts';
+import type { CreateKeyOptions, Key, RouteInput, Routes } from '../types.ts';
+import { defaultGuard, defaultSize, MIN_HOLDERS } from './key-defaults.ts';
+import { holderMismatch } from './new-key.ts';
+
+type Request = Routes['POST /v1/keys']['body'];
+/** Without the default size, which changes as the cluster grows. */
+type Wanted = Omit<Request, 'threshold'> & { readonly threshold?: number };
+
+/** How long to wait for a key that an earlier or concurrent request is still generating. */
+const GENERATION = { ms: 10_000, pollMs: 200 } as const;
+
+async function completedKey(
+  client: HostClient,
+  { name, timeoutMs = GENERATION.ms }: Wanted,
+): Promise<Key | undefined> {
+  const deadline = hostClock.now() + timeoutMs;
+  while (hostClock.now() < deadline) {
+    try {
+      const key = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
+      if (key.status !== 'pending') return key;
+    } catch (thrown) {
+      if (toBzzzError(thrown).code !== 'NOT_FOUND') throw thrown;
+    }
+    await pause(hostClock, GENERATION.pollMs);
+  }
+  return undefined;
+}
+
+async function withMemberIds(client: HostClient, wanted: Wanted): Promise<Wanted> {
+  const { participants, requesters } = wanted;
+  if ((participants ?? requesters) === undefined) return wanted;
+  const { members } = await client.unchecked('GET /v1/roster');
+  const idOf = (host: string): string => resolveMember(members, host);
+  return {
+    ...wanted,
+    ...(participants && { participants: participants.map(idOf) }),
+    ...(requesters && { requesters: requesters.map(idOf) }),
+  };
+}
+
+/** Returns the first field in which an existing key differs from the request. */
+function mismatchOf(key: Key, wanted: Wanted): string | undefined {
+  const { suite, policy, purpose = '', guard = null, ca = null, allow } = wanted;
+  const { namedTokens, ...limits } = wanted.limits ?? {};
+  if (key.status === 'retired') return 'status';
+  const hasSize = (wanted.parties ?? wanted.participants ?? wanted.composition) !== undefined;
+  if (!hasSize && key.parties.length < MIN_HOLDERS) return 'parties';
+  const field = differingField(key, {
+    suite,
+    policy,
+    purpose,
+    guard,
+    ca,
+    imported: false,
+    allow: allow ? parseRules(allow).map((rule) => ruleText(rule)) : null,
+    limits: withDefaultLimits(key.suite, { ...limits, ...(namedTokens && { namedTokens }) }),
+  });
+  // Replacing a host reshares its keys, which must not make the call fail.
+  return field ?? holderMismatch({ ...key, configNumber: 0 }, wanted);
+}
+
+/** @param post makes the checked request. */
+export async function createWithDefaults(
+  client: HostClient,
+  post: (input: RouteInput<'POST /v1/keys'>) => Promise<Key>,
+  name: string,
+  { signal, guard, suite = DEFAULT_SUITE, ...fields }: CreateKeyOptions,
+): Promise<Key> {
+  const chosen = guard ?? (await defaultGuard(client)) ?? false;
+  const wanted = {
+    ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)),
+    name,
+    suite,
+    ...(chosen !== false && { guard: chosen === true ? { approvals: 0 } : chosen }),
+  } as Wanted;
+  const body = { ...(await defaultSize(client, wanted)), ...wanted };
+  try {
+    const key = await post({
+      body,
+      signal,
+      timeoutMs: body.timeoutMs && body.timeoutMs + GRACE_MS,
+    });
+    for (const text of key.ruleWarnings ?? []) client.warn(text);
+    return key;
+  } catch (thrown) {
+    // A user accepts only a key that is bound to the user's request, and `post` returns such a key.
+    if (toBzzzError(thrown).code !== 'CONFLICT' || client.login !== undefined) throw thrown;
+    const key = await completedKey(client, wanted);
+    if (key === undefined) throw thrown;
+    const field = mismatchOf(key, await withMemberIds(client, wanted));
+    if (field === undefined) return key;
+    throw new BzzzError(
+      'CONFLICT',
+      `a key named ${name} already exists, and differs in: ${field}`,
+      {
+        why: 'an existing key is returned only if it has the requested options and is not retired',
+        hint: 'choose another name, or read the existing key with key(name)',
+        details: { field },
+      },
+    );
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Reads the list of keys page by page.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { type KeyPage, MAX_PAGE_NAMES, selectPage } from '../base/key-page.ts';
+import type { Connector, Key, ListKeysOptions } from './types.ts';
+
+const PAGE_NAMES = 100;
+
+const orderOf = ({ name, keyId }: Key): string => `${name}\0${keyId}`;
+
+/** Selects a page as a daemon does, from keys in any order. */
+export const pageOf = (keys: readonly Key[], page: KeyPage): Key[] =>
+  selectPage(
+    [...keys].sort((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1)),
+    ({ name }) => name,
+    page,
+    ({ status }) => status !== 'pending',
+  );
+
+/** Returns only keys of the page, whatever the host sends. */
+export async function readPage(
+  list: (query: KeyPage) => Promise<readonly Key[]>,
+  page: KeyPage,
+): Promise<Key[]> {
+  const keys = await list(page).catch((thrown: unknown) => {
+    // A daemon before 0.6 rejects the parameters, and can only list all keys.
+    const { wants } = toBzzzError(thrown).details;
+    if (/^no field named (?:prefix|after|limit)\b/.test(String(wants))) return list({});
+    throw thrown;
+  });
+  return pageOf(keys, page);
+}
+
+export async function* allKeys(
+  client: Pick<Connector, 'call'>,
+  { prefix, after, pageSize: limit = PAGE_NAMES, signal, timeoutMs }: ListKeysOptions,
+): AsyncGenerator<Key, void, undefined> {
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_NAMES) {
+    throw new BzzzError('BAD_REQUEST', `invalid pageSize: ${limit}`, {
+      hint: `specify an integer between 1 and ${MAX_PAGE_NAMES}`,
+    });
+  }
+  const list = (query: KeyPage) => client.call('GET /v1/keys', { query, signal, timeoutMs });
+  for (let cursor = after; ; ) {
+    const keys = await readPage(list, { prefix, after: cursor, limit });
+    const names = new Set(keys.map(({ name }) => name));
+    cursor = keys.at(-1)?.name;
+    yield* keys;
+    if (names.size < limit) return;
+  }
+}

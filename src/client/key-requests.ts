@@ -1,0 +1,66 @@
+/**
+ * Builds the requests of `verify`, `encrypt` and `decrypt` from their arguments. Pure.
+ * @module
+ */
+import { BzzzError } from '../base/errors.ts';
+import { base64, toHex } from './hex.ts';
+import { GRACE_MS } from './signatures.ts';
+import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
+
+type Data = Uint8Array | string;
+
+/** Longer than the signature of any suite, in any encoding. */
+const SIGNATURE = /^(?:0x)?((?:[\da-f]{2}){1,128})$/i;
+
+function bytesOf(what: string, data: Data): Uint8Array {
+  if (typeof data === 'string') return new TextEncoder().encode(data);
+  if (ArrayBuffer.isView(data)) return data;
+  throw new BzzzError('BAD_REQUEST', `the ${what} must be a string or a Uint8Array`);
+}
+
+/** @throws BAD_REQUEST for a name that would select another route, such as `..`. */
+export function keyPath(name: string): { name: string } {
+  if (typeof name === 'string' && /[^.]/.test(name)) return { name };
+  throw new BzzzError('BAD_REQUEST', `invalid key name ${JSON.stringify(name)}`);
+}
+
+export function verifyInput(
+  name: string,
+  message: Data,
+  signature: Data,
+  { hash, path, signal, timeoutMs }: VerifyOptions,
+): RouteInput<'POST /v1/keys/{name}/verify'> {
+  const hex = typeof signature === 'string' ? signature : toHex(bytesOf('signature', signature));
+  const body = {
+    message: base64(bytesOf('message', message)),
+    encoding: 'base64',
+    // A malformed signature is invalid, but the daemon still reports a wrong key or option.
+    signature: SIGNATURE.exec(hex)?.[1] ?? '00',
+  } as const;
+  return { path: keyPath(name), query: { hash, path }, body, signal, timeoutMs };
+}
+
+const contextOf = ({ label = '', associatedData = '' }: EncryptionOptions) => ({
+  label,
+  associatedData: base64(bytesOf('associated data', associatedData)),
+});
+
+export function encryptInput(
+  name: string,
+  plaintext: Data,
+  options: EncryptionOptions,
+): RouteInput<'POST /v1/keys/{name}/encrypt'> {
+  const { signal, timeoutMs } = options;
+  const body = { plaintext: base64(bytesOf('plaintext', plaintext)), ...contextOf(options) };
+  return { path: keyPath(name), body, signal, timeoutMs };
+}
+
+export function decryptInput(
+  data: Data,
+  options: EncryptionOptions,
+): RouteInput<'POST /v1/decrypt'> {
+  const { signal, timeoutMs } = options;
+  const ciphertext = typeof data === 'string' ? data : base64(bytesOf('ciphertext', data));
+  const body = { ciphertext, ...contextOf(options), ...(timeoutMs !== undefined && { timeoutMs }) };
+  return { body, signal, timeoutMs: timeoutMs && timeoutMs + GRACE_MS };
+}
