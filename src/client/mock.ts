@@ -1,7 +1,7 @@
 /**
  * An in-memory daemon for tests, and for developing programs before a cluster exists. It stores
  * versioned content at `ucxl://` addresses, passes channel messages to its own subscribers, and
- * signs with throwaway Ed25519 keys that it generates on first use.
+ * signs with throwaway keys.
  * @module
  */
 
@@ -19,14 +19,14 @@ import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
-import { toHex } from './hex.ts';
+import { fromBase64, toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
-import type { Published, Purged, Routes } from './types.ts';
+import type { Published, Purged, Result, Routes, Signature, VerifyOptions } from './types.ts';
 
 /** A placeholder that looks like a peer id. */
-const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
+export const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
 const SHARED = 'shared';
 /** The prefix of a CIDv1 with the raw codec and a 32-byte SHA-256 hash. */
 const CID_HEAD = [1, 0x55, 0x12, 32];
@@ -64,17 +64,58 @@ const notFound = (what: string): BzzzError =>
 const canonicalOf = async (address: string): Promise<string | undefined> =>
   canonicalAddress(usesSelf(address) ? expandSelf(await agentOf(PEER), address) : address);
 
+export type Signed = Pick<Result, 'key' | 'keyId'> &
+  Pick<Signature, 'signature' | 'suite' | 'publicKey' | 'hash' | 'path' | 'digest'>;
+
+/** The mock's keys. Node has all suites (node/mock-keys.ts), whose code is too large for browsers. */
+export interface KeyBackend {
+  readonly size: number;
+  /** Generates an Ed25519 key if the name is unknown. */
+  sign(name: string, message: Uint8Array, options: VerifyOptions): Signed | Promise<Signed>;
+  /** @param route the method and the path. @returns undefined for an unsupported route. */
+  handle?(route: string, query: Query, body: Uint8Array | undefined): unknown;
+}
+
+/** Only signs, with Web Crypto. */
+class WebKeys implements KeyBackend {
+  readonly #pairs = new Map<string, Promise<Generated>>();
+
+  get size(): number {
+    return this.#pairs.size;
+  }
+
+  async sign(key: string, message: Uint8Array, { hash, path }: VerifyOptions): Promise<Signed> {
+    if ((hash ?? path) !== undefined) {
+      throw new BzzzError('NOT_SUPPORTED', 'the mock backend does not support ECDSA in browsers', {
+        why: 'only ECDSA keys accept a hash or a derivation path',
+        hint: 'use the real or hybrid backend',
+      });
+    }
+    const generated =
+      this.#pairs.get(key) ?? crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']);
+    this.#pairs.set(key, generated);
+    const pair = (await generated) as KeyPair;
+    const signature = await crypto.subtle.sign('Ed25519', pair.privateKey, new Uint8Array(message));
+    const publicKey = toHex(await crypto.subtle.exportKey('raw', pair.publicKey));
+    return { key, keyId: publicKey, signature: toHex(signature), suite: 'ed25519', publicKey };
+  }
+}
+
 /** Each client has its own mock, which starts empty. */
 export class MockHost implements Host {
   readonly id = 'mock';
   readonly name = 'the mock daemon';
   readonly #clock: Clock;
   readonly #versions: Version[] = [];
-  readonly #keys = new Map<string, Promise<KeyPair>>();
+  readonly #loadKeys: () => Promise<KeyBackend>;
+  #keys: Promise<KeyBackend> | undefined;
+  readonly #startedAt: string;
   readonly #watchers = new Listeners();
   readonly #subscribers = new Listeners<ChannelMessage>();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, loadKeys = async (): Promise<KeyBackend> => new WebKeys()) {
+    this.#loadKeys = loadKeys;
+    this.#startedAt = new Date(clock.wallMs()).toISOString();
     this.#clock = clock;
   }
 
@@ -104,7 +145,22 @@ export class MockHost implements Host {
       case 'GET /livez':
         return {};
       case 'GET /v1/status':
-        return { peerId: PEER, cluster: 'mock', ready: true, keys: this.#keys.size, warnings: [] };
+        return {
+          peerId: PEER,
+          cluster: 'mock',
+          ready: true,
+          keys: (await this.#keys)?.size ?? 0,
+          warnings: [],
+        };
+      case 'GET /v1/leader':
+        return {
+          peerId: PEER,
+          term: 1,
+          since: this.#startedAt,
+          votes: [PEER],
+          epoch: 0,
+          self: true,
+        };
       case 'POST /v1/sign':
         return this.#sign(query, body ?? new Uint8Array());
       case 'POST /v1/records/put':
@@ -124,43 +180,47 @@ export class MockHost implements Host {
         return this.#discover(address);
       case 'POST /v1/channels/publish':
         return this.#publish(JSON.parse(new TextDecoder().decode(body)));
-      default:
+      default: {
+        const result = (await this.#keyBackend()).handle?.(route, query, body);
+        if (result !== undefined) return result;
         throw new BzzzError('NOT_SUPPORTED', `the mock backend does not support ${path}`, {
-          why: 'the mock backend supports only signing, versioned records and channels',
+          why: 'the mock backend supports only signing, versioned records, channels and, in Node.js, keys',
           hint: 'use the real or hybrid backend',
         });
+      }
     }
   }
 
+  #keyBackend(): Promise<KeyBackend> {
+    this.#keys ??= this.#loadKeys();
+    return this.#keys;
+  }
+
   async #sign(query: Query, body: Uint8Array): Promise<Routes['POST /v1/sign']['result']> {
-    if (query.has('hash') || query.has('path')) {
-      throw new BzzzError('NOT_SUPPORTED', 'the mock backend does not support ECDSA', {
-        why: 'only ECDSA keys accept a hash or a derivation path',
-        hint: 'use the real or hybrid backend',
-      });
-    }
     // A request with a share or attached content is JSON.
     const json = query.has('key') ? undefined : JSON.parse(new TextDecoder().decode(body));
     const name: string = json?.key ?? query.get('key');
-    const message = json ? Uint8Array.from(atob(json.message), (one) => one.charCodeAt(0)) : body;
-    const keyPair =
-      this.#keys.get(name) ?? crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']);
-    this.#keys.set(name, keyPair as Promise<KeyPair>);
-    const { privateKey, publicKey } = (await keyPair) as KeyPair;
+    const message = json ? fromBase64(json.message) : body;
+    const options = {
+      hash: json?.hash ?? query.get('hash') ?? undefined,
+      path: json?.path ?? query.get('path') ?? undefined,
+    };
+    const keys = await this.#keyBackend();
     const since = this.#clock.now();
-    const signature = await crypto.subtle.sign('Ed25519', privateKey, new Uint8Array(message));
+    const { key: _, keyId, ...signed } = await keys.sign(name, message, options);
     const messageHash = toHex(await sha256(message));
+    const requestId = toHex(
+      await sha256(utf8.encode(`${keyId} ${messageHash} ${signed.hash} ${signed.path}`)),
+    );
     return {
-      signature: toHex(signature),
-      suite: 'ed25519',
+      ...signed,
       messageHash,
       signers: [PEER],
-      publicKey: toHex(await crypto.subtle.exportKey('raw', publicKey)),
-      sessionId: messageHash,
-      requestId: messageHash,
+      sessionId: requestId,
+      requestId,
       attempts: 1,
       cached: false,
-      address: `ucxl://mpc:sign@mock:${messageHash.slice(0, 52)}/result`,
+      address: `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`,
       elapsedMs: this.#clock.now() - since,
     };
   }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
+import { keySuite } from '../client/key-suite.ts';
 import { clientSuite, type Subject } from '../client/suite.ts';
 import { type Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { LossyProxy } from '../support/lossy-proxy.ts';
@@ -45,6 +46,10 @@ async function subject(
 clientSuite('on the backend real', () => {
   return subject('real', { backend: 'real', endpoints: [first.socketPath] });
 });
+
+keySuite('on the backend real', () =>
+  connect({ backend: 'real', endpoints: [first.socketPath], timeoutMs: 60_000 }),
+);
 
 clientSuite('on the backend hybrid, with two daemons', () => {
   return subject('hybrid', { endpoints: [first.socketPath, second.socketPath] });

@@ -40,7 +40,8 @@ export function connectCluster(options: ConnectOptions, { isSticky = false } = {
   setMaxListeners(0, closed.signal);
   const platform = { clock: hostClock, idleClock, random: hostRandom, closed, isSticky };
   if (backend === 'mock') {
-    const hosts = [new MockHost(idleClock)];
+    const loadKeys = async () => new (await import('./mock-keys.ts')).MockKeys();
+    const hosts = [new MockHost(idleClock, loadKeys)];
     return new ClusterClient(
       { ...options, login: undefined },
       { ...platform, hosts, store: memoryWrites() },

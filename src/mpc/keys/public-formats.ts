@@ -38,7 +38,10 @@ export function ethereumAddress(publicKey: Uint8Array): string {
 const XPUB_VERSION = 0x0488b21e;
 
 /** Serializes the key at a path (BIP 32, "Serialization format"). */
-export function extendedPublicKey(key: KeyInfo, path: DerivationPath): string {
+export function extendedPublicKey(
+  key: Pick<KeyInfo, 'suite' | 'keyId' | 'groupKey'>,
+  path: DerivationPath,
+): string {
   const { chainCode, publicKey } = deriveKey(key, path);
   const header = Buffer.alloc(13);
   header.writeUInt32BE(XPUB_VERSION);
