@@ -49,6 +49,7 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
       if (defect !== undefined) return refuse(defect);
       isGuessedShell = await lacksShebang(path);
       program = await Program.start(path, [], {
+        requiresProc: true,
         input: `${JSON.stringify(request)}\n`,
         stdout: 'ignore',
         stderr: (chunk) => {

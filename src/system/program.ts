@@ -7,16 +7,20 @@
  * - A child that was killed by a signal never appears to have succeeded (exit-status.ts).
  *
  * A separate watchdog process provides the first two.
+ *
+ * Without `/proc`, as on macOS, they are weaker. The streams are sockets, orphaned descendants may
+ * survive, and the exit status is Node's, which is exact only on a system without real-time signals.
  * @module
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, fstatSync } from 'node:fs';
+import { closeSync, fstatSync, readFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { checkRunnable, type Exit, reportedExit, reportingCommand } from './exit-status.ts';
+import { hasProc } from './platform.ts';
 import { Watchdog } from './watchdog.ts';
 
 /** Where output goes: this process's own stream, `/dev/null`, a file descriptor or a callback. */
@@ -39,10 +43,12 @@ interface ProgramOptions {
   /** The time between SIGTERM and SIGKILL, for `stop` and when this process ends. @default 2 s */
   readonly graceMs?: number;
   /**
-   * Run the program as a direct child, which `signal` and `release` require. Do not rely on its
+   * Run the program as a direct child, which `release` requires. Do not rely on its
    * exit code then: it is 0 after a real-time signal.
    */
   readonly direct?: boolean;
+  /** Fail without `/proc`, instead of running the program with weaker guarantees. */
+  readonly requiresProc?: boolean;
 }
 
 /** The environment variable by which the watchdog recognizes orphaned descendants. */
@@ -87,19 +93,19 @@ export class Program {
     args: readonly string[],
     options: ProgramOptions,
   ): Promise<Program> {
-    const {
-      env = process.env,
-      cwd,
-      isolated = false,
-      direct = false,
-      graceMs = GRACE_MS,
-    } = options;
+    const { env = process.env, cwd, isolated = false, graceMs = GRACE_MS } = options;
+    const usesProc = options.requiresProc === true || hasProc();
+    const direct = options.direct === true || !usesProc;
     const marker = randomUUID();
     const variables = env === 'empty' ? {} : { ...env, [MARKER]: marker };
     await checkRunnable(file, variables, cwd);
     const [command, words] = direct ? [file, args] : reportingCommand(file, args, variables);
-    const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`, graceMs);
-    const pipes = new Pipes(watchdog);
+    const watchdog = await Watchdog.start(
+      env === 'empty' ? '' : `${MARKER}=${marker}`,
+      graceMs,
+      usesProc,
+    );
+    const pipes = new Pipes(watchdog, usesProc);
     try {
       const child = spawn(command, words, {
         env: variables,
@@ -114,7 +120,8 @@ export class Program {
       });
       watchdog.watch(child.pid);
       await once(child, 'spawn');
-      return new Program(child, watchdog, pipes, options);
+      if (!usesProc) pipes.adopt(child, options);
+      return new Program(child, watchdog, pipes, { ...options, direct });
     } catch (thrown) {
       pipes.close();
       watchdog.end('release');
@@ -152,9 +159,17 @@ export class Program {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** Sends a signal to a `direct` program, but not to its descendants. */
-  signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal);
+  /** Sends a signal to the program, but not to its descendants. Returns false if that failed. */
+  signal(signal: NodeJS.Signals): boolean {
+    if (this.#options.direct) return this.#child.kill(signal);
+    try {
+      // The program is the only child of the shell that reports its exit status.
+      const children = readFileSync(`/proc/${this.pid}/task/${this.pid}/children`, 'utf8');
+      return process.kill(Number.parseInt(children, 10), signal);
+    } catch {
+      // The program is just starting or has ended, or the kernel does not list children.
+      return false;
+    }
   }
 
   /**
@@ -211,13 +226,16 @@ class Pipes {
   readonly #watchdog: Watchdog;
   readonly #programEnds: number[] = [];
   readonly #readers: Socket[] = [];
+  readonly #usesProc: boolean;
   #writer: Socket | undefined;
 
-  constructor(watchdog: Watchdog) {
+  constructor(watchdog: Watchdog, usesProc: boolean) {
+    this.#usesProc = usesProc;
     this.#watchdog = watchdog;
   }
 
-  input(input: ProgramOptions['input']): 'inherit' | number {
+  input(input: ProgramOptions['input']): 'inherit' | 'pipe' | number {
+    if (!this.#usesProc) return input === undefined ? 'inherit' : 'pipe';
     if (input === undefined && !isSocket(0)) return 'inherit';
     const writer = new Socket({ fd: this.#watchdog.openPipe(0, 'write'), readable: false });
     this.#writer = writer;
@@ -240,8 +258,9 @@ class Pipes {
     return this.#programEnd(0, 'read');
   }
 
-  output(stream: 1 | 2, output: Output = 'inherit'): 'inherit' | 'ignore' | number {
+  output(stream: 1 | 2, output: Output = 'inherit'): 'inherit' | 'ignore' | 'pipe' | number {
     if (typeof output === 'number' || output === 'ignore') return output;
+    if (!this.#usesProc) return output === 'inherit' ? output : 'pipe';
     if (output === 'inherit' && !isSocket(stream)) return output;
     const programEnd = this.#programEnd(stream, 'write');
     const reader = new Socket({ fd: this.#watchdog.openPipe(stream, 'read'), writable: false });
@@ -249,6 +268,20 @@ class Pipes {
     const relay = (chunk: Buffer) => (stream === 1 ? process.stdout : process.stderr).write(chunk);
     reader.on('data', output === 'inherit' ? relay : output);
     return programEnd;
+  }
+
+  /** Connects the streams that Node has created, for lack of the watchdog's pipes. */
+  adopt(child: ChildProcess, options: ProgramOptions): void {
+    // A program may exit without reading its input.
+    child.stdin?.on('error', () => undefined).end(options.input);
+    for (const name of ['stdout', 'stderr'] as const) {
+      const output = options[name];
+      if (typeof output === 'function')
+        this.#readers.push((child[name] as Socket).on('data', output));
+    }
+    // An orphan that the watchdog cannot find would keep the streams open forever.
+    if (options.leftovers !== 'keep')
+      child.once('exit', () => setTimeout(() => this.close(), GRACE_MS).unref());
   }
 
   drained(): Promise<unknown> {
@@ -328,6 +361,12 @@ export async function captureProgram(
     throw new BzzzError('TOO_LARGE', `output of ${file} exceeds the limit of ${maxBytes} bytes`);
   }
   return { exit, stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr) };
+}
+
+/** Runs a quick system tool synchronously, and returns its output, or undefined if it fails. */
+export function toolOutput(file: string, args: readonly string[]): string | undefined {
+  const { status, stdout } = spawnSync(file, args, { encoding: 'utf8', timeout: GRACE_MS });
+  return status === 0 ? stdout : undefined;
 }
 
 /**

@@ -283,6 +283,9 @@ async function resolveTarget(path: string): Promise<Target> {
     const isOwn = found !== undefined && dir === (await realpath('/proc/self/fd'));
     return isOwn ? { kind: 'descriptor', fd: Number(basename(path)) } : { kind: 'special' };
   }
+  // On macOS, this is a directory of its own, whose entries look like the open files.
+  if (dir === '/dev/fd' && found !== undefined)
+    return { kind: 'descriptor', fd: Number(basename(path)) };
   const real = join(dir, basename(path));
   const entry = await lstat(real).catch(ignoreMissing);
   if (entry === undefined || entry.isFile()) return { kind: 'file', path: real };

@@ -7,7 +7,8 @@
  * - It creates real pipes. Node's "pipes" are sockets, which a program cannot reopen as
  *   `/dev/stdin` or `/dev/stderr`. This process opens the watchdog's pipes through `/proc`.
  *
- * It needs a POSIX shell, `grep`, `sleep` and `/proc`, and writes nothing to disk.
+ * It needs a POSIX shell, `grep` and `sleep`, and writes nothing to disk. Without `/proc`, it creates
+ * no pipes, and finds descendants with `ps`.
  * @module
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
@@ -20,7 +21,8 @@ import { BzzzError } from '../base/errors.ts';
  * The watchdog's script. `$1` is a marker string in the program's environment, or empty, and `$2`
  * is the grace period in seconds. A process belongs to the program if it inherited the marker, or if
  * its parent or session leader belongs to the program. Process groups cannot be used, because a
- * program that uses the terminal must stay in its caller's group.
+ * program that uses the terminal must stay in its caller's group. `$3` is empty without `/proc`. A
+ * process then belongs to the program only if its parent or group leader does.
  *
  * Descriptors 4, 5 and 6 are the pipes for the program's stdin, stdout and stderr. Descriptor 7
  * keeps the stdin pipe open until Node reports that it has written all input. Otherwise, if the
@@ -28,16 +30,24 @@ import { BzzzError } from '../base/errors.ts';
  */
 const SCRIPT = `
 trap '' HUP INT PIPE QUIT TERM
-marker=$1 grace=$2 pids=
+marker=$1 grace=$2 proc=$3 pids=
+
+related() {
+  if [ -n "$proc" ]; then
+    [ -z "$marker" ] || grep -lsF -e "$marker" /proc/[0-9]*/environ
+    grep -lsE "[)] . ([0-9]+ [0-9]+ )?($any) " /proc/[0-9]*/stat
+  else
+    ps -A -o pid= -o ppid= -o pgid= | while read -r pid parent group; do
+      case "$any|" in *"|$parent|"* | *"|$group|"*) echo "$pid" ;; esac
+    done
+  fi
+}
 
 collect() {
   for pass in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
     known=$pids any=none
     for pid in $pids; do any="$any|$pid"; done
-    for file in $(
-      [ -z "$marker" ] || grep -lsF -e "$marker" /proc/[0-9]*/environ
-      grep -lsE "[)] . ([0-9]+ [0-9]+ )?($any) " /proc/[0-9]*/stat
-    ); do
+    for file in $(related); do
       file=\${file#/proc/} && pid=\${file%/*}
       case " $pids " in *" $pid "*) ;; *) pids="$pids $pid" ;; esac
     done
@@ -68,7 +78,8 @@ terminate() {
 }
 
 serve() {
-  read -r self rest </proc/self/stat || return
+  self=$$
+  [ -z "$proc" ] || read -r self rest </proc/self/stat || return
   echo "$self"
   while read -r command pid; do
     case $command in
@@ -81,6 +92,7 @@ serve() {
   terminate
 }
 
+[ -n "$proc" ] || { serve; exit; }
 # The /proc of another PID namespace would name the wrong processes.
 read -r self rest </proc/self/stat && [ "$self" = $$ ] || exit
 exec 3<&0
@@ -114,12 +126,19 @@ export class Watchdog {
   /**
    * @param marker a string that occurs only in the program's environment, or `''`.
    * @param graceMs the time between SIGTERM and SIGKILL.
-   * @throws NOT_SUPPORTED without a shell or `/proc`; the error of `spawn`.
+   * @throws NOT_SUPPORTED without a shell, or if `usesProc` is set without `/proc`; the error of `spawn`.
    */
-  static start(marker: string, graceMs: number): Promise<Watchdog> {
+  static start(marker: string, graceMs: number, usesProc: boolean): Promise<Watchdog> {
     return new Promise((resolve, reject) => {
       // Pass the script in the environment to keep the output of `ps` short.
-      const args = ['-c', 'eval "$SCRIPT"', 'bzzz-watchdog', marker, `${graceMs / 1_000}`];
+      const args = [
+        '-c',
+        'eval "$SCRIPT"',
+        'bzzz-watchdog',
+        marker,
+        `${graceMs / 1_000}`,
+        usesProc ? 'proc' : '',
+      ];
       const shell = spawn('/bin/sh', args, {
         cwd: '/',
         env: { SCRIPT, PATH: ['/usr/bin:/bin', process.env.PATH].filter(Boolean).join(':') },

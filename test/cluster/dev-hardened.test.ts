@@ -9,6 +9,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bzzzPath, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
+import { lacks } from '../support/programs.ts';
+import { canHideProc, WITHOUT_PROC } from '../support/without-proc.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'bzzz-'));
 const realLogin = join(home, 'state/bzzz/login.json');
@@ -83,6 +85,29 @@ it('never lets a program with a login file act as the administrator', async () =
   const script = 'node --input-type=module -e "$1"; BZZZ_TOKEN_FILE=ci.login bzzz whoami -q';
   expect(await shell(script, program)).toBe('admin\nci\nci\nBAD_CONFIG\nci');
 });
+
+it.skipIf(!canHideProc || lacks('ssh-keygen'))(
+  'serves the client package without /proc and flock',
+  async () => {
+    const packed = await run('npm', ['run', 'pack:client', '--', '--out', home]);
+    expect(packed.code, packed.stderr).toBe(0);
+    const setup = `tar xzf bzzz-client-*.tgz
+    ssh-keygen -q -t ed25519 -N '' -f ada
+    bzzz user add ada --ssh-key ada.pub --may sign:release,write >&2
+    LINK=$(bzzz access link -q) PATH=$PWD/package/bin:$PATH XDG_STATE_HOME=$PWD/laptop SSH_AUTH_SOCK= "$@"`;
+    const tasks = `bzzz login "$LINK" --ssh-key ada -q
+    echo old | tee notes.txt > old.sig
+    bzzz sign release --file notes.txt --out old.sig >&2
+    wc -c < old.sig
+    bzzz put notes.txt < notes.txt >&2
+    EDITOR='sed -i s/old/new/' bzzz edit notes.txt >&2
+    bzzz get notes.txt
+    bzzz agent --transit -- sh -c 'trap "exit 7" HUP; kill -HUP $PPID; sleep 1; sleep 5' || echo $?`;
+    expect(await shell(setup, 'unshare', ...WITHOUT_PROC, 'sh', '-ec', tasks)).toBe(
+      'ada\n64\nnew\n7',
+    );
+  },
+);
 
 it('signs while a host is dead, and reaches it again after a restart', async () => {
   const sign = 'bzzz --token-file ci.login sign release -q --message';

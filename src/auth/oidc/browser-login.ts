@@ -3,6 +3,7 @@
  * ID token is kept.
  * @module
  */
+
 import * as oidc from 'openid-client';
 import type { Provider } from '../../access/link.ts';
 import { deadline } from '../../base/deadline.ts';
@@ -11,6 +12,7 @@ import { quoted, toAscii } from '../../base/escape.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 import { hostClock } from '../../client/host-clock.ts';
+import { browserOpener } from '../../system/platform.ts';
 import { launchApplication } from '../../system/program.ts';
 import { discover, providerError, providerFetch } from './provider-fetch.ts';
 import { awaitRedirect, type Redirect } from './redirect.ts';
@@ -64,7 +66,7 @@ function openBrowser({ href }: URL, { env, tell }: BrowserIo): void {
   // The browser outlives the command.
   const inherited = { ...env };
   for (const name of TOKEN_VARIABLES) delete inherited[name];
-  launchApplication('xdg-open', [href], inherited, (error) =>
+  launchApplication(browserOpener(), [href], inherited, (error) =>
     tell?.(`cannot start a browser: ${errorText(error)}`),
   );
 }

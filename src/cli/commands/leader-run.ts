@@ -217,6 +217,8 @@ class Supervisor {
         stderr: 2,
         isolated: true,
         leftovers: 'stop',
+        // No descendant may keep running once another host is the leader.
+        requiresProc: true,
         graceMs,
       });
     } catch (thrown) {

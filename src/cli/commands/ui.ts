@@ -7,6 +7,7 @@
 import { once } from 'node:events';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
+import { hasDesktop } from '../../system/platform.ts';
 import { allHosts } from '../terminal/all-hosts.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -71,9 +72,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   // browsers have a private /tmp and cannot open that file.
   context.inform('if the web UI does not open, paste this link into your browser');
   context.inform('the link can only be used once; press Ctrl-C to stop the web UI');
-  const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
-  const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
-  if (open && context.showsProgress && hasScreen) {
+  if (open && context.showsProgress && hasDesktop(context.io.env)) {
     deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
       context.inform(`failed to start a browser (${errorText(error)}); open the link manually`),
     );

@@ -39,6 +39,7 @@ import type { StreamEvent } from '../../client/streams.ts';
 import type { RouteInput, Routes } from '../../client/types.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
+import { maxSocketPathBytes } from '../../system/platform.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type { Failover } from './failover.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
@@ -567,7 +568,7 @@ export class ControlClient implements HostClient {
     for (;;) {
       if (typeof socketPath === 'function') this.#socket = await socketPath();
       const { path: socket } = this.#socket;
-      if (Buffer.byteLength(socket) > LIMITS.socketPathBytes) {
+      if (Buffer.byteLength(socket) > maxSocketPathBytes()) {
         throw new BzzzError('PATH_TOO_LONG', `the socket path ${socket} is too long`);
       }
       const connection = connectTo(socket);

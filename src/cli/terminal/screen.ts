@@ -3,9 +3,10 @@
  * quits on `q`, and restores the terminal however the command ends.
  * @module
  */
-import { readFileSync } from 'node:fs';
+
 import type { ReadStream, WriteStream } from 'node:tty';
 import { BzzzError } from '../../base/errors.ts';
+import { jobState } from '../../system/foreground.ts';
 import type { Io } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
 import { clip } from './text.ts';
@@ -109,10 +110,4 @@ export class Screen {
  * Whether this process is a background job, as under `timeout`. Such a job must not read from the
  * terminal, or it is suspended.
  */
-function isInBackground(): boolean {
-  const stat = readFileSync('/proc/self/stat', 'utf8');
-  // Fields 5 (process group) and 8 (the terminal's foreground group) of proc_pid_stat(5). Field 8
-  // is -1 without a controlling terminal.
-  const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return foreground !== '-1' && foreground !== group;
-}
+const isInBackground = (): boolean => jobState() === 'background';

@@ -3,30 +3,17 @@
  * because the program may need it while shutting down: OpenTofu encrypts its state after Ctrl-C.
  * @module
  */
-import { readFileSync } from 'node:fs';
+import { jobState } from '../../system/foreground.ts';
 import { Program } from '../../system/program.ts';
 import { FATAL_SIGNALS } from './fatal-signals.ts';
 import { cannotRun, exitCodeOf } from './user-program.ts';
 
 /** The terminal sends these to the program itself, which may take a second one as an order to abort. */
-function isFromTerminal(signal: NodeJS.Signals): boolean {
-  const stat = readFileSync('/proc/self/stat', 'utf8');
-  const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (signal === 'SIGINT' || signal === 'SIGQUIT') && group === foreground;
-}
+const isFromTerminal = (signal: NodeJS.Signals): boolean =>
+  (signal === 'SIGINT' || signal === 'SIGQUIT') && jobState() === 'foreground';
 
 function forward(program: Program, signal: NodeJS.Signals): void {
-  // The program is the only child of the shell that reports its exit status.
-  const { pid } = program;
-  try {
-    process.kill(
-      Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10),
-      signal,
-    );
-  } catch {
-    // The program is just starting or has ended, or the kernel does not list children.
-    void program.stop();
-  }
+  if (!program.signal(signal)) void program.stop();
 }
 
 /** Returns the exit code, as a shell would. @throws BAD_USAGE if the program cannot be run. */

@@ -3,15 +3,17 @@
  * command lines, so the browser gets the path of a private file that redirects to the link.
  * @module
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { browserOpener } from '../../system/platform.ts';
 import { launchApplication } from '../../system/program.ts';
 
 /**
  * @param url must need no escaping in HTML.
- * @param failed called if the file cannot be written or `xdg-open` cannot be started.
+ * @param failed called if the file cannot be written or the browser cannot be started.
  * @returns a function that deletes the file.
  */
 export function openInBrowser(
@@ -30,7 +32,7 @@ export function openInBrowser(
     // The browser outlives the command, and must not get more rights than the page has.
     const inherited = { ...env };
     for (const name of TOKEN_VARIABLES) delete inherited[name];
-    launchApplication('xdg-open', [file], inherited, failed);
+    launchApplication(browserOpener(), [file], inherited, failed);
   } catch (thrown) {
     failed(thrown);
   }

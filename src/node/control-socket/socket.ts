@@ -3,15 +3,16 @@
  * of a running daemon never is. A socket is refused if unauthorized users can enter its directory.
  * @module
  */
+
 import type { Stats } from 'node:fs';
 import { chmod, lstat, unlink } from 'node:fs/promises';
 import { connect, type Server } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
 import { checkPrivateDir, exists } from '../../storage/datadir.ts';
 import { LISTEN_BACKLOG } from '../../system/open-files.ts';
+import { maxSocketPathBytes } from '../../system/platform.ts';
 
 /**
  * Timeout for the test connection to an existing socket. On timeout, a daemon is assumed to be
@@ -110,11 +111,13 @@ async function checkDirAndPath(socketAddress: SocketAddress): Promise<boolean> {
 function checkLength(socketAddress: SocketAddress): void {
   const { path } = socketAddress;
   const length = Buffer.byteLength(path);
-  if (length <= LIMITS.socketPathBytes) return;
+  const most = maxSocketPathBytes();
+  const example = process.platform === 'linux' ? ', such as /run/user/$(id -u)/bzzz.sock' : '';
+  if (length <= most) return;
   throw new BzzzError('PATH_TOO_LONG', `the socket path ${path} is too long`, {
-    why: `the path is ${length} bytes long, and the limit is ${LIMITS.socketPathBytes}`,
-    hint: `set ${optionOf(socketAddress)} to a shorter path, such as /run/user/$(id -u)/bzzz.sock`,
-    details: { path, bytes: length, most: LIMITS.socketPathBytes },
+    why: `the path is ${length} bytes long, and the limit is ${most}`,
+    hint: `set ${optionOf(socketAddress)} to a shorter path${example}`,
+    details: { path, bytes: length, most },
   });
 }
 
