@@ -12,6 +12,7 @@ import {
   PERMISSION_SYNTAX,
   parseUserPermission,
   permissionsOf,
+  prefixesIn,
 } from './permissions.ts';
 import {
   ACCESS_LIMITS,
@@ -65,6 +66,7 @@ export function checkList(list: AccessList): void {
       owners.set(id, user.name);
     }
   }
+  checkPrefixes(list);
   if (quorum < 1 || quorum > ACCESS_LIMITS.listSignatures) {
     const hint = `specify a quorum between 1 and ${ACCESS_LIMITS.listSignatures}`;
     throw invalid(`invalid quorum: ${quorum}`, hint);
@@ -94,12 +96,26 @@ function checkNames(kind: 'user' | 'key', names: readonly string[]): void {
   }
 }
 
+/** With nested prefixes, one user could take the names of another. */
+function checkPrefixes(list: AccessList): void {
+  const sorted = [...new Set(prefixesIn(list))].sort();
+  for (const [i, prefix] of sorted.entries()) {
+    if (!sorted[i + 1]?.startsWith(prefix)) continue;
+    throw invalid(
+      `the permissions keys:${prefix} and keys:${sorted[i + 1]} overlap`,
+      'choose prefixes of which neither starts with the other',
+    );
+  }
+}
+
 function checkPermissions(user: User, keyIds: ReadonlyMap<string, string>): void {
   const { name, may, allow } = user;
   const unknown = may.find((text) => parseUserPermission(text) === undefined);
   if (unknown !== undefined) {
     const message = `invalid permission ${quoted(unknown)} for user ${name}`;
-    throw invalid(message, `use ${PERMISSION_SYNTAX}`);
+    const prefixHint =
+      'specify the start of the key names without a wildcard, as in keys:customer-';
+    throw invalid(message, /^keys\b/.test(unknown) ? prefixHint : `use ${PERMISSION_SYNTAX}`);
   }
   const missing = keyNamesOf(user).find((key) => !keyIds.has(key));
   if (missing !== undefined) {

@@ -94,10 +94,20 @@ export interface Approval {
   readonly groupKey: Uint8Array;
 }
 
+/** Asks for a key under one of the user's prefixes. A replay yields the same key. */
+export interface Creation {
+  /** The JSON body of `POST /v1/owned-keys`, with peer IDs in place of host names. */
+  readonly options: string;
+  /** The only host that may present this request to the holders. */
+  readonly via: PeerId;
+  readonly expires: number;
+}
+
 export interface Statements {
   readonly login: Login;
   readonly request: UserRequest;
   readonly approval: Approval;
+  readonly creation: Creation;
 }
 
 export type StatementKind = keyof Statements;
@@ -130,6 +140,10 @@ export const statementDigest = <Kind extends StatementKind>(
 /** Identifies a request, in hex. */
 export const requestHash = (clusterId: ClusterId, request: UserRequest): string =>
   taggedHashHex('bzzz/access/request-hash/1', clusterId, encode(request));
+
+/** The key's certificate has this hash instead of the statement, whose proof may be an ID token. */
+export const creationHash = (clusterId: ClusterId, creation: Creation): string =>
+  taggedHashHex('bzzz/access/creation-hash/1', clusterId, encode(creation));
 
 /** @param body must not contain `undefined` or fractions. */
 export const signStatement = <Kind extends StatementKind>(

@@ -91,6 +91,11 @@ const signed = <Shape extends z.core.$ZodLooseShape>(body: Shape) =>
 const SCHEMAS: { readonly [Kind in StatementKind]: z.ZodType<Signed<Statements[Kind]>> } = {
   login: signed({ peerId: field.peerId, pin: field.text(64), expires: field.uint }),
   request: signed(request),
+  creation: signed({
+    options: field.text(ACCESS_LIMITS.evidenceBytes),
+    via: field.peerId,
+    expires: field.uint,
+  }),
   approval: signed({
     user,
     request: field.hash(),

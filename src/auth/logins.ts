@@ -35,7 +35,13 @@ import { bearerOf, parseBearer } from '../base/token-text.ts';
 import { Allowance } from '../system/limits/allowance.ts';
 import { runAs } from '../system/limits/sender.ts';
 import type { Grant, TokenGrant } from './scope.ts';
-import { type ExpandSelf, isNarrowed, rightsOf, type UserRights } from './user-rights.ts';
+import {
+  type ExpandSelf,
+  isNarrowed,
+  type PrefixOf,
+  rightsOf,
+  type UserRights,
+} from './user-rights.ts';
 
 export const LOGIN_LIMITS = {
   tokenMs: 3_600_000,
@@ -57,6 +63,7 @@ export interface LoginsDeps extends Pick<Env, 'clock' | 'random'> {
   /** Whether this host was removed from the cluster, and so no longer learns of changes. */
   readonly isRemoved: () => boolean;
   readonly expand: ExpandSelf;
+  readonly prefixOf?: PrefixOf;
   readonly record: (event: AuditEvent) => void;
 }
 
@@ -225,7 +232,8 @@ export class Logins {
   }
 
   #rightsOf(list: AccessList, user: User): UserRights {
-    const rights = this.#rights.get(user) ?? rightsOf(list, user, this.#deps.expand);
+    const rights =
+      this.#rights.get(user) ?? rightsOf(list, user, this.#deps.expand, this.#deps.prefixOf);
     this.#rights.set(user, rights);
     return rights;
   }

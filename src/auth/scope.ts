@@ -25,7 +25,7 @@
 
 import { grantCommand, SOME_KEY, SOME_PATH } from '../access/advice.ts';
 import { maySignLists } from '../access/list-rules.ts';
-import type { KeyScope } from '../access/permissions.ts';
+import { type KeyScope, matchingPrefix, prefixesOf } from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
@@ -74,6 +74,8 @@ export interface LoggedInUser {
   readonly user: User;
   /** Each of these permissions includes reading its key. */
   readonly keys: readonly { readonly scope: KeyScope; readonly key: KeyId }[];
+  /** Whether a key was created under one of the user's prefixes. Absent if the user has none. */
+  readonly owns?: (key: KeyId) => boolean;
   /** Each of these includes reading its addresses. A null pattern means every address. */
   readonly paths: readonly {
     readonly scope: 'read' | 'write' | 'unseal';
@@ -124,9 +126,12 @@ export const callerText = (token: string): string =>
 /** A kind of permission that admits a user to some operations in place of their scope. */
 export type UserScope = 'any' | 'key' | 'path' | 'unseal' | 'audit';
 
-export function hasUserScope({ user, keys, paths }: LoggedInUser, needed: UserScope): boolean {
+export function hasUserScope(
+  { user, keys, owns, paths }: LoggedInUser,
+  needed: UserScope,
+): boolean {
   if (needed === 'any') return true;
-  if (needed === 'key') return keys.length > 0;
+  if (needed === 'key') return keys.length > 0 || owns !== undefined;
   if (needed === 'audit') return user.may.includes('audit');
   return paths.some(({ scope }) => needed === 'path' || scope === 'unseal');
 }
@@ -143,6 +148,7 @@ export const allows = (grant: TokenGrant, needed: Scope): boolean =>
   needed === 'open' ||
   needed === 'authenticated' ||
   (needed === 'revoke' && mayRevoke(grant)) ||
+  ((needed === 'sign' || needed === 'decrypt') && grant.login?.owns !== undefined) ||
   grant.may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
 
 /**
@@ -199,8 +205,25 @@ export const limitedReader = (grant: Grant): LoggedInUser | undefined =>
   typeof grant === 'string' || allows(grant, 'read') ? undefined : grant.login;
 
 /** For callers that an operation has admitted. Only users can be limited to some keys. */
-export const maySeeKey = (grant: Grant, keyId: string): boolean =>
-  limitedReader(grant)?.keys.some(({ key }) => key === keyId) ?? true;
+export function maySeeKey(grant: Grant, keyId: string): boolean {
+  const login = limitedReader(grant);
+  if (login === undefined || login.owns?.(keyId as KeyId)) return true;
+  return login.keys.some(({ key }) => key === keyId);
+}
+
+/** @throws UNAUTHORISED unless the user has a prefix of this name. */
+export function checkPrefix({ user }: LoggedInUser, name: string): void {
+  const prefixes = prefixesOf(user);
+  if (matchingPrefix(prefixes, name) !== undefined) return;
+  throw new BzzzError('UNAUTHORISED', `user ${user.name} may not create key ${name}`, {
+    why: 'the request needs the permission keys:PREFIX for this name',
+    hint:
+      prefixes.length > 0
+        ? `choose a name that starts with ${prefixes.join(' or ')}`
+        : `ask an administrator to run ${grantCommand(user.name, 'keys:PREFIX')}`,
+    details: { scope: 'keys' },
+  });
+}
 
 export const coversPath = (
   { paths }: LoggedInUser,
@@ -283,9 +306,7 @@ export function checkTarget(grant: Grant, target: Target): void {
 
 /** Whether the caller may sign with a key. */
 export const maySign = (grant: Grant, key: KeyId): boolean =>
-  typeof grant === 'string'
-    ? grant !== 'anyone'
-    : grant.may.some((one) => covers(one, { key, name: key }));
+  typeof grant === 'string' ? grant !== 'anyone' : isCovered(grant, { key, name: key });
 
 /**
  * Returns the keys with which the caller may decrypt, among those that match a ciphertext.
@@ -304,14 +325,14 @@ export function coveredKeys<Key extends { readonly keyId: KeyId; readonly name: 
     scope: 'decrypt',
     label,
   });
-  const covered = keys.filter((key) => grant.may.some((one) => covers(one, targetOf(key))));
+  const covered = keys.filter((key) => isCovered(grant, targetOf(key)));
   const [first] = keys;
   if (covered.length === 0 && first !== undefined) checkCovered(grant, targetOf(first));
   return covered;
 }
 
 function checkCovered(grant: Rights, target: Target): void {
-  if (grant.may.some((one) => covers(one, target))) return;
+  if (isCovered(grant, target)) return;
   if ('address' in target) {
     throw missingPermission(grant, `writing to ${target.address}`, 'write', target.address);
   }
@@ -324,6 +345,10 @@ function checkCovered(grant: Rights, target: Target): void {
   const needed = grant.login && target.label ? `${name}/${target.label}` : name;
   throw missingPermission(grant, `using key ${name}`, scope, needed).withDetails({ keyId });
 }
+
+const isCovered = ({ may, login }: Rights, target: Target): boolean =>
+  may.some((one) => covers(one, target)) ||
+  ('key' in target && target.scope !== 'revoke' && login?.owns?.(target.key) === true);
 
 function covers(permission: Permission, target: Target): boolean {
   if ('key' in permission && 'key' in target) {

@@ -2,8 +2,9 @@
  * Translates a user's entry in the access list into the rights that the API checks. Pure.
  * @module
  */
-import { keyIdIn, permissionsOf } from '../access/permissions.ts';
+import { keyIdIn, ownsPrefix, permissionsOf, prefixesOf } from '../access/permissions.ts';
 import { type AccessList, loginCaller, type User } from '../access/types.ts';
+import type { KeyId } from '../base/brands.ts';
 import type { Address } from '../ucxl/address.ts';
 import { series } from '../ucxl/address.ts';
 import { permissionPattern } from './permissions.ts';
@@ -16,6 +17,9 @@ export interface UserRights extends Rights {
 /** Replaces the agent `self` with this host's own name. */
 export type ExpandSelf = (pattern: Address) => Address;
 
+/** Returns the prefix under which a key was created, if it is an owned key. */
+export type PrefixOf = (key: KeyId) => string | undefined;
+
 function patternOf(path: string, expand: ExpandSelf): Address | undefined {
   try {
     return expand(permissionPattern(path));
@@ -25,7 +29,12 @@ function patternOf(path: string, expand: ExpandSelf): Address | undefined {
   }
 }
 
-export function rightsOf(list: AccessList, user: User, expand: ExpandSelf): UserRights {
+export function rightsOf(
+  list: AccessList,
+  user: User,
+  expand: ExpandSelf,
+  prefixOf?: PrefixOf,
+): UserRights {
   const may: Permission[] = user.admin ? [{ scope: 'operate' }] : [];
   const keys: LoggedInUser['keys'][number][] = [];
   const paths: LoggedInUser['paths'][number][] = [];
@@ -50,7 +59,9 @@ export function rightsOf(list: AccessList, user: User, expand: ExpandSelf): User
     } else if (permission.scope === 'read' || permission.scope === 'operate')
       may.push({ scope: permission.scope });
   }
-  return { token: loginCaller(user.name), may, login: { user, keys, paths } };
+  const owns = (key: KeyId): boolean => ownsPrefix(user, prefixOf?.(key));
+  const login = { user, keys, paths, ...(prefixesOf(user).length > 0 && { owns }) };
+  return { token: loginCaller(user.name), may, login };
 }
 
 /** Whether a change withdraws any permission. That includes giving a key's name to another key. */

@@ -34,6 +34,7 @@ const IS_CONFIRMED = {
   allow: true,
   ca: true,
   guard: true,
+  owner: true,
   epoch: false,
   address: false,
   sessionId: false,
@@ -70,7 +71,9 @@ type Confirmed = { readonly [Field in keyof Key]?: unknown };
 export const differenceOf = (a: Confirmed, b: Confirmed): string | undefined =>
   CONFIRMED.find((field) => canonicalJson(a[field]) !== canonicalJson(b[field]));
 
-export const configOf = (key: Confirmed): unknown => CONFIRMED.map((field) => key[field]);
+/** An absent `owner` is left out, so that the states that release 0.5 has stored still match. */
+export const configOf = (key: Confirmed): unknown =>
+  CONFIRMED.filter((field) => field !== 'owner' || key.owner).map((field) => key[field]);
 
 /** The fields that never change. */
 export const identityOf = ({ keyId, name, suite, publicKey }: Confirmed): string =>
@@ -85,7 +88,7 @@ export function namedKeys(keys: readonly Key[]): ReadonlySet<string> {
 }
 
 /** `retired` with `waitingFor` is only one operator's vote. */
-const isRetired = ({ status, waitingFor }: Confirmed): boolean =>
+export const isRetired = ({ status, waitingFor }: Confirmed): boolean =>
   status === 'retired' && waitingFor === undefined;
 
 /** @throws REFUSED_BY_POLICY if the key may never decrypt, so that the data would be lost. */
@@ -99,7 +102,7 @@ export function checkEncryptable(key: Confirmed & Pick<Key, 'name' | 'status'>):
   });
 }
 
-const stateOf = (key: Key): string =>
+export const stateOf = (key: Key): string =>
   canonicalJson([configOf(key), isRetired(key), key.status === 'pending']);
 
 /**

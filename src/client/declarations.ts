@@ -7,7 +7,7 @@ import { DECLARED } from './routes/declared.ts';
 
 /**
  * - `always`: the request changes nothing, or nothing more when it is repeated.
- * - `joined`: a key's holders sign or decrypt, and an identical request joins the running session,
+ * - `joined`: a key's holders sign, decrypt or create it, and an identical request joins the running session,
  *   unless it is `fresh`. A login adds evidence to these requests.
  * - `with-key`: the write is applied once for each idempotency key.
  * - `if-unsent`: the request may be repeated only if no host has received it, or the host says that it

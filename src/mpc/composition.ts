@@ -13,6 +13,10 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { isRole, ROLES, type Role } from '../roster/types.ts';
 
+/** By default, every persistent host holds a share, within these bounds. */
+export const MIN_HOLDERS = 3;
+export const MAX_HOLDERS = 5;
+
 /** Unvalidated operator input. */
 export interface CompositionRequest {
   readonly threshold: number;

@@ -64,6 +64,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     () =>
       "run `bzzz login LINK` and use that login, for ssh and Vault through `bzzz agent`; API tokens and the daemon's sockets cannot use a guarded key",
   ],
+  ['owner', () => "run `bzzz whoami` to see your permissions, and check this machine's clock"],
   ['evidence', () => "check this machine's clock, and repeat the request"],
   ['approver', (key) => `ask other users with the permission approve:${key} to approve it`],
   [

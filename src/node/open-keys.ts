@@ -38,6 +38,7 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     clusterId,
     roster: () => roster.view,
     beforeCompacted: () => raiseFormat(store.root, formatFile(files.paths.db), 'history'),
+    beforeOwned: () => raiseFormat(store.root, formatFile(files.paths.db), 'owned'),
     log: logOf('keys'),
   });
   preloadForKeys(keyring, logOf('keys'));

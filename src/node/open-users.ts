@@ -63,6 +63,7 @@ export async function openUsers(core: Core, isSandboxed: boolean): Promise<Users
     pin: () => core.access()?.identity().pin,
     isRemoved: () => roster.status === 'removed',
     expand: (pattern) => records.resolver.expand(pattern),
+    prefixOf: (keyId) => core.keyring.byId(keyId)?.key.owner?.prefix,
   });
   roster.onChange(() => logins.review());
   const accessChanges = await AccessChanges.open({

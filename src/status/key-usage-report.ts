@@ -45,12 +45,17 @@ function pendingOf({ key, sessions, nowMs }: UsageSources): KeyUsageResponse['pe
     .map(({ sessionId, initiator, requester = initiator }) => ({ sessionId, requester }));
 }
 
-function usersOf(list: AccessList, keyId: string, nowMs: number): KeyUsageResponse['users'] {
+function usersOf(
+  list: AccessList,
+  { keyId, owner }: KeyView,
+  nowMs: number,
+): KeyUsageResponse['users'] {
   const isThisKey = (name: string): boolean => keyIdIn(list, name) === keyId;
   return list.users.flatMap((user) => {
     const may = [
       ...user.may.filter((text) => {
         const permission = parseUserPermission(text);
+        if (permission?.scope === 'keys') return permission.prefix === owner?.prefix;
         return permission !== undefined && 'key' in permission && isThisKey(permission.key);
       }),
       ...user.allow.flatMap(([key, rule]) => (isThisKey(key) ? `${key}=${rule}` : [])),
@@ -95,7 +100,7 @@ export function usageReport(sources: UsageSources): KeyUsageResponse {
     tokens: (mayListTokens ? usages : []).flatMap(({ peerId, tokens }) =>
       tokens.map(({ name, usedMs }) => ({ peerId, name, usedAt: timeOrNull(usedMs) })),
     ),
-    ...(access?.mayList && { users: usersOf(access.list, key.keyId, nowMs) }),
+    ...(access?.mayList && { users: usersOf(access.list, key, nowMs) }),
     pending: pendingOf(sources),
     searched: usages.map(({ peerId, sinceMs }) => ({
       peerId,

@@ -60,6 +60,8 @@ const FEATURE_FORMATS = {
   'ip-root': 5,
   /** A compacted key certificate. */
   history: 5,
+  /** An owned key, or an access list with the permission `keys:PREFIX`. */
+  owned: 5,
 } as const;
 export type Feature = keyof typeof FEATURE_FORMATS;
 

@@ -282,6 +282,7 @@ type FakeParty = Pick<
   | 'verify'
   | 'enrollments'
   | 'createKey'
+  | 'createOwnedKey'
   | 'changeKey'
   | 'repairKey'
   | 'retireKey'
@@ -491,6 +492,7 @@ export function fakeNode(): FakeNode {
     ],
     revokeInvitation: async (id) => note('revokeInvitation', [id], undefined),
     createKey: async (request) => note('createKey', [request], KEY),
+    createOwnedKey: async (request) => note('createOwnedKey', [request], KEY),
     changeKey: async (request) => note('changeKey', [request], KEY),
     repairKey: async (request) => note('repairKey', [request], KEY),
     retireKey: async (request) => note('retireKey', [request], { ...KEY, status: 'retired' }),

@@ -120,6 +120,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/ca/:key/certificates': ['/v1/ca/release/certificates?name=wiki.lab'],
   'GET /livez': ['/livez'],
   'POST /v1/keys': ['/v1/keys', KEYS],
+  'POST /v1/owned-keys': ['/v1/owned-keys', { name: 'customer-1', evidence: 'AA==' }],
   'GET /v1/keys': ['/v1/keys'],
   'GET /v1/keys/:name': ['/v1/keys/release'],
   'POST /v1/keys/:name/repair': ['/v1/keys/release/repair', { peer: PEER_B }],

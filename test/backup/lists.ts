@@ -23,7 +23,7 @@ export const openLists = (root: KeyValue, invitation?: AccessListsDeps['invitati
     ownAddress: () => undefined,
     announce() {},
     announced: () => undefined,
-    beforeFirstList: async () => {},
+    beforeStoring: async () => {},
   });
 
 /** A successor whose users are the administrator `lead` and `name`. */

@@ -122,6 +122,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
     threshold: 2,
     participants: [`host-${n}`, 'honest'],
   })),
+  'POST /v1/owned-keys': body((n) => ({ name: `key-${n}` })),
   'GET /v1/keys/:name': ofKey,
   'GET /v1/keys/:name/export': ofKey,
   'GET /v1/keys/:name/usage': ofKey,

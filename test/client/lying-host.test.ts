@@ -53,6 +53,7 @@ const FROM = Math.floor(Date.now() / 1_000) * 1_000 - 60_000;
 const LIST = listOf(ca, ['0a']);
 
 const GUARDED = { guard: { approvals: 2 }, allow: ['ssh-login'], limits: { perMinute: 5 } };
+const OWNER = { prefix: 'k', user: 'ada', request: OTHER, holders: [], threshold: 2 };
 const CA_KEY = {
   suite: 'ecdsa-p256',
   publicKey: toHex(ca.groupKey),
@@ -151,6 +152,21 @@ const CASES: Readonly<Record<Exclude<CheckedRoute, (typeof RESULT_ROUTES)[number
       'drops a limit': { actual: { limits: {} } },
       'adds a purpose': { actual: { purpose: 'ssh' } },
       'chooses holders that it has admitted': { actual: heldBy(STRANGER, `${STRANGER}y`, 'z') },
+    },
+  },
+  'POST /v1/owned-keys': {
+    isChange: true,
+    body: { name: 'k', threshold: 2, ...GUARDED },
+    key: { ...GUARDED, owner: OWNER, status: 'pending' },
+    after: { status: 'active' },
+    truth: { publicKey: KEY.publicKey, owner: OWNER },
+    lies: {
+      'plants an ordinary key': { actual: { owner: undefined } },
+      'returns a key with other rules': { actual: { allow: undefined } },
+      'returns a retired key': { actual: { status: 'retired' } },
+      'forges a key with a host of its own': {
+        actual: { owner: { ...OWNER, holders: [STRANGER] } },
+      },
     },
   },
   'POST /v1/keys/{name}/refresh': {

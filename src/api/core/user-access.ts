@@ -4,6 +4,7 @@
  * @module
  */
 
+import { ownsPrefix } from '../../access/permissions.ts';
 import {
   checkPath,
   coversPath,
@@ -27,7 +28,10 @@ export const NAMED_KEY = {
   check({ node }: NodeContext, { grant, params }: Call): void {
     const name = params.name ?? params.key ?? '';
     const login = limitedReader(grant);
-    if (login !== undefined && !maySeeKey(grant, node.party.findKey(name).keyId))
+    if (login === undefined) return;
+    // The grant knows only complete keys, and an owner may also see a pending one.
+    const { keyId, owner } = node.party.findKey(name);
+    if (!maySeeKey(grant, keyId) && !ownsPrefix(login.user, owner?.prefix))
       throw userLacks(login, `reading key ${name}`, 'read');
   },
 } as const;

@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { checkScope, maySeeKey, maySign } from '../../auth/scope.ts';
+import { checkPrefix, checkScope, loginOf, maySeeKey, maySign } from '../../auth/scope.ts';
 import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { reference } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
@@ -117,6 +117,31 @@ const createKey = operation({
   isExpensive: true,
   run: ({ node }, { body, signal }) =>
     memberParty(node).createKey(resolvePeers(node, body), signal),
+});
+
+const createOwnedKey = operation({
+  summary: "Create a key under one of the user's prefixes, or return it if it exists",
+  // The holders require the prefix in any case.
+  scope: 'operate',
+  users: { with: 'key' },
+  budget: API_BUDGETS.admin,
+  retry: 'joined',
+  trust: 'confirmed',
+  audit: 'key.create',
+  body: r.ownedKeyRequest.extend({ evidence: evidenceField }),
+  response: s.key,
+  isExpensive: true,
+  run: ({ node }, { body: { evidence, ...request }, grant, signal }) => {
+    const login = loginOf(grant);
+    if (login !== undefined) checkPrefix(login, request.name);
+    if (evidence === undefined) {
+      throw new BzzzError('BAD_REQUEST', 'the request is not signed by the user', {
+        hint: 'send it through the client library or `bzzz agent --api`',
+      });
+    }
+    const statement = decodeField('evidence', evidence, 'base64');
+    return memberParty(node).createOwnedKey(request, statement, signal);
+  },
 });
 
 const pageBound = z.string().max(LIMITS.nameBytes).optional();
@@ -351,6 +376,7 @@ export const sign = operation({
 
 export const keyRoutes = {
   'POST /v1/keys': { operation: createKey, status: 201 },
+  'POST /v1/owned-keys': { operation: createOwnedKey },
   'GET /v1/keys': { operation: listKeys },
   'GET /v1/keys/:name': { operation: getKey },
   'GET /v1/keys/:name/export': { operation: exportKey },

@@ -37,7 +37,7 @@ interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;
 }
 
-/** No user has a permission for a new key, not even the administrator who created it. */
+/** No user has a permission for an ordinary new key, not even the administrator who created it. */
 async function printFirstUse(context: Context, key: KeyView): Promise<void> {
   const { name, suite, guard, allow } = key;
   const decrypts = isDecryptionSuite(suite);
@@ -48,7 +48,7 @@ async function printFirstUse(context: Context, key: KeyView): Promise<void> {
       : allow
         ? `run ${bzzz(`key export ${name}`)} to get the public key`
         : `run ${bzzz(`sign ${name} --file FILE`)}`;
-    if (login === undefined && guard === undefined) return use;
+    if (key.owner || (login === undefined && guard === undefined)) return use;
     const user = login ? (await login.signer()).user : 'USER';
     const permit = `\`bzzz user edit ${user} --add ${decrypts ? 'decrypt' : 'sign'}:${name}\``;
     return login
@@ -65,8 +65,13 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
   const { defaultSize } = await import('../../client/checks/key-defaults.ts');
-  const size = threshold === undefined ? await defaultSize(client, fields) : { threshold };
-  const guard = await defaultGuard(client, options);
+  const { alwaysGuarded, isOwnedName } = await import('../../client/checks/owned-key.ts');
+  // The holders of an owned key apply its defaults.
+  const isOwned = await isOwnedName(client, name);
+  if (isOwned && options.guard === false) throw alwaysGuarded(name);
+  const size =
+    threshold === undefined && !isOwned ? await defaultSize(client, fields) : { threshold };
+  const guard = isOwned ? {} : await defaultGuard(client, options);
   const json = {
     name,
     suite: options.suite,
@@ -77,8 +82,9 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   };
   const names = await memberNames(context, client);
   context.inform(`generating key ${name} with the other holders...`);
-  const request = client.invoke('POST /v1/keys', { json, timeoutMs: times.client });
-  const made = whileEnrolling(context, client, name, request);
+  const route = isOwned ? 'POST /v1/owned-keys' : 'POST /v1/keys';
+  const request = client.invoke(route, { json, timeoutMs: times.client });
+  const made = isOwned ? request : whileEnrolling(context, client, name, request);
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });

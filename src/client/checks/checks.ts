@@ -72,7 +72,6 @@ const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
     changeKey(client, input, 0, () => client.unchecked('POST /v1/keys/{name}/repair', input)),
   'POST /v1/keys/{name}/encrypt': async (client, input) =>
     (await import('./encrypt.ts')).encrypt(client, input),
-  'POST /v1/keys': async (client, input) => (await import('./new-key.ts')).createKey(client, input),
   'GET /v1/results': async (client, input) =>
     (await import('./result.ts')).verifiedResult(
       client,
@@ -86,6 +85,13 @@ const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
       (host) => host.unchecked('POST /v1/results/verify', input),
       input.body,
     ),
+  'POST /v1/keys': async (client, input) => {
+    const { createOwnedKey, isOwnedName } = await import('./owned-key.ts');
+    if (await isOwnedName(client, input.body.name)) return createOwnedKey(client, input);
+    return (await import('./new-key.ts')).createKey(client, input);
+  },
+  'POST /v1/owned-keys': async (client, input) =>
+    (await import('./owned-key.ts')).createOwnedKey(client, input),
   'POST /v1/ca': async (client, input) =>
     (await import('./authorities.ts')).createCa(client, input),
   'GET /v1/ca/{key}': agreeing('GET /v1/ca/{key}', (one) => [

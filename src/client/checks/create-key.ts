@@ -6,16 +6,16 @@
 import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
-import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
+import { MIN_HOLDERS } from '../../mpc/composition.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
 import { GRACE_MS } from '../signatures.ts';
 import type { CreateKeyOptions, Key, RouteInput, Routes } from '../types.ts';
-import { defaultGuard, defaultSize, MIN_HOLDERS } from './key-defaults.ts';
-import { holderMismatch } from './new-key.ts';
+import { defaultGuard, defaultSize } from './key-defaults.ts';
+import { expectedConfig, holderMismatch } from './new-key.ts';
+import { alwaysGuarded, createOwnedKey, isOwnedName } from './owned-key.ts';
 
 type Request = Routes['POST /v1/keys']['body'];
 /** Without the default size, which changes as the cluster grows. */
@@ -55,21 +55,10 @@ async function withMemberIds(client: HostClient, wanted: Wanted): Promise<Wanted
 
 /** Returns the first field in which an existing key differs from the request. */
 function mismatchOf(key: Key, wanted: Wanted): string | undefined {
-  const { suite, policy, purpose = '', guard = null, ca = null, allow } = wanted;
-  const { namedTokens, ...limits } = wanted.limits ?? {};
   if (key.status === 'retired') return 'status';
   const hasSize = (wanted.parties ?? wanted.participants ?? wanted.composition) !== undefined;
   if (!hasSize && key.parties.length < MIN_HOLDERS) return 'parties';
-  const field = differingField(key, {
-    suite,
-    policy,
-    purpose,
-    guard,
-    ca,
-    imported: false,
-    allow: allow ? parseRules(allow).map((rule) => ruleText(rule)) : null,
-    limits: withDefaultLimits(key.suite, { ...limits, ...(namedTokens && { namedTokens }) }),
-  });
+  const field = differingField(key, { ...expectedConfig(wanted), imported: false });
   // Replacing a host reshares its keys, which must not make the call fail.
   return field ?? holderMismatch({ ...key, configNumber: 0 }, wanted);
 }
@@ -81,24 +70,24 @@ export async function createWithDefaults(
   name: string,
   { signal, guard, suite = DEFAULT_SUITE, ...fields }: CreateKeyOptions,
 ): Promise<Key> {
-  const chosen = guard ?? (await defaultGuard(client)) ?? false;
+  const isOwned = await isOwnedName(client, name);
+  if (isOwned && guard === false) throw alwaysGuarded(name);
+  const chosen = guard ?? (isOwned || (await defaultGuard(client))) ?? false;
   const wanted = {
     ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)),
     name,
     suite,
     ...(chosen !== false && { guard: chosen === true ? { approvals: 0 } : chosen }),
   } as Wanted;
-  const body = { ...(await defaultSize(client, wanted)), ...wanted };
+  const limits = { signal, timeoutMs: wanted.timeoutMs && wanted.timeoutMs + GRACE_MS };
   try {
-    const key = await post({
-      body,
-      signal,
-      timeoutMs: body.timeoutMs && body.timeoutMs + GRACE_MS,
-    });
+    const key = isOwned
+      ? await createOwnedKey(client, { ...limits, body: wanted })
+      : await post({ ...limits, body: { ...(await defaultSize(client, wanted)), ...wanted } });
     for (const text of key.ruleWarnings ?? []) client.warn(text);
     return key;
   } catch (thrown) {
-    // A user accepts only a key that is bound to the user's request, and `post` returns such a key.
+    // A user accepts only a key that is bound to the user's request, which is an owned key.
     if (toBzzzError(thrown).code !== 'CONFLICT' || client.login !== undefined) throw thrown;
     const key = await completedKey(client, wanted);
     if (key === undefined) throw thrown;

@@ -6,13 +6,11 @@
  */
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { MAX_HOLDERS, MIN_HOLDERS } from '../../mpc/composition.ts';
 import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { Key } from '../types.ts';
 import { trustedHosts } from './new-key.ts';
-
-export const MIN_HOLDERS = 3;
-const MAX_HOLDERS = 5;
 
 /** @throws the errors of {@link quorumRead}. A guess could leave a key unguarded. */
 export async function isHardened(client: HostClient): Promise<boolean> {

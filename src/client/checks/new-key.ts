@@ -146,19 +146,11 @@ export async function create<T>(
   }
 }
 
-export async function createKey(
-  client: HostClient,
-  input: RouteInput<'POST /v1/keys'>,
-): Promise<Key> {
-  const trusted = await trustedHosts(client);
-  if (trusted === undefined) return client.unchecked('POST /v1/keys', input);
-  const body = withPeerIds(input.body, trusted);
-  const created = await create(client, body.name, () =>
-    client.unchecked('POST /v1/keys', { ...input, body }),
-  );
+/** The fields that a new key must have, apart from its holders. Null means absent. */
+export function expectedConfig(body: Omit<Request, keyof Holders>): object {
   const { suite, policy, purpose = '', guard = null, ca = null, allow } = body;
   const { namedTokens, ...limits } = body.limits ?? {};
-  const config = {
+  return {
     suite,
     // The serving host's setting is the default.
     policy,
@@ -174,6 +166,19 @@ export async function createKey(
     Exclude<keyof Request, keyof Holders | 'ephemeral' | 'meta' | 'timeoutMs'>,
     unknown
   >;
+}
+
+export async function createKey(
+  client: HostClient,
+  input: RouteInput<'POST /v1/keys'>,
+): Promise<Key> {
+  const trusted = await trustedHosts(client);
+  if (trusted === undefined) return client.unchecked('POST /v1/keys', input);
+  const body = withPeerIds(input.body, trusted);
+  const created = await create(client, body.name, () =>
+    client.unchecked('POST /v1/keys', { ...input, body }),
+  );
+  const config = expectedConfig(body);
   const field = differenceOf(created, await confirmNewKey(client, 'key', body, config, trusted));
   if (field === undefined) return created;
   throw falseResult(

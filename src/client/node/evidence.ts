@@ -1,5 +1,5 @@
 /**
- * Adds *evidence* to a logged-in client's requests to sign, decrypt and revoke: the user's
+ * Adds *evidence* to a logged-in client's requests to create, sign, decrypt and revoke: the user's
  * signature of the operation, which the holders of a guarded key verify. It is derived from the
  * outgoing HTTP request alone, so every front end gets it and no host has a say in it.
  * @module
@@ -124,12 +124,14 @@ type SubjectOf = (
   request: OutgoingRequest,
 ) => Subject | undefined | Promise<Subject | undefined>;
 
+const CREATE = 'POST /v1/owned-keys';
+
 const SUBJECTS: Readonly<Record<string, SubjectOf>> = {
   'POST /v1/sign': signSubject,
   'POST /v1/decrypt': decryptSubject,
   'POST /v1/decrypt/age': ageSubject,
   'POST /v1/ca/{key}/revoke': revokeSubject,
-} satisfies Record<RouteWith<'joined'>, SubjectOf>;
+} satisfies Record<Exclude<RouteWith<'joined'>, typeof CREATE>, SubjectOf>;
 
 function jsonOf({ body }: OutgoingRequest): Fields | undefined {
   if (!(body instanceof Uint8Array)) return undefined;
@@ -146,6 +148,18 @@ function lifetimeMs({ timeoutMs }: Fields): number {
   return Number.isInteger(ms) && ms > 0 && ms <= LIMITS.signRequestMs ? ms : LIMITS.sessionTtlMs;
 }
 
+async function withCreation<Request extends OutgoingRequest>(
+  request: Request,
+  { via, loginKey }: Requester,
+): Promise<Request> {
+  const { evidence: _replaced, ...json } = jsonOf(request) ?? {};
+  const expires = Date.now() + Math.min(lifetimeMs(json), LIMITS.sessionTtlMs);
+  const body = { options: JSON.stringify(json), via, expires };
+  const signed = signStatement('creation', body, await loginKey(expires));
+  const evidence = Buffer.from(signed).toString('base64');
+  return { ...request, body: Buffer.from(JSON.stringify({ ...json, evidence })) };
+}
+
 /**
  * Returns the request with evidence for one host. Call it again for each host that is tried.
  * Other routes are returned unchanged, and so is a request that is too malformed to have a
@@ -158,7 +172,9 @@ export async function withEvidence<Request extends OutgoingRequest>(
 ): Promise<Request> {
   const { method, path } = request;
   const [route = ''] = path.split('?', 1);
-  const subjectOf = SUBJECTS[routeOf(method, path)];
+  const declared = routeOf(method, path);
+  if (declared === CREATE) return withCreation(request, requester);
+  const subjectOf = SUBJECTS[declared];
   if (subjectOf === undefined) return request;
   const json = isRaw(request) ? undefined : jsonOf(request);
   const fields = { ...Object.fromEntries(new URLSearchParams(path.slice(route.length))), ...json };

@@ -55,6 +55,7 @@ export const DECLARED = {
   'POST /v1/jobs': ['if-unsent', 'one-host'],
   'POST /v1/keys': ['if-unsent', 'confirmed'],
   'GET /v1/keys': ['always', 'confirmed'],
+  'POST /v1/owned-keys': ['joined', 'confirmed'],
   'GET /v1/keys/{name}': ['always', 'confirmed'],
   'GET /v1/keys/{name}/export': ['always', 'confirmed'],
   'POST /v1/keys/{name}/share': ['if-unsent', 'one-host'],

@@ -6,6 +6,7 @@ import type {
   ComponentMetrics,
   Decision,
   Flag,
+  Key,
   MessageFormat,
   Reachability,
   Role,
@@ -300,6 +301,25 @@ export interface NodeRoutes {
   'POST /v1/shutdown': { result: { stopping: true } };
   'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
   'POST /v1/snapshot/kept': { body: { digest: string }; result: { digest: string } };
+  'POST /v1/owned-keys': {
+    body: {
+      name: string;
+      suite?: string;
+      threshold?: number;
+      parties?: number;
+      participants?: string[];
+      purpose?: string;
+      requesters?: string[];
+      policy?: 'auto' | 'approve';
+      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      guard?: { approvals: number };
+      allow?: string[];
+      meta?: string;
+      timeoutMs?: number;
+      evidence?: string;
+    };
+    result: Key;
+  };
   'GET /v1/ca': { result: Authority[] };
   'POST /v1/ca': {
     body: {

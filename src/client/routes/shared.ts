@@ -236,6 +236,7 @@ export type Key = {
         nameConstraints?: string[];
       };
   guard?: { approvals: number };
+  owner?: { prefix: string; user: string; request: string; holders: string[]; threshold: number };
   guardWarnings?: string[];
   ruleWarnings?: string[];
   imported: boolean;

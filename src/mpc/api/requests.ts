@@ -55,6 +55,12 @@ export const createKeyRequest = z.strictObject({
 });
 export type CreateKeyRequest = ViewOf<typeof createKeyRequest>;
 
+/** Every holder applies the defaults itself (protocols/dkg/ownership.ts). */
+export const ownedKeyRequest = createKeyRequest
+  .omit({ composition: true, ephemeral: true, ca: true })
+  .partial({ suite: true, threshold: true });
+export type OwnedKeyRequest = ViewOf<typeof ownedKeyRequest>;
+
 /** Imports a private key. The other fields are those of a new key. */
 export const importPrivateKeyRequest = createKeyRequest.extend({
   privateKey: z

@@ -284,6 +284,16 @@ export const key = z.strictObject({
   allow: z.array(z.string()).optional(),
   ca: ca.optional(),
   guard: guard.optional(),
+  owner: z
+    .strictObject({
+      prefix: z.string(),
+      user: z.string().meta({ description: 'The user who created the key' }),
+      request: z.string().meta({ description: "Hash of that user's signed request" }),
+      holders: z.array(peerId).meta({ description: 'The first holders' }),
+      threshold: z.int().meta({ description: 'The first threshold' }),
+    })
+    .optional()
+    .meta({ description: 'Present if the key belongs to the users with keys:PREFIX' }),
   guardWarnings: z.array(z.string()).optional().meta({
     description: "Problems of the key's approvals under this host's access list. Absent if none.",
   }),

@@ -162,11 +162,12 @@ export function keyOfLink(
   const linkKey = { suite, threshold, parties, requesters, sid, ...outcome };
   if (proposal.kind === 'keygen') {
     if (before !== undefined) rejectCertificate('only the first link may be a key generation');
-    const { name, purpose } = proposal;
+    const { name, purpose, owner } = proposal;
     return {
       keyId,
       name,
       purpose,
+      ...(owner && { owner }),
       ...(importsKey(proposal) && { imported: true }),
       ...(hasFlag(proposal, 'ownVersion') && { transitVersion: transitVersionOf(keyId) }),
       ...keyConfigOf(proposal),

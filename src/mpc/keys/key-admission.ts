@@ -5,6 +5,7 @@
  * Each creator also has a limit on its number of keys.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -21,6 +22,8 @@ export class KeyAdmission {
   readonly forgotten: Set<string>;
   readonly #roster: () => Membership;
   readonly #byCreator = new Map<PeerId, number>();
+  /** The hosts that have sent each owned key that is waiting for a second one. */
+  readonly #senders = new BoundedMap<KeyId, ReadonlySet<PeerId>>(CAPACITY);
   #total = 0;
 
   constructor(roster: () => Membership, forgotten: Set<string>) {
@@ -85,6 +88,25 @@ export class KeyAdmission {
       );
     }
     if (!this.hasCapacity(proposer)) throw keyQuotaExceeded(proposer, details);
+  }
+
+  /**
+   * An owned key is genuine if an honest host helped to create it, or has accepted it. Two current
+   * persistent hosts must therefore be among its first holders and its senders. Otherwise, one host
+   * could forge a key with the identity of a delegate or of a removed host.
+   * @throws NOT_A_MEMBER until then.
+   */
+  checkVouchedFor(keyId: KeyId, { parties }: DkgProposal, from: PeerId | undefined): void {
+    const { members } = this.#roster();
+    const senders = new Set([...(this.#senders.get(keyId) ?? []), ...(from ? [from] : [])]);
+    const all = [...new Set([...senders, ...parties.map(({ peerId }) => peerId)])];
+    if (all.filter((peer) => members.get(peer)?.role === 'persistent').length >= 2) return;
+    this.#senders.set(keyId, senders);
+    throw new BzzzError('NOT_A_MEMBER', `a second host must confirm key ${keyId}`, {
+      why: 'fewer than two of the hosts that created it are still members',
+      hint: 'start the other holders',
+      details: { keyId },
+    });
   }
 }
 

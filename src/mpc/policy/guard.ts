@@ -6,7 +6,13 @@
  * @module
  */
 import { checkUnexpired, userOf } from '../../access/identity.ts';
-import { findUser, keyIdIn, mayUseKey, signingRulesOf } from '../../access/permissions.ts';
+import {
+  findUser,
+  keyIdIn,
+  mayUseKey,
+  ownsPrefix,
+  signingRulesOf,
+} from '../../access/permissions.ts';
 import {
   type Approval,
   requestHash,
@@ -29,7 +35,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { refusalHint } from '../request-errors.ts';
-import type { KeyInfo } from '../types.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
 import { isUnattended } from './authority.ts';
 import { type EcdsaFields, ecdsaFields, parseEcdsaOptions } from './ecdsa-request.ts';
 import { parseRule } from './formats/rule-text.ts';
@@ -75,6 +81,8 @@ export interface KeyRequest {
   /** The caller according to that host, such as `login alice` or `token ci`. */
   readonly by: string | undefined;
   readonly evidence: VerifiedEvidence | undefined;
+  /** Whether the name of an owned key refers to another key on this host. */
+  readonly isDisplaced?: boolean | undefined;
 }
 
 /** The user behind a request, for the audit log. */
@@ -178,9 +186,10 @@ function checkPermission(
   if (user === undefined) throw userRefusal('user', key, `user ${name} is not in the access list`);
   refusing('user', key, () => checkUnexpired(user, wallMs));
   const { keyId } = key;
+  const isOwner = ownsPrefix(user, key.owner?.prefix);
   if (operation.action === 'decrypt' || operation.action === 'decrypt-age') {
     const label = operation.action === 'decrypt' ? operation.label : null;
-    if (mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
+    if (isOwner || mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
     const what = label ? ` the label "${label}"` : '';
     throw userRefusal('user', key, `user ${name} may not decrypt${what} with key ${key.name}`);
   }
@@ -190,7 +199,7 @@ function checkPermission(
   }
   // A new action must get its own permission check, or this line does not compile.
   operation.action satisfies 'sign';
-  if (mayUseKey(list, user, { scope: 'sign', keyId })) return;
+  if (isOwner || mayUseKey(list, user, { scope: 'sign', keyId })) return;
   const rules = signingRulesOf(list, user, keyId);
   if (rules.length === 0)
     throw userRefusal('user', key, `user ${name} may not sign with key ${key.name}`);
@@ -222,9 +231,11 @@ function whyOutside(
   );
 }
 
-/** Any member can give a key any name, so only the list says which key a name means. */
-const namesKey = (list: AccessList, nameOrId: string, { keyId }: KeyInfo): boolean =>
-  nameOrId === keyId || keyIdIn(list, nameOrId) === keyId;
+/** Any member can give a key any name, so a name counts only if the list or the key's owner gave it. */
+function namesKey(list: AccessList, nameOrId: string, key: KeyInfo, isDisplaced = false): boolean {
+  if (nameOrId === key.keyId || keyIdIn(list, nameOrId) === key.keyId) return true;
+  return key.owner !== undefined && nameOrId === key.name && !isDisplaced;
+}
 
 /** A replay can only repeat the same operation for the same host, so nonces are not recorded. */
 function whyNotCovered(
@@ -238,7 +249,7 @@ function whyNotCovered(
   if (via !== request.via) return 'was made through another host';
   if (wallMs >= expires + clockSkewMs) return 'has expired';
   if (expires > wallMs + LIMITS.signRequestMs + clockSkewMs) return 'is valid for too long';
-  if (subject.key !== undefined && !namesKey(list, subject.key, request.key))
+  if (subject.key !== undefined && !namesKey(list, subject.key, request.key, request.isDisplaced))
     return 'is for another key';
   const other = differenceOf(subject, request);
   return other && `is for another ${other}`;
@@ -327,4 +338,16 @@ function checkApprovals(
   if (names.size >= needed) return [...names];
   const message = `key ${key.name} requires ${counted(needed, 'approval')}, but the request has ${names.size}`;
   throw userRefusal('approver', key, message + reason);
+}
+
+/**
+ * A managed CA signs some messages without a user, so an owned key cannot be one.
+ * @throws BAD_REQUEST if a change would let hosts use an owned key on their own.
+ */
+export function checkStaysGuarded({ name, owner }: KeyInfo, { guard, ca }: KeyConfig): void {
+  if (owner === undefined || (guard !== undefined && ca === undefined)) return;
+  throw new BzzzError('BAD_REQUEST', `key ${name} cannot ${ca ? 'become a CA' : 'be unguarded'}`, {
+    why: `it belongs to the users with the permission keys:${owner.prefix}`,
+    hint: `to let another user use it, run \`bzzz user edit USER --add keys:${owner.prefix}\``,
+  });
 }

@@ -25,7 +25,7 @@ import type { SigningRequest } from '../policy/request.ts';
 import type { KeyInfo } from '../types.ts';
 import type { PartyDeps } from './ports.ts';
 
-type Deps = Pick<PartyDeps, 'access' | 'clock'>;
+type Deps = Pick<PartyDeps, 'access' | 'clock'> & Partial<Pick<PartyDeps, 'keyring'>>;
 
 const statement = field.bytesUpTo(ACCESS_LIMITS.evidenceBytes);
 
@@ -118,7 +118,9 @@ export function checkUser(given: KeyRequest, deps: Deps): Attribution | undefine
   const lists = deps.access?.lists;
   // A host is `starting` again after its owner installs a list. That list applies meanwhile.
   if (lists?.mode !== 'starting') checkServing(deps);
-  return authorize(lists?.current?.list, request, deps.clock.wallMs());
+  const { owner, name, keyId } = request.key;
+  const isDisplaced = owner && deps.keyring?.byName(name).some(({ key }) => key.keyId !== keyId);
+  return authorize(lists?.current?.list, { ...request, isDisplaced }, deps.clock.wallMs());
 }
 
 /** Like {@link checkUser}, on the requesting host before it has collected the approvals. */

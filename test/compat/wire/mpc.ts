@@ -703,6 +703,12 @@ export const payloads: Record<string, Samples> = {
       ca: { kind: 'x509', subject: bytes(9), nameConstraints: ['10.0.0.5', 'lab'] },
     }),
     'keygen, guarded': proposal({ ...creation, v: 2, guard: { approvals: 2 } }),
+    'keygen, owned': proposal({
+      ...creation,
+      v: 2,
+      guard: { approvals: 0 },
+      owner: { prefix: creation.name, user: 'shop', request: 'ab'.repeat(32) },
+    }),
     'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
     'import of a private key': proposal(withFlag(creation, 'dealt')),

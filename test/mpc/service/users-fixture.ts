@@ -36,7 +36,7 @@ export async function withAccessLists(
     ownAddress: () => undefined,
     announce: () => {},
     announced: () => undefined,
-    beforeFirstList: async () => {},
+    beforeStoring: async () => {},
   });
   onTestFinished(() => lists.stop());
   const verifier = new StatementVerifier(clusterId, () =>
@@ -115,9 +115,12 @@ export const sign = (node: TestNode, text: string, change?: Partial<SignCall>) =
   node.party.sign({ ...call(node, text), ...change }, forever());
 
 /** Builds a proposal without checking its user, as a modified requester could. */
-export function plan({ party, deps }: TestNode, { evidence, ...request }: ReturnType<typeof call>) {
+export function plan(
+  { party, deps }: TestNode,
+  { evidence, ...request }: Omit<ReturnType<typeof call>, 'key'> & { key: string },
+) {
   const { context } = party.kinds.sign;
-  const checked = checkSignRequest(request, deps.keyring.get(key).key, context);
+  const checked = checkSignRequest(request, deps.keyring.get(request.key).key, context);
   const unverified = { encoded: evidence } as unknown as VerifiedEvidence;
   return planSignature(
     { ...checked, evidence: unverified },

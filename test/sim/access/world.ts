@@ -95,7 +95,7 @@ export class World {
       ownAddress: () => undefined,
       announce: (digest) => this.announce(host, digest),
       announced: (peer) => this.members.find(({ id }) => id === peer)?.digest,
-      beforeFirstList: async () => {},
+      beforeStoring: async () => {},
     });
     host.lists.onChange(() => {
       const { mode, current } = host.lists ?? {};

@@ -27,8 +27,12 @@ export const limitRows = ({
   limits,
   suite,
   guard,
+  owner,
   ca,
-}: Pick<KeyView, 'limits' | 'suite' | 'guard' | 'ca'>): readonly (readonly [string, string])[] => [
+}: Pick<KeyView, 'limits' | 'suite' | 'guard' | 'owner' | 'ca'>): readonly (readonly [
+  string,
+  string,
+])[] => [
   ...(limits.messageBytes === undefined
     ? []
     : [['max message', counted(limits.messageBytes, 'byte')] as const]),
@@ -42,6 +46,9 @@ export const limitRows = ({
       ]),
   ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
   ...(guard ? [['guard', guardText(guard)] as const] : []),
+  ...(owner
+    ? [['owner', visible(`users with keys:${owner.prefix} (created by ${owner.user})`)] as const]
+    : []),
   ...(ca ? [['managed CA', caLines(ca).join('; ')] as const] : []),
 ];
 

@@ -12,7 +12,9 @@ import {
   isExpired,
   keyIdIn,
   keyNamesOf,
+  ownsPrefix,
   permissionsOf,
+  prefixesOf,
 } from '../../../access/permissions.ts';
 import type { AccessList, User } from '../../../access/types.ts';
 import { permissionPattern } from '../../../auth/permissions.ts';
@@ -106,7 +108,7 @@ export async function resolveDraft(
   for (const user of added) {
     checkNotClusterKey(user, answers);
     checkPermissions(user, keys);
-    warnings.push(...missingSlashes(user));
+    warnings.push(...missingSlashes(user), ...sharedPrefixes(user, draft));
   }
   for (const user of draft.users) {
     const old = current && findUser(current.list, user.name);
@@ -152,6 +154,16 @@ const ownerlessWarnings = (user: User): readonly string[] =>
   ownerlessCredentials(user).map(
     ({ issuer }) =>
       `anyone who can run a job at ${issuer} may be able to log in as ${user.name}, because no claim names the job's owner; ${addOwnerAdvice(user.name, issuer)}`,
+  );
+
+const sharedPrefixes = (user: User, { users }: Draft): readonly string[] =>
+  prefixesOf(user).flatMap((prefix) =>
+    users
+      .filter((other) => other.name !== user.name && ownsPrefix(other, prefix))
+      .map(
+        ({ name }) =>
+          `users ${user.name} and ${name} can both use every key under ${prefix}; to complete a handover, run \`bzzz user edit ${name} --remove keys:${prefix}\``,
+      ),
   );
 
 /** A path without an extension or a trailing slash was probably meant as a directory. */

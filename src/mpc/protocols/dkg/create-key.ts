@@ -18,6 +18,7 @@ import { planWithRetry } from '../../runtime/presence.ts';
 import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
+import { admitOwnership } from './admit.ts';
 import type { DkgContext } from './context.ts';
 import { enrollmentRequest, hasMembersFor } from './enrollments.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
@@ -82,6 +83,7 @@ export async function runKeygen(
   const parties = proposal.parties.map(({ peerId }) => peerId);
   if (proposal.guard) await requireListsToGuard(proposal, undefined, context.deps);
   else if (hasInheritedList(context.deps)) await requireListsToReceive(parties, context.deps);
+  await admitOwnership(proposal, plan.body.evidence, context.deps);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
   const session = new KeygenSession(context, plan.signed, plan.body, scalar?.copy());
   scalar?.wipe();

@@ -1,0 +1,108 @@
+/**
+ * Creates a key under a prefix of the user, or returns the one that an earlier call created. Its
+ * holders compare a new key with the user's signed request, and two witnesses confirm the result.
+ * @module
+ */
+import { matchingPrefix, prefixesOf } from '../../access/permissions.ts';
+import type { HostAddress } from '../../access/types.ts';
+import { differingField } from '../../base/canonical-json.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
+import { isRetired, type Key, stateOf } from '../confirmed-key.ts';
+import type { HostClient } from '../host-client.ts';
+import { checkName } from '../known-names.ts';
+import { bestEffortRead, quorumRead } from '../quorum-read.ts';
+import type { RouteInput } from '../types.ts';
+import { falseResult, keyAfterChange } from './key-change.ts';
+import { expectedConfig, trustedHosts, withPeerIds } from './new-key.ts';
+
+type Input = RouteInput<'POST /v1/owned-keys'>;
+
+/** Whether a request for a key with this name must use the user's permission `keys:PREFIX`. */
+export async function isOwnedName(client: HostClient, name: string): Promise<boolean> {
+  if (client.login === undefined) return false;
+  const { responses } = await bestEffortRead(client, async (host) => {
+    const { admin = false, may = [] } = (await host.unchecked('GET /v1/whoami')).user ?? {};
+    const prefixes = prefixesOf({ may });
+    // Any other name is then refused with an error that lists the user's prefixes.
+    if (!admin && !may.includes('operate')) return prefixes.length > 0;
+    return matchingPrefix(prefixes, String(name)) !== undefined;
+  });
+  return responses.includes(true);
+}
+
+export const alwaysGuarded = (name: string): BzzzError =>
+  new BzzzError('BAD_REQUEST', `key ${name} cannot be unguarded`, {
+    why: 'a key that is created with the permission keys:PREFIX is always guarded',
+    hint: 'omit the option for the guard',
+  });
+
+/** Names the first option that the key does not have. Operators may have changed its configuration. */
+function mismatchIn(key: Key, request: Input['body']): string | undefined {
+  const { name, suite = DEFAULT_SUITE, purpose = '', threshold, parties, requesters } = request;
+  if (key.configNumber !== 0) return differingField(key, { name, suite, purpose });
+  const { policy = 'auto', guard = { approvals: 0 } } = request;
+  const participants = key.parties.map(({ peerId }) => peerId).sort();
+  return differingField(
+    { ...key, participants, parties: participants.length },
+    {
+      name,
+      ...expectedConfig({ ...request, suite, policy, guard }),
+      threshold,
+      parties,
+      participants: request.participants?.toSorted(),
+      requesters: requesters?.length ? [...new Set(requesters)].sort() : participants,
+    },
+  );
+}
+
+const exists = ({ name }: Key, why: string): BzzzError =>
+  new BzzzError('CONFLICT', `a key named ${name} already exists`, {
+    why,
+    hint: `choose another name, or check the key with \`bzzz key show ${name}\``,
+  });
+
+/** Unless the cluster is hardened, one voter can admit hosts of its own, and make them holders. */
+function checkFirstHolders(key: Key, trusted: readonly HostAddress[]): void {
+  const { holders = [], threshold = 0 } = key.owner ?? {};
+  const unknown = holders.filter((id) => !trusted.some(({ peerId }) => peerId === id));
+  if (unknown.length + 1 < threshold) return;
+  throw new BzzzError(
+    'CONFLICT',
+    `key ${key.name} was created by hosts that are not in your link`,
+    {
+      why: `the link is not hardened, so a compromised host could have admitted ${unknown.join(', ')}`,
+      hint: 'if you know these peer IDs, harden the cluster, and get a new link or login file',
+    },
+  );
+}
+
+/** @throws CONFLICT if the name belongs to a different key; the errors of the route. */
+export async function createOwnedKey(client: HostClient, input: Input): Promise<Key> {
+  const trusted = await trustedHosts(client);
+  const body = withPeerIds(input.body, trusted ?? client.login?.selectableHosts ?? []);
+  const { name } = body;
+  const factOf = (key: Key): unknown => [stateOf(key), key.configNumber === 0];
+  const isComplete = ({ status }: Key): boolean => status !== 'pending';
+  // Reading first keeps one host from withholding an existing key. If the read fails, so will the
+  // request or its confirmation, unless the key merely does not exist yet.
+  const read = (host: HostClient) =>
+    host.unchecked('GET /v1/keys/{name}', { path: { name } }).catch((thrown: unknown) => {
+      if (toBzzzError(thrown).code === 'NOT_FOUND') return null;
+      throw thrown;
+    });
+  let key = await quorumRead(client, read, (one) => one && factOf(one)).catch(() => null);
+  if (key === null || !isComplete(key)) {
+    await client.unchecked('POST /v1/owned-keys', { ...input, body });
+    key = await keyAfterChange(client, `key ${name}`, name, factOf, isComplete);
+  }
+  if (!isComplete(key)) throw falseResult(`key ${name} was not completed`, 'repeat the request');
+  if (key.owner === undefined) throw exists(key, 'it was not created by a user with keys:PREFIX');
+  if (isRetired(key)) throw exists(key, 'it is retired');
+  const field = mismatchIn(key, body);
+  if (field !== undefined)
+    throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
+  if (trusted && client.login?.link.hardened !== true) checkFirstHolders(key, trusted);
+  await checkName(client, name, key.keyId, trusted !== undefined);
+  return key;
+}

@@ -1,0 +1,88 @@
+/** The keys of users with `keys:PREFIX`, against a compromised host. */
+import { expect, it } from 'vitest';
+import { completeRequest } from '../../src/mpc/protocols/dkg/ownership.ts';
+import { admin, firstList, user } from '../access/support.ts';
+import { forever, until } from '../mpc/service/cluster.ts';
+import { idsOf } from '../mpc/service/key-fixture.ts';
+import { runSeed } from './owned/run-seed.ts';
+import { FORGERIES, World } from './owned/world.ts';
+
+const name = 'customer-1';
+
+it('gives each name one key, which only its owner can use', () => runSeed(1, 6));
+
+it('creates only the key that the user requested', async () => {
+  const world = await World.start(3);
+  for (const [what, forgery] of Object.entries(FORGERIES))
+    expect(new Set(await world.forge({ name }, forgery)), what).toEqual(new Set(['owner']));
+  expect(await world.forge({ name }, {})).toEqual(['accepted', 'accepted']);
+});
+
+it('does not give the name to an aborted key that is completed later', async () => {
+  const world = await World.start(3);
+  const { nodes } = world.cluster;
+  const certificate = await world.completeInSecret({ name });
+  const [twin] = await Promise.all(nodes.map(({ deps }) => deps.keyring.add(certificate)));
+  const twinId = twin!.entry.key.keyId;
+  const { keyId } = await world.create(world.honest[0]!, { name });
+  expect(keyId).not.toBe(twinId);
+  await until('all have the key', () => nodes.every(({ deps }) => deps.keyring.size === 2));
+  await world.restart(world.honest[0]!);
+  for (const { party } of world.honest) expect(party.key(name).keyId).toBe(keyId);
+  expect(await world.misuse(name, 'shop', twinId)).toEqual(['evidence', 'evidence']);
+  expect(await world.misuse('customer-2', 'shop', keyId)).toEqual(['evidence', 'evidence']);
+  expect(await world.misuse(name, 'shop')).toEqual(['accepted', 'accepted']);
+});
+
+it('keeps the guard, and reserves the prefix', async () => {
+  const world = await World.start(3);
+  const { party } = world.faulty;
+  await world.create(world.faulty, { name });
+  const unsigned = party.sign({ key: name, message: new Uint8Array(1), fresh: false }, forever());
+  await expect(unsigned).rejects.toThrow('is guarded');
+  const change = party.changeRules({ key: name, guard: null }, forever());
+  await expect(change).rejects.toThrow('cannot be unguarded');
+  const ordinary = { name: 'customer-2', suite: 'ed25519', threshold: 2, parties: 3 };
+  await expect(party.createKey(ordinary, forever())).rejects.toThrow('is reserved');
+});
+
+it('accepts a key from a host and a removed one only when a second host sends it', async () => {
+  const world = await World.start(4);
+  const { cluster, faulty } = world;
+  const [removed, witness, late] = world.honest;
+  await cluster.kill(late!);
+  await world.create(faulty, { name, participants: idsOf([faulty, removed!]) });
+  const { certificate } = faulty.deps.keyring.get(name);
+  cluster.removed.add(removed!.peerId);
+  const { keyring } = late!.deps;
+  await expect(keyring.add(certificate, { from: faulty.peerId })).rejects.toThrow('a second host');
+  expect(await keyring.add(certificate, { from: witness!.peerId })).toMatchObject({ added: true });
+});
+
+it('chooses three holders among four fixed hosts, of which one may be offline', async () => {
+  const world = await World.start(5);
+  const { cluster, faulty } = world;
+  const candidatesOf = (one: string) =>
+    completeRequest({ name: one, parties: 3 }, cluster.roster()).candidates;
+  const names = Array.from({ length: 99 }, (_, i) => `customer-${i}`);
+  const options = {
+    name: names.find((one) => !candidatesOf(one).includes(faulty.peerId))!,
+    parties: 3,
+  };
+  expect(await world.forge(options, {})).toEqual(['owner', 'owner']);
+  await cluster.kill(world.honest[0]!);
+  const { parties } = await world.create(faulty, options);
+  expect(parties.map(({ peerId }) => peerId).sort()).toEqual(
+    [...idsOf(world.honest.slice(1))].sort(),
+  );
+});
+
+it.each([
+  ['keys:customer', 'overlap'],
+  ['keys:customer-eu-', 'overlap'],
+  ['keys:client-*', 'invalid permission'],
+  ['keys:', 'invalid permission'],
+])('rejects %s beside keys:customer-', (permission, error) => {
+  const shop = user('shop', { may: ['keys:customer-'] });
+  expect(() => firstList([admin('root', { may: [permission] }), shop])).toThrow(error);
+});
