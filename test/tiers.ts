@@ -118,6 +118,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/team-approvals',
   'cluster/tpm',
   'cluster/transit-agent',
+  'cluster/api-agent',
   'cluster/user-approvals',
   'cluster/user-downgrade',
   'cluster/user-listener',

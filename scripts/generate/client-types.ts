@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { ROUTES } from '../../src/api/routes.ts';
-import { openApiDocument } from '../../src/frontends/http/openapi.ts';
+import { inlineDocument } from '../../src/frontends/http/openapi.ts';
 import { root } from '../root.ts';
 import { ALL_ROUTES } from './all-routes.ts';
 
@@ -126,7 +126,7 @@ function routeSchema({ parameters = [], requestBody, responses }: Operation): Sc
 
 /** Returns the operations by `METHOD /path`. */
 function operations(): readonly (readonly [route: string, operation: Operation])[] {
-  const { paths } = openApiDocument(ROUTES, '') as {
+  const { paths } = inlineDocument(ROUTES, '') as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   };
   return Object.entries(paths).flatMap(([path, methods]) =>

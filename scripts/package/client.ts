@@ -166,7 +166,11 @@ function addManifest(stage: Stage): void {
     type,
     license,
     bin,
-    exports: { '.': exports['./client'], './package.json': './package.json' },
+    exports: {
+      '.': exports['./client'],
+      './openapi.json': exports['./openapi.json'],
+      './package.json': './package.json',
+    },
     // For import.meta.dirname.
     engines: { node: '>=20.11' },
   };
@@ -189,6 +193,8 @@ try {
   const stage = new Stage(join(scratch, 'package'));
   const sources = [...(await addProgram(stage)), ...(await addLibrary(stage))];
   addTypes(stage, scratch);
+  const openApi = join(stage.dir, manifest.exports['./openapi.json']);
+  execFileSync(process.execPath, [join(root, 'scripts/package/openapi.ts'), openApi]);
   addManifest(stage);
   writeBundledList(join(stage.dir, 'dist'), sources);
   stage.write('THIRD-PARTY-LICENSES', thirdPartyLicenses(stage));

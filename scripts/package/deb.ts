@@ -125,6 +125,7 @@ function addDocuments(stage: Stage): void {
   for (const name of ['CHANGELOG.md', 'README.md', 'SECURITY.md'])
     stage.write(`${DOCS}/${name}`, read(name));
   stage.copy(join(root, 'docs'), `${DOCS}/docs`);
+  stage.link(`${DOCS}/openapi.json`, '../../../lib/bzzz/dist/openapi.json');
 }
 
 /**

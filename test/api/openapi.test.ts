@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
-import { openApiDocument } from '../../src/frontends/http/openapi.ts';
+import { inlineDocument, openApiDocument } from '../../src/frontends/http/openapi.ts';
 import type { OpenApi } from '../support/openapi.ts';
 
 const api = openApiDocument(ROUTES, '1.0.0') as OpenApi;
@@ -34,4 +34,27 @@ it('describes the errors of every operation', () => {
 
 it('has no boolean schema for items, which many generators cannot read', () => {
   expect(JSON.stringify(api)).not.toContain('"items":false');
+});
+
+it('names every object in a request or a response', () => {
+  expect(JSON.stringify(api.paths)).not.toContain('"properties"');
+  const names = Object.keys(api.components.schemas);
+  expect(names).toEqual(
+    expect.arrayContaining(['Key', 'Signature', 'Error', 'Failure', 'PostSignRequest']),
+  );
+  expect(names.filter((name) => !/^[A-Z][A-Za-z\d]+$/.test(name))).toEqual([]);
+  expect(JSON.stringify(api.paths['/v1/keys/{name}'])).toContain('schemas/Key"');
+});
+
+it("has the operations' own schemas once the references are resolved", () => {
+  const resolved = (document: OpenApi, part: unknown = document.paths): object =>
+    JSON.parse(JSON.stringify(part), (_key, value) => {
+      if (value?.$ref === undefined) return value;
+      const { $ref, ...rest } = value;
+      return {
+        ...resolved(document, document.components.schemas[$ref.split('/')[3]] ?? {}),
+        ...rest,
+      };
+    });
+  expect(resolved(api)).toEqual(resolved(inlineDocument(ROUTES, '1.0.0') as OpenApi));
 });

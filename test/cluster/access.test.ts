@@ -123,6 +123,8 @@ console.log(JSON.stringify([
     const generator = join(projectRoot, 'node_modules/.bin/swagger-typescript-api');
     const node = `'${process.execPath}' --no-warnings --experimental-transform-types`;
     const filled = { ...place, 'npx swagger-typescript-api': `${node} '${generator}'` };
+    const document = await (await fetch(`${daemon}/openapi.json`, { headers })).text();
+    writeFileSync(join(attic.home, 'openapi.json'), document);
     await type(attic, steps('access:generate', filled));
     writeFileSync(join(attic.home, 'program.mjs'), PROGRAM);
     const printed = await type(attic, `${node} program.mjs ${daemon}`);

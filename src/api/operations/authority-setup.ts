@@ -19,7 +19,7 @@ import { sshWarnings } from '../../ca/ssh/compatibility.ts';
 import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
-import { CONSTRAINT_ENCODINGS, type ConstraintEncoding } from '../../ca/x509/name-constraints.ts';
+import type { ConstraintEncoding } from '../../ca/x509/name-constraints.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import {
   isX509Key,
@@ -36,6 +36,7 @@ import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
 import type { FormatRule } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
+import { createCaRequest } from '../../schemas/ca-requests.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority, constraintEncoding } from './authorities.ts';
@@ -46,28 +47,6 @@ const SIGN_TIMEOUT_MS = 30_000;
 const DEFAULT_HOLDERS = 5;
 const LIST_RETRY = { attempts: 5, ms: 500 } as const;
 
-const values = z.array(z.string().max(256)).max(64).optional();
-const lifetime = z.string().max(32).optional();
-
-const initRequest = createKeyRequest
-  .omit({ ca: true })
-  .partial({ suite: true, threshold: true })
-  .extend({
-    names: values.meta({ description: 'Names that an X.509 CA may certify, such as *.lab' }),
-    principals: values.meta({ description: 'Login names that an SSH CA may certify' }),
-    max: lifetime.meta({ description: 'Longest lifetime of a manual certificate, such as 90d' }),
-    acme: lifetime.meta({ description: 'Enables ACME, for certificates with this lifetime' }),
-    challenges: values,
-    wildcards: z.boolean().optional(),
-    subject: text(1_024).optional(),
-    url: text(256).optional(),
-    nameConstraints: z.boolean().optional().meta({
-      description: 'Confines an X.509 root to the domains in the rules and the URL, permanently',
-    }),
-    constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
-      description: 'The newest encoding that the client accepts. A login defaults to `legacy`.',
-    }),
-  });
 type KeyRequest = Omit<CreateKeyRequest, 'threshold'> & { readonly threshold?: number | undefined };
 
 const setupResponse = s.authority.extend({ warnings: z.array(z.string()) });
@@ -240,7 +219,7 @@ const init = operation({
   retry: 'if-unsent',
   trust: 'confirmed',
   audit: { action: 'ca.init', describe: describeSetup },
-  body: initRequest,
+  body: createCaRequest,
   response: setupResponse,
   isExpensive: true,
   async run(context, { body, caller, signal }) {

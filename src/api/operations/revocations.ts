@@ -4,13 +4,11 @@
  */
 import { z } from 'zod';
 import { decodeField } from '../../base/api-input.ts';
-import { peerId, text } from '../../base/api-schemas.ts';
+import { peerId } from '../../base/api-schemas.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { PAGE } from '../../ca/service/messages.ts';
-import { CA_LIMITS, ROUTINE_REASONS } from '../../ca/types.ts';
-import { meta, signRequest } from '../../mpc/api/requests.ts';
+import { reasonField, revokeRequest, serialsField } from '../../schemas/ca-requests.ts';
 import { checkMember, type NodeContext } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { evidenceField, useEvidence } from './approvals.ts';
@@ -18,12 +16,6 @@ import { calledAuthority, caTarget, READS_CA } from './authorities.ts';
 
 const TIMEOUT_MS = 60_000;
 
-const serialsField = z.array(text(64)).max(CA_LIMITS.serialsPerRequest).default([]).meta({
-  description: 'Lowercase hex without leading zero bytes for X.509, and decimal for SSH',
-});
-const reasonField = z.enum(ROUTINE_REASONS).optional().meta({
-  description: "Marks the revocation as routine. Otherwise ACME refuses the certificates' keys.",
-});
 const listField = z.string().meta({ description: 'CRL in DER, or signed SSH list, in base64' });
 
 const REVOKES = {
@@ -38,17 +30,7 @@ const revoke = operation({
   retry: 'joined',
   trust: 'verified',
   ...REVOKES,
-  body: z.strictObject({
-    serials: serialsField,
-    reason: reasonField,
-    certificates: z.array(z.string()).max(PAGE.items).default([]).meta({
-      description:
-        'Certificates to add to the inventory first, in base64. Also list their serials.',
-    }),
-    meta,
-    timeoutMs: signRequest.shape.timeoutMs,
-    evidence: evidenceField,
-  }),
+  body: revokeRequest.extend({ evidence: evidenceField }),
   response: z.strictObject({
     list: listField,
     number: z.string(),

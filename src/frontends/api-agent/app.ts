@@ -101,7 +101,7 @@ async function serve(deps: AppDeps, c: HttpContext, request: AgentRequest): Prom
   const { client, clock } = deps;
   const { route } = request;
   const { status = 200, envelope, isEventStream } = BINDINGS[route] ?? {};
-  if (client.login !== undefined && isChecked(route)) {
+  if (isChecked(route)) {
     const result = await callChecked(deps, route, request);
     const body = envelope ? ucxiEnvelope(result, status, responseMeta(c, clock)) : result;
     await send(c, jsonReply(status, body));

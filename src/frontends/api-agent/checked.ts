@@ -2,34 +2,27 @@
  * Serves the routes that are declared as `verified` or `confirmed`, through the library's checks.
  * @module
  */
-import { BzzzError } from '../../base/errors.ts';
-import { runCheck } from '../../client/checks/checks.ts';
+import type { z } from 'zod';
+import { validate } from '../../base/api-input.ts';
 import type { CheckedRoute } from '../../client/declarations.ts';
-import type { HostClient } from '../../client/host-client.ts';
-import { parseBody } from '../../client/responses.ts';
-import { hostTimeoutOf, relay, timeoutOf, type Upstream } from './relay.ts';
+import type { CreateKeyOptions } from '../../client/types.ts';
+import { createKeyRequest } from '../../mpc/api/requests.ts';
+import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
+import { hostTimeoutOf, timeoutOf, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 
-/** The checks read JSON, so a raw message and its query become the equivalent body. */
-async function inputOf({ path, query, body, binary, signal }: AgentRequest) {
-  if (binary === undefined) return { path, query, body, signal };
-  const { key, signature } = query;
-  const message = Buffer.from(await binary.arrayBuffer()).toString('hex');
-  return { path, query, body: { key, signature, message }, signal };
-}
+/** These checks interpret the body before any host has validated it. */
+const BODIES: { readonly [R in CheckedRoute]?: z.ZodType } = {
+  'POST /v1/keys': createKeyRequest.partial({ threshold: true }),
+  'POST /v1/ca': createCaRequest,
+  'POST /v1/ca/{key}/revoke': revokeRequest,
+};
 
-/** Returns a client that sends the request to sign as it came, with its headers and raw message. */
-function signingClient(upstream: Upstream, request: AgentRequest): HostClient {
-  const client = upstream.client.hostClient(request.signal);
-  return {
-    ...client,
-    async unchecked(route, input) {
-      if (route !== request.route) return client.unchecked(route, input);
-      const { body } = await relay(upstream, request);
-      if (body instanceof Uint8Array) return parseBody(new TextDecoder().decode(body)) as never;
-      throw new BzzzError('BAD_MESSAGE', "the host's response is not JSON");
-    },
-  };
+/** The checks read JSON, so a raw message to verify becomes the equivalent body. */
+async function bodyOf({ query, body, binary }: AgentRequest): Promise<AgentRequest['body']> {
+  if (binary === undefined) return body;
+  const message = Buffer.from(await binary.arrayBuffer()).toString('hex');
+  return { signature: query.signature ?? '', message };
 }
 
 /** Returns the result, without an envelope. */
@@ -38,11 +31,15 @@ export async function callChecked(
   route: CheckedRoute,
   request: AgentRequest,
 ): Promise<unknown> {
-  const input = await inputOf(request);
-  if (request.route === 'POST /v1/sign')
-    return runCheck(signingClient(upstream, request), route, input as never, true);
+  const { path, query, signal } = request;
+  const body = await bodyOf(request);
+  const schema = BODIES[route];
+  if (schema !== undefined) validate('body', schema, body);
+  // A host requires the threshold, so the defaults change no request that it accepts.
+  if (route === 'POST /v1/keys' && body?.threshold === undefined)
+    return upstream.client.createKey(String(body?.name), { ...(body as CreateKeyOptions), signal });
   const timeoutMs = hostTimeoutOf(request)
     ? timeoutOf(upstream, request, 'other')
     : upstream.timeoutMs;
-  return upstream.client.call(route, { ...input, ...(timeoutMs && { timeoutMs }) } as never);
+  return upstream.client.call(route, { path, query, body, signal, timeoutMs } as never);
 }

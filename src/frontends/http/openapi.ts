@@ -24,6 +24,7 @@ import {
   STALE_HEADER,
   TYPE_HEADER,
 } from './body.ts';
+import { withNamedSchemas } from './openapi-names.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
@@ -296,7 +297,8 @@ const caFile = (file: (typeof CA_FILES)[number]): object => ({
   },
 });
 
-export function openApiDocument(routes: readonly Route[], version: string): object {
+/** Returns the document with each schema spelled out where it is used. */
+export function inlineDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {
     '/v1/events': { get: stream() },
     '/v1/records/watch': { get: watch() },
@@ -322,3 +324,6 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
     },
   };
 }
+
+export const openApiDocument = (routes: readonly Route[], version: string): object =>
+  withNamedSchemas(inlineDocument(routes, version));

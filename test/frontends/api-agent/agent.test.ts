@@ -179,6 +179,18 @@ it.each([
   expect(sent.filter(({ method }) => method === 'POST')).toHaveLength(count);
 });
 
+it.each([
+  ['/v1/keys', 'null'],
+  ['/v1/keys', '{"name":"k","suite":"ed25519","participants":"a"}'],
+  ['/v1/ca', '{"name":"k","names":1}'],
+  ['/v1/ca/k/revoke', '{"serial":"01"}'],
+  ['/v1/sign', '{'],
+])('rejects a request to %s with %s', async (path, body) => {
+  const { ask, sent } = await start(() => json({}));
+  expect(await ask(`POST ${path}`, body)).toMatchObject({ status: 400 });
+  expect(sent).toEqual([]);
+});
+
 it('cuts the connection if a download breaks', async () => {
   const { ask } = await start(() =>
     response(BINARY['content-type'], ['half', broken], 200, { 'bzzz-size': '8' }),
