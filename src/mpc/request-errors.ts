@@ -110,6 +110,10 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ],
 ]);
 
+/** The reshare command to suggest, with placeholders for the threshold and holders. */
+export const reshareCommand = ({ name }: { readonly name: string }): string =>
+  `bzzz key reshare ${name} --threshold T --participants HOST,...`;
+
 /** Hint for a missing share. `Party` replaces it with the remedy if it knows the cause. */
 export const shareHint = (key: string): string =>
   `run \`bzzz key show ${key}\` to see the state of each share and the remedy`;

@@ -39,6 +39,7 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     roster: () => roster.view,
     beforeCompacted: () => raiseFormat(store.root, formatFile(files.paths.db), 'history'),
     beforeOwned: () => raiseFormat(store.root, formatFile(files.paths.db), 'owned'),
+    beforeEcdsaDelegate: () => raiseFormat(store.root, formatFile(files.paths.db), 'delegate'),
     log: logOf('keys'),
   });
   preloadForKeys(keyring, logOf('keys'));

@@ -62,6 +62,8 @@ const FEATURE_FORMATS = {
   history: 5,
   /** An owned key, or an access list with the permission `keys:PREFIX`. */
   owned: 5,
+  /** An ECDSA key with a delegate, of which this host is a holder. */
+  delegate: 5,
 } as const;
 export type Feature = keyof typeof FEATURE_FORMATS;
 

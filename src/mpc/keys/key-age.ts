@@ -117,10 +117,6 @@ export function validityOf(ageMs: number, intervalMs = YEAR_MS): Validity {
   return ageMs >= intervalMs - Math.min(NOTICE_MS, intervalMs / 4) ? 'expiring' : 'active';
 }
 
-/** The reshare command to suggest, with placeholders for the threshold and holders. */
-export const reshareCommand = ({ name }: Pick<KeyAge, 'name'>): string =>
-  `bzzz key reshare ${name} --threshold T --participants HOST,...`;
-
 /** If more keys than this are overdue, only {@link NAMED_KEYS} of them are listed. */
 const MAX_LISTED_KEYS = 8;
 const NAMED_KEYS = 3;

@@ -36,6 +36,7 @@ import { suiteOf } from '../../threshold/suites/index.ts';
 import type { KeyShare, Suites } from '../../threshold/types.ts';
 import { firstLink } from '../certificate/history.ts';
 import type { KeyInfo } from '../types.ts';
+import { persistentHoldersHint } from './delegates.ts';
 import { isHolder } from './key-entry.ts';
 import type { KeyEntry, Keyring } from './keyring.ts';
 import { type Keystore, type RetainAs, type StoredShare, unlessCorrupt } from './keystore.ts';
@@ -427,14 +428,20 @@ export class ShareStore {
     if (role === 'persistent' || role === 'temporary') {
       throw new BzzzError('REFUSED_BY_POLICY', `this host is a ${role} holder of key ${name}`, {
         why: 'only a delegate can hand over its share to an operator',
+        hint: `run the command on a delegate, if \`bzzz key show ${name}\` lists one`,
         details: { rule: 'role' },
+      });
+    }
+    if (role === undefined) {
+      throw new BzzzError('NOT_FOUND', `this host is not a holder of key ${name}`, {
+        hint: `run the command on a delegate, if \`bzzz key show ${name}\` lists one`,
       });
     }
     const share = this.memory.lend(keyId, receipt);
     if (share === undefined) {
       throw new BzzzError('NOT_FOUND', `no share of key ${name} is available for export`, {
-        why: 'the share can be exported only once, within 15 minutes of key creation',
-        hint: 'use the previously exported file; if that file is lost, create a new key',
+        why: 'the share can be exported only once, before BZZZ_DELEGATE_TTL expires or the daemon restarts',
+        hint: `use the exported file; if there is none, ${persistentHoldersHint(key)}`,
       });
     }
     this.#setStatus(key, 'none', 'missing');

@@ -10,9 +10,9 @@ import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
-import { type KeyAge, oldestAgeMs, reshareCommand, validityOf } from '../keys/key-age.ts';
+import { type KeyAge, oldestAgeMs, validityOf } from '../keys/key-age.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
-import { refusalHint } from '../request-errors.ts';
+import { refusalHint, reshareCommand } from '../request-errors.ts';
 
 /** This many keys get their own warning. The rest are summarized by a count. */
 const NAMED_KEYS = 3;

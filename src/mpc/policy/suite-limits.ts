@@ -5,7 +5,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Role } from '../../roster/types.ts';
-import { isDecryptionSuite, isFrostSuite, type SuiteName } from '../../threshold/suite-names.ts';
+import { isDecryptionSuite, type SuiteName } from '../../threshold/suite-names.ts';
 import type { SigningLimits } from '../types.ts';
 
 /**
@@ -36,14 +36,14 @@ export function checkSuiteOptions(suite: SuiteName, options: Options): void {
   };
   const hasRole = (role: Role): boolean =>
     options.parties?.some((one) => one.role === role) === true;
-  if (!isFrostSuite(suite) && hasRole('delegate')) {
+  if (!isDecryptionSuite(suite)) return;
+  if (hasRole('delegate')) {
     refuse(
       'delegate holders',
-      'a delegate exports its share, and only FROST shares can be exported',
+      'a delegate exports its share, and an exported share can be supplied only for signing',
       'use persistent holders',
     );
   }
-  if (!isDecryptionSuite(suite)) return;
   if (options.ephemeral === true || hasRole('temporary')) {
     refuse(
       'ephemeral shares or temporary holders',

@@ -14,6 +14,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { isDelegate } from '../keys/delegates.ts';
 import { isHolder } from '../keys/key-entry.ts';
 import { type LinkRef, linkId } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
@@ -320,13 +321,23 @@ function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyF
   if (facts.roster.formerMembers.has(facts.self)) {
     return recoverRoster(holders, facts);
   }
-  const own = (spare < 0 ? makeUsable : addSpare)(holders, facts);
+  const own = ownRemedy(holders, spare, facts);
   const other = followOthers(facts);
   if (other === undefined) return own;
   if (other.hosts.some((peer) => isHolder(facts.key, peer))) return other;
   // Only former holders disagree. That matters if the holders are gone.
   if (spare >= 0 || own.action === 'start-key') return own;
   return own.action === 'start-host' ? { ...own, otherwise: other } : other;
+}
+
+/** An exported share signs, but cannot help with a repair or reshare. Those need other holders. */
+function ownRemedy(holders: readonly AssessedHolder[], spare: number, facts: KeyFacts): Remedy {
+  if (spare < 0) return makeUsable(holders, facts);
+  const { key } = facts;
+  const helpers = holders.filter((one) => one.share === 'verified' || !isDelegate(key, one.peerId));
+  const isShort = helpers.filter(({ problem }) => problem === undefined).length < key.threshold;
+  const isStored = holders.filter((one) => one.isPersistent).length >= key.threshold;
+  return isShort && isStored ? makeUsable(helpers, facts) : addSpare(holders, facts);
 }
 
 /**

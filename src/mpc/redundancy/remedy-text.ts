@@ -7,7 +7,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { discardKeyHint, OFF_CLUSTER, UNLOCK_COMMAND, withSudo } from '../../base/hints.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
-import { reshareCommand } from '../keys/key-age.ts';
+import { reshareCommand } from '../request-errors.ts';
 import type { Remedy } from './assessment.ts';
 
 export interface Naming {

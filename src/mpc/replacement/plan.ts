@@ -21,6 +21,7 @@ import {
 import { firstLink } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
 import { keyConfigOf, nextRequesters, withKeyConfig } from '../key-config.ts';
+import { persistentHoldersHint } from '../keys/delegates.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { hasFlag, isRecoveryOf } from '../proposal.ts';
 import type { KeyConfig } from '../types.ts';
@@ -98,7 +99,7 @@ export function planKey(
       const reason =
         role === undefined
           ? `holder ${unfit} was also removed; replace both hosts in one command`
-          : `${unfit} has role ${role} and cannot take part in a reshare`;
+          : `${unfit} has role ${role} and cannot take part in a reshare; ${persistentHoldersHint(key)}`;
       return { state: 'blocked', reason };
     }
     const parties = next.map((peerId, i) => ({

@@ -11,6 +11,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { KeyShare } from '../../threshold/types.ts';
 import { grantOf } from '../join-token.ts';
+import { isDelegate, supplyShareHint } from '../keys/delegates.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { shareHint } from '../request-errors.ts';
 import type { KeyInfo, Party, SignedProposal } from '../types.ts';
@@ -34,10 +35,15 @@ export async function openOwnShare(
   throw new BzzzError(
     'NOT_FOUND',
     `${self} has no share of key ${key.name} in epoch ${key.epoch}`,
-    {
-      why: 'the share is lost or stale, or the host never had a share',
-      hint: shareHint(key.name),
-    },
+    isDelegate(key, self)
+      ? {
+          why: "a delegate's share is erased once it is exported or expires",
+          hint: supplyShareHint(key),
+        }
+      : {
+          why: 'the share is lost or stale, or the host never had a share',
+          hint: shareHint(key.name),
+        },
   );
 }
 

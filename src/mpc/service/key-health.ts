@@ -10,6 +10,7 @@ import type { RedundancyView } from '../api/responses.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
+import { isDelegate, supplyShareHint } from '../keys/delegates.ts';
 import { compactedHolders } from '../keys/key-entry.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { earlierLinks } from '../keys/links.ts';
@@ -120,7 +121,9 @@ export function withRemedy(thrown: unknown, nameOrId: string, services: KeyServi
   const entry = keyring.byId(nameOrId as KeyId) ?? keyring.byName(nameOrId)[0];
   if (!(thrown instanceof BzzzError) || entry === undefined || entry.retirement) return thrown;
   const { code, message, why, details, cause } = thrown;
-  const isAboutShare = code === 'SHARE_CORRUPT' || thrown.hint === shareHint(entry.key.name);
+  // On a delegate, a corrupt share is the operator's file.
+  const isCorrupt = code === 'SHARE_CORRUPT' && !isDelegate(entry.key, services.self);
+  const isAboutShare = isCorrupt || thrown.hint === shareHint(entry.key.name);
   const isStopped = details.rule === 'stopped';
   if (!isAboutShare && !isStopped && !SYMPTOMS.has(code)) return thrown;
   const { state, holders, remedy } = redundancyView(entry, services);
@@ -131,6 +134,29 @@ export function withRemedy(thrown: unknown, nameOrId: string, services: KeyServi
   const isExplained = isShareGone && (isAboutShare || state === 'unusable');
   if (remedy === undefined || !isExplained) return thrown;
   return new BzzzError(code, message, { ...(why && { why }), hint: remedy.text, details, cause });
+}
+
+/** Adds the hint to supply a delegate's share, if a signature failed for lack of one. */
+export function withDelegateHint(
+  thrown: unknown,
+  nameOrId: string,
+  services: KeyServices,
+): unknown {
+  const { keyring } = services.deps;
+  const entry = keyring.byId(nameOrId as KeyId) ?? keyring.byName(nameOrId)[0];
+  if (!(thrown instanceof BzzzError) || entry === undefined) return thrown;
+  const { key } = entry;
+  const { code, message, why, details, cause } = thrown;
+  const isRefusal = code === 'REFUSED_BY_POLICY' && details.rule === undefined;
+  if (!isRefusal && code !== 'SESSION_EXPIRED') return thrown;
+  const usable = assess(entry, services).holders.filter(({ problem }) => problem === undefined);
+  const others = usable.filter(({ peerId }) => !isDelegate(key, peerId));
+  // Only the host that serves a request gets a file, so one delegate must make up the shortage.
+  if (others.length !== key.threshold - 1 || usable.length < key.threshold) return thrown;
+  const hint = isRefusal
+    ? supplyShareHint(key)
+    : `${supplyShareHint(key)}; otherwise ${thrown.hint}`;
+  return new BzzzError(code, message, { ...(why && { why }), hint, details, cause });
 }
 
 const lastResort = (step: Remedy): Remedy => (step.otherwise ? lastResort(step.otherwise) : step);

@@ -142,6 +142,11 @@ it('raises no alarm for unchecked shares, and does not count them as verified', 
   expect(assess({ shed: { ...empty, role: 'delegate' } }).state).toBe('healthy');
 });
 
+it('does not wait for an exported share to help with a repair', () => {
+  const { remedy } = assess({ cellar: damaged, shed: { ...empty, role: 'delegate' } });
+  expect(remedy?.action).toBe('restore');
+});
+
 it.each<[string, Hosts, RegExp]>([
   ['a damaged share', { shed: damaged }, /^run `bzzz key repair ca shed`$/],
   [

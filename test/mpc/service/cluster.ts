@@ -177,6 +177,8 @@ export class TestCluster {
   readonly unready = new Set<PeerId>();
   /** Hosts that announce no feature tags, like the previous release. */
   readonly outdated = new Set<PeerId>();
+  /** Hosts that have raised their data format for an ECDSA key with a delegate. */
+  readonly raisedFormat = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
   sighted: (by: PeerId, peer: PeerId, addresses: readonly string[]) => void = () => {};
 
@@ -319,6 +321,7 @@ export class TestCluster {
         self: peerId,
         clusterId,
         roster: () => this.roster(),
+        beforeEcdsaDelegate: async () => void this.raisedFormat.add(peerId),
         log: logger,
       }),
       sessions: await SessionStore.open({

@@ -156,6 +156,9 @@ describe('temporary parties', () => {
     const at = cluster.nodes.findIndex(({ peerId }) => peerId === holder?.peerId);
     await known('brief', [at, 3]);
     await until('held', () => status(3, 'brief') === 'active');
+    await expect(
+      cluster.node(at).party.changeKey({ key: 'brief' }, forever()),
+    ).rejects.toMatchObject({ hint: expect.stringMatching(/^create a new key/) });
     expect((await sign(at, 'brief', 'now')).signers).toHaveLength(2);
     expect(() => cluster.node(3).party.takeShare('brief')).toThrow(
       expect.objectContaining({ code: 'REFUSED_BY_POLICY' }),

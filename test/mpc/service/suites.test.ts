@@ -116,7 +116,6 @@ describe('a decryption key', () => {
     ['x25519', { limits: { messageBytes: 10 } }],
     ['tdh2', { composition: { persistent: 2, temporary: 1 } }],
     ['x25519', { composition: { persistent: 2, delegate: 1 } }],
-    ['ecdsa-p256', { composition: { persistent: 2, delegate: 1 } }],
   ])('%s refuses %j', async (suite, more) => {
     cluster = await TestCluster.start(3);
     await expect(create(suite, more)).rejects.toThrow(`${suite} keys cannot have`);

@@ -12,6 +12,7 @@
  * | the peer sends a new offer                  | is retired                                 |
  * | the peer signs with a different setup       | is retired                                 |
  * | a share is added, replaced or erased here   | is retired (rule 19)                       |
+ * | a delegate's sessions no longer use it      | is retired (rule 19)                       |
  * | the connection closes                       | is wiped                                   |
  * | the peer fails a check                      | is wiped, and the next is delayed (rule 9) |
  *
@@ -42,6 +43,7 @@ import type { OtSetup, SetupFault } from '../../../threshold/dkls/ot-setup.ts';
 import type { Work } from '../../../threshold/dkls/work.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { nearestFirst, penalizedDistances, ringAfter } from '../../distance.ts';
+import { isDelegate } from '../../keys/delegates.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -96,6 +98,8 @@ interface PeerState {
   readonly peer: PeerId;
   exchange: Exchange | undefined;
   current: OtSetup | undefined;
+  /** The keys for which `current` has served this host as a delegate. */
+  readonly delegated: Set<KeyId>;
   /** The setups that running attempts use, with the number of those attempts. */
   readonly lent: Map<OtSetup, number>;
   /** True if the next exchange follows a change of shares, which the rate limit must not delay. */
@@ -180,6 +184,14 @@ export class OtSetups {
     this.#renew(keyId, this.#keys.get(keyId)?.cosigners ?? []);
   }
 
+  /**
+   * Must be called when no session has this delegate's share of a key any more. With the recorded
+   * messages of an attempt, a setup would reveal the share, so the rate limit does not apply.
+   */
+  onDelegateShareWiped(keyId: KeyId): void {
+    for (const state of this.#peers.values()) if (state.delegated.has(keyId)) this.#replace(state);
+  }
+
   /** Starts or continues an exchange if a setup with this peer is needed and allowed. */
   ensure(peer: PeerId): void {
     const { direct, clock, background } = this.#deps;
@@ -196,6 +208,9 @@ export class OtSetups {
   /** Returns a signing session's access to the setups. */
   portFor(key: KeyInfo): OtPort {
     const holders = key.parties.map(({ peerId }) => peerId);
+    const { self } = this.#deps;
+    // Another host that is a delegate has usually exported its share.
+    const lateness = (peer: PeerId): number => Number(peer !== self && isDelegate(key, peer));
     const isStale = (): boolean => this.#keys.get(key.keyId)?.sid !== key.sid;
     const hasSetup = (peer: PeerId): boolean => {
       const state = this.#peers.get(peer);
@@ -208,9 +223,14 @@ export class OtSetups {
         for (const peer of holders) this.ensure(peer);
         return holders.filter(hasSetup);
       },
-      borrow: (coordinator, peers) =>
-        isStale() || !peers.every(hasSetup) ? undefined : this.#lend(coordinator, peers),
-      ranked: () => this.#rank(holders, key.threshold),
+      borrow: (coordinator, peers) => {
+        if (isStale() || !peers.every(hasSetup)) return undefined;
+        if (isDelegate(key, self))
+          for (const peer of peers) this.#stateOf(peer).delegated.add(key.keyId);
+        return this.#lend(coordinator, peers);
+      },
+      ranked: () =>
+        this.#rank(holders, key.threshold).toSorted((a, b) => lateness(a) - lateness(b)),
       slow: (peer) => {
         this.#stateOf(peer).slowUntil = this.#deps.clock.now() + SLOW_MS;
       },
@@ -236,6 +256,7 @@ export class OtSetups {
       peer,
       exchange: undefined,
       current: undefined,
+      delegated: new Set(),
       lent: new Map(),
       isExempt: false,
       renewal: undefined,
@@ -361,6 +382,7 @@ export class OtSetups {
     state.renewal = undefined;
     state.exchange = undefined;
     state.current = undefined;
+    state.delegated.clear();
     exchange?.ot.wipe();
     if (current !== undefined && !lent.has(current)) current.wipe();
   }

@@ -335,7 +335,10 @@ export class SignRequests {
       evidence: request.evidence,
       ...(share === undefined ? {} : { share }),
     };
-    const session = await this.#sessions.open(start, body, []);
+    const session = await this.#sessions.open(start, body, []).catch((thrown: unknown) => {
+      share?.signingShare.wipe();
+      throw thrown;
+    });
     session.replicateProposal();
     const { distribution } = request;
     if (distribution !== undefined)

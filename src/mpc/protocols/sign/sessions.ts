@@ -9,6 +9,7 @@
 import type { KeyId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { suiteOf } from '../../../threshold/suites/index.ts';
+import { isDelegate } from '../../keys/delegates.ts';
 import { checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
@@ -42,6 +43,7 @@ export class SigningSessions {
       ...context,
       starting: (session) => this.#onStarting(session),
       ended: ({ signed }) => this.#arbitration.step({ type: 'ended' }, signed),
+      shareWiped: (session) => this.#onShareWiped(session),
       released: ({ signed }, effect) => this.#arbitration.step(effect, signed),
       refused: ({ signed }) => this.#rankStuck(signed.proposal.requestId),
       learnResult: (start, result) => this.learnResult(start.signed, result, start),
@@ -230,6 +232,16 @@ export class SigningSessions {
 
   close(): void {
     this.#arbitration.close();
+  }
+
+  /** A delegate's concurrent sessions share their OT setups, which must not outlive the last one. */
+  #onShareWiped({ content: { key } }: SigningSession): void {
+    const { self, otSetups } = this.#context;
+    if (!isDelegate(key, self)) return;
+    const isInUse = this.running().some(
+      (one) => one.hasKeyShare && one.content.key.keyId === key.keyId,
+    );
+    if (!isInUse) otSetups.onDelegateShareWiped(key.keyId);
   }
 
   #onStarting(session: SigningSession): void {

@@ -180,7 +180,7 @@ export function checkParty(
       `holder ${peerId} has role ${role} and cannot participate in a refresh or reshare`,
       {
         why: 'only persistent holders can store new shares',
-        hint: 'create a new key',
+        hint: 'list only persistent hosts in --participants; `bzzz roster` shows the roles',
       },
     );
   }

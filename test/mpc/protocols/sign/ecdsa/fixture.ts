@@ -46,9 +46,16 @@ export const allSetUp = (nodes: readonly TestNode[]): Promise<void> =>
 let messages = 0;
 
 /** Signs a new message, and verifies the signature with OpenSSL. */
-export async function sign({ party }: TestNode, timeoutMs = 60_000): Promise<SignResponse> {
+export async function sign(
+  { party }: TestNode,
+  timeoutMs = 60_000,
+  more: { share?: string; path?: string } = {},
+): Promise<SignResponse> {
   const message = utf8Bytes(`message ${messages++}`);
-  const response = await party.sign({ key: KEY, message, fresh: false, timeoutMs }, forever());
+  const response = await party.sign(
+    { key: KEY, message, fresh: false, timeoutMs, ...more },
+    forever(),
+  );
   const spki = ecdsaSpki(response.suite as EcdsaSuiteName, Buffer.from(response.publicKey, 'hex'));
   const key = createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
   const signature = Buffer.from(response.signature, 'hex').subarray(0, 64);
