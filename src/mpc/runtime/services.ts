@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ClusterId, PeerId } from '../../base/brands.ts';
+import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import type { ShareStore } from '../keys/share-store.ts';
 import type { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
@@ -23,7 +23,7 @@ export interface Services {
      * Fetches the key certificates (signed public records of keys) that `peer` has and this host
      * lacks.
      */
-    pull(peer: PeerId): Promise<void>;
+    pull(peer: PeerId, keyId?: KeyId): Promise<void>;
   };
   /**
    * Logs a warning if `work` fails. For promises that nobody awaits.

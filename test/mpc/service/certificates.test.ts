@@ -5,7 +5,7 @@ import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { manyKeys } from '../../support/many-keys.ts';
 import { testRandom } from '../../support/world.ts';
-import { clusterId, TestCluster, type TestNode, until } from './cluster.ts';
+import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
 
 const random = testRandom('certificates');
 let cluster: TestCluster;
@@ -71,4 +71,19 @@ it('a pull stops at the first malformed certificate and logs one line', async ()
     return warnings().length > 0;
   });
   expect(warnings()).toEqual([expect.stringContaining('received an invalid key certificate')]);
+});
+
+it('fetches a new key without listing the others', async () => {
+  cluster = await TestCluster.start(3);
+  const [a, b, other] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const participants = [a.peerId, b.peerId];
+  for (const name of ['first', 'second', 'third']) {
+    cluster.net.frames.length = 0;
+    await a.party.createKey({ name, suite: 'ed25519', threshold: 2, participants }, forever());
+    await until('the key has spread', () => other.deps.keyring.byName(name).length === 1);
+  }
+  const listed = cluster.net.frames
+    .filter(({ topic, from }) => topic === TOPICS.certificates && from === other.peerId)
+    .map(({ body }) => wire.readCertsRequest(body).known.size);
+  expect(new Set(listed)).toEqual(new Set([0]));
 });

@@ -77,5 +77,5 @@ async function onCertificate(
   const entry = isKnown ? await offerLink(certificate, proposal, context) : undefined;
   // A change of holders takes effect only with their operators' signed consents. The session's
   // certificate does not contain those, so fetch the key's whole history from the sender.
-  if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from);
+  if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from, proposal.keyId);
 }

@@ -130,7 +130,7 @@ async function storeCertificate(
     log.info({ sessionId: sid, keyId, name }, 'new key shares were not activated on this host');
     for (const peer of dkgPeers(proposal)) {
       if (peer !== context.self)
-        context.background('fetch key certificates', context.certificates.pull(peer));
+        context.background('fetch key certificates', context.certificates.pull(peer, keyId));
     }
     return;
   }
