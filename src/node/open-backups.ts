@@ -8,7 +8,6 @@ import { HostStateReader } from '../backup/host-state.ts';
 import { BackupMaker } from '../backup/maker.ts';
 import { anchorOf } from '../backup/roster-anchor.ts';
 import { isSnapshotIntact } from '../backup/snapshot/format.ts';
-import { readRestorable } from '../backup/snapshot/read.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
 import { snapshotTriggers } from '../backup/snapshot/schedule-triggers.ts';
 import { SnapshotMaker } from '../backup/snapshot/write.ts';
@@ -76,7 +75,7 @@ export async function openBackups(
   });
   const defaultDir = files.paths.snapshots;
   const snapshotSchedule = new SnapshotSchedule({
-    restorable: readRestorable,
+    restorable: (path, signal) => snapshots.restorable(path, signal),
     defaultDir,
     locate,
     isMounted,

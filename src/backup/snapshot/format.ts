@@ -83,7 +83,8 @@ function headerOf(name: string, size: number, seconds: number): Uint8Array {
   // The checksum is computed with spaces in its own field, which precedes the file type.
   header.write(`${numbers.join('')}${' '.repeat(8)}0`, NAME_BYTES);
   header.write('ustar\x0000', 257);
-  const checksum = header.reduce((sum, byte) => sum + byte, 0);
+  let checksum = 0;
+  for (let i = 0; i < BLOCK; i++) checksum += header[i] ?? 0;
   header.write(octal(checksum, 6), 148);
   return header;
 }

@@ -40,7 +40,7 @@ import {
   isStoredFile,
   type Manifest,
 } from './format.ts';
-import { NOTHING_RESTORABLE, type Restorable, restorableOf } from './restorable.ts';
+import { NOTHING_RESTORABLE, type Restorable, restorableWith } from './restorable.ts';
 
 export interface SnapshotContents {
   readonly file: string;
@@ -151,15 +151,8 @@ export async function readRestorable(path: string, signal?: AbortSignal): Promis
       entries.add(entry);
     }
     const head = await reader.head();
-    const { keys, hostSeals, chain, nameOf } = await parse(head, entries, signal ? { signal } : {});
-    const found = restorableOf(
-      keys.values(),
-      new Map([...hostSeals.keys()].map((host) => [host, nameOf(host)])),
-      (host) =>
-        chain.view.members.get(host)?.role === 'persistent' &&
-        hostSeals.get(host)?.state !== 'disputed',
-    );
-    return found;
+    const { keys, hostSeals, chain } = await parse(head, entries, signal ? { signal } : {});
+    return restorableWith(chain.view, keys.values(), hostSeals);
   } catch (thrown) {
     signal?.throwIfAborted();
     if (thrown instanceof BzzzError) return NOTHING_RESTORABLE;

@@ -5,7 +5,8 @@
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { type SnapshotKey, someOf, usableSet } from './contents.ts';
+import type { RosterView } from '../../roster/types.ts';
+import { type CheckedHostSeal, hostName, type SnapshotKey, someOf, usableSet } from './contents.ts';
 
 interface Quorum {
   readonly name: string;
@@ -49,6 +50,19 @@ export function restorableOf(
   }
   return found;
 }
+
+/** Like {@link restorableOf}, given a snapshot's roster and host seals. */
+export const restorableWith = (
+  view: RosterView,
+  keys: Iterable<SnapshotKey>,
+  hostSeals: ReadonlyMap<PeerId, CheckedHostSeal>,
+): Restorable =>
+  restorableOf(
+    keys,
+    new Map([...hostSeals.keys()].map((host) => [host, hostName(view, host)])),
+    (host) =>
+      view.members.get(host)?.role === 'persistent' && hostSeals.get(host)?.state !== 'disputed',
+  );
 
 /**
  * Describes what only the earlier snapshot can restore: a key, a key after the loss of more recovery

@@ -50,7 +50,7 @@ export interface ScheduleDeps extends Env {
   readonly save: (
     path: string,
     signal: AbortSignal,
-  ) => Promise<{ readonly problems: readonly string[] }>;
+  ) => Promise<{ readonly problems: readonly string[]; readonly keys: number }>;
   readonly restorable: (path: string, signal: AbortSignal) => Promise<Restorable>;
   readonly isIntact: (path: string, signal: AbortSignal) => Promise<boolean>;
 }
@@ -68,6 +68,11 @@ const DISK_POLL_MS = 5_000;
 const MOUNT_POLL_MS = 30_000;
 /** The pause after a save, as a multiple of its duration. It bounds the load of constant changes. */
 const COOLDOWN_FACTOR = 4;
+/**
+ * The minimum pause for each saved key. A save takes time in proportion to the number of keys, so
+ * the load that a steady stream of new keys causes does not grow with that number.
+ */
+const COOLDOWN_MS_PER_KEY = 50;
 
 /** Bounds the list of names while pruning fails. It exceeds the largest `snapshot.keep`. */
 const MAX_NAMES = 4_096;
@@ -104,6 +109,8 @@ export class SnapshotSchedule {
   /** The mount point of the operator's directory at the last check. `/` needs no watching. */
   #mountPoint = '/';
   #hasEvents = false;
+  /** The number of keys that the latest check has saved. */
+  #savedKeys = 0;
   /** The time of the first event that no finished check has covered. */
   #dueSince: number | undefined;
   /** Consecutive failures. `of` identifies the attempt, so that a change skips the backoff. */
@@ -151,9 +158,11 @@ export class SnapshotSchedule {
         if (!(await sleep(DEBOUNCE.quietMs))) return;
       }
       const startedAt = clock.now();
+      this.#savedKeys = 0;
       waitMs = await this.#check(signal);
       this.#dueSince = this.#hasEvents && this.dir !== undefined ? startedAt : undefined;
-      await sleep(COOLDOWN_FACTOR * (clock.now() - startedAt));
+      const tookMs = clock.now() - startedAt;
+      await sleep(Math.max(COOLDOWN_FACTOR * tookMs, COOLDOWN_MS_PER_KEY * this.#savedKeys));
     }
   }
 
@@ -259,7 +268,9 @@ export class SnapshotSchedule {
     // Record the name first, so that the files of a crashed save are recognized.
     const names = [...earlier, name].slice(-MAX_NAMES);
     await this.#store({ ...row, names });
-    const [problem] = (await save(join(dir, name), signal)).problems;
+    const { problems, keys } = await save(join(dir, name), signal);
+    this.#savedKeys = keys;
+    const [problem] = problems;
     if (problem !== undefined) {
       await this.#prune(dir, { ...row, names }, Number.POSITIVE_INFINITY, signal);
       throw new BzzzError('NOT_FOUND', `the snapshot is incomplete: ${problem}`, {

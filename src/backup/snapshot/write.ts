@@ -4,13 +4,14 @@
  * @module
  */
 
+import { setImmediate } from 'node:timers/promises';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { OFF_CLUSTER } from '../../base/hints.ts';
 import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
 import type { Authorities } from '../../ca/service/authorities.ts';
 import { CA_TABLE } from '../../ca/state/rows.ts';
-import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
+import type { SnapshotFacts } from '../../mpc/redundancy/types.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
@@ -24,10 +25,14 @@ import {
   isOwnRow,
   keyEntries,
   rowEntries,
+  type SnapshotKey,
 } from './contents.ts';
 import { type ExportedRecords, exportFiles } from './files-export.ts';
-import { ArchiveWriter, type Entry } from './format.ts';
+import { ArchiveWriter, type Entry, isSnapshotIntact } from './format.ts';
+import { readRestorable } from './read.ts';
+import { type Restorable, restorableWith } from './restorable.ts';
 import { limitSize, type SavedSnapshot, storeSnapshot } from './save.ts';
+import { VerifiedSets } from './verified-sets.ts';
 
 export interface SnapshotDeps {
   /** The root of the embedded store. */
@@ -48,9 +53,11 @@ const MAX_UNCONFIRMED = 8;
 export class SnapshotMaker {
   readonly #deps: SnapshotDeps;
   /** Complete snapshots by digest. */
-  readonly #made = new BoundedMap<string, { createdAtMs: number; coverage: string[] }>(
+  readonly #made = new BoundedMap<string, SnapshotFacts & { restorable: Restorable }>(
     MAX_UNCONFIRMED,
   );
+  readonly #verified = new VerifiedSets();
+  #last: SavedSnapshot | undefined;
 
   constructor(deps: SnapshotDeps) {
     this.#deps = deps;
@@ -58,9 +65,10 @@ export class SnapshotMaker {
 
   /**
    * Streams a new snapshot.
+   * @param reusesReceipts challenges the holders only for the keys whose receipts are outdated.
    * @throws CONFLICT before the first byte if this host has no recovery list.
    */
-  async *stream(signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *stream(signal?: AbortSignal, reusesReceipts = false): AsyncGenerator<Uint8Array> {
     if (this.#deps.party.protection.list.length === 0) {
       throw new BzzzError('CONFLICT', 'cannot save a snapshot without recovery keys', {
         why: "a snapshot contains each host's shares, encrypted to that host's recovery key",
@@ -68,7 +76,7 @@ export class SnapshotMaker {
       });
     }
     try {
-      for await (const part of this.#archive(signal)) {
+      for await (const part of this.#archive(signal, reusesReceipts)) {
         signal?.throwIfAborted();
         yield part;
       }
@@ -81,14 +89,15 @@ export class SnapshotMaker {
   }
 
   /**
-   * Writes a new snapshot to a file, as {@link storeSnapshot} does, and records it if complete.
+   * Writes an automatic snapshot, as {@link storeSnapshot} does, and records it if complete.
    * @param maxBytes the room that the database can spare, if the file is on its disk.
    */
   async save(path: string, signal?: AbortSignal, maxBytes = Infinity): Promise<SavedSnapshot> {
     const { clusterId } = this.#deps.roster.view;
-    const parts = limitSize(this.stream(signal), maxBytes);
+    const parts = limitSize(this.stream(signal, true), maxBytes);
     const saved = await storeSnapshot(path, parts, { clusterId, signal });
     if (saved.isComplete) await this.confirm(saved.digest);
+    this.#last = saved;
     return saved;
   }
 
@@ -107,7 +116,17 @@ export class SnapshotMaker {
     await this.#deps.party.redundancy.snapshotSaved(made);
   }
 
-  async *#archive(signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
+  /** Like {@link readRestorable}, but only checks the signature of the file that it saved last. */
+  async restorable(path: string, signal: AbortSignal): Promise<Restorable> {
+    const made = this.#last?.file === path ? this.#made.get(this.#last.digest) : undefined;
+    if (made !== undefined && (await isSnapshotIntact(path, signal))) return made.restorable;
+    return readRestorable(path, signal);
+  }
+
+  async *#archive(
+    signal: AbortSignal | undefined,
+    reusesReceipts: boolean,
+  ): AsyncGenerator<Uint8Array> {
     const { roster, party, records, signer, clock } = this.#deps;
     const createdAtMs = clock.wallMs();
     // This fixes the set of versions first, so that the roster knows all their authors.
@@ -132,18 +151,21 @@ export class SnapshotMaker {
 
     const completeness = new Completeness(view);
     const coverage: string[] = [];
-    const deps = { clusterId };
-    const { keys, hostSeals } = await party.sealSets.collect(signal);
+    const saved: SnapshotKey[] = [];
+    const challenged = reusesReceipts ? party.redundancy.unconfirmedKeys() : undefined;
+    const { keys, hostSeals } = await party.sealSets.collect(signal, challenged);
     for await (const found of keys) {
-      const key = { entry: found.entry, sets: found.sets.map((set) => verifySealSet(set, deps)) };
+      const key = this.#verified.verify(found, { clusterId });
+      saved.push(key);
       completeness.addKey(key);
       if (found.coverage !== undefined) coverage.push(found.coverage);
       yield pack(keyEntries(key));
+      // Most keys need no I/O, and must not delay signing.
+      await setImmediate();
     }
-    for (const hostSeal of hostSeals) {
-      completeness.addHost(hostSeal);
-      yield pack(hostEntries(hostSeal));
-    }
+    const checked = new Map(hostSeals.map((seal) => [seal.host, completeness.addHost(seal)]));
+    const restorable = restorableWith(view, saved, checked);
+    for (const hostSeal of hostSeals) yield pack(hostEntries(hostSeal));
     yield pack(accessEntries(await recentLists(this.#deps.accessLists)));
     for (const { state } of authorities) {
       for await (const entry of caEntries(this.#deps.store.sub(CA_TABLE), state))
@@ -155,7 +177,8 @@ export class SnapshotMaker {
     for (; !next.done; next = await files.next()) yield writer.add(next.value);
     const outcome = completeness.finish(next.value);
     const { bytes, digest } = writer.finish(outcome, signer);
-    if (outcome.problems.length === 0) this.#made.set(digest, { createdAtMs, coverage });
+    if (outcome.problems.length === 0)
+      this.#made.set(digest, { createdAtMs, coverage, restorable });
     yield bytes;
   }
 

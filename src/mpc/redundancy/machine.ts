@@ -190,6 +190,15 @@ export const isChecking = ({ keys, queues }: State, keyIds: ReadonlySet<KeyId>):
       [...urgent].some((keyId) => keyIds.has(keyId)),
   ) || [...keyIds].some((keyId) => keys.get(keyId)?.isErasing);
 
+/** The keys that an online holder has yet to confirm, or whose seal set is still being stored. */
+export function unconfirmedKeys({ keys, queues }: State, online: ReadonlySet<PeerId>): KeyId[] {
+  return [...keys].flatMap(([keyId, { target, confirmedAt, isErasing }]) => {
+    const isAwaited = (peer: PeerId): boolean =>
+      online.has(peer) && (!confirmedAt.has(peer) || queues.get(peer)?.due.has(keyId) === true);
+    return isErasing || target.required.some(isAwaited) ? keyId : [];
+  });
+}
+
 /** Whether settling would erase shares or store a seal set. */
 const isPressing = ({ retains, coverage }: Target): boolean => retains || coverage !== undefined;
 

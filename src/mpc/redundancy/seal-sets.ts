@@ -125,11 +125,12 @@ export class SealSets {
 
   /**
    * Collects the seals for a snapshot.
+   * @param challenged the keys that need fresh receipts. The default is all keys.
    * @throws DISK_FAILED; the signal's reason.
    */
-  async collect(signal?: AbortSignal): Promise<Collection> {
+  async collect(signal?: AbortSignal, challenged?: readonly KeyId[]): Promise<Collection> {
     const { keyring, direct, self } = this.#deps;
-    await this.#challenge(signal);
+    await this.#challenge(signal, challenged);
     signal?.throwIfAborted();
     await this.hosts.exchange([self, ...direct.connected()]);
     const sources = this.#sources();

@@ -168,6 +168,10 @@ export class SealStore {
   async sets(entry: KeyEntry): Promise<readonly SealSet[]> {
     const { key, retirement } = entry;
     const seals = this.current(key);
+    const summary = this.#sets.get(key.keyId);
+    // The usual case needs no disk read: the stored set has nothing that the latest receipts lack.
+    if (!retirement && summary?.link.sid === key.sid && seals.length >= summary.recipients.size)
+      return [createSet(entry, seals)];
     const stored = await SETS.get(this.#deps.seals, key.keyId, this.#deps.log);
     if (retirement !== undefined) return stored === undefined ? [] : [stored.set];
     // A new host seal does not rewrite the stored set, so only the latest receipts name it.

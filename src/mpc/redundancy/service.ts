@@ -20,7 +20,15 @@ import { earlierLinks } from '../keys/links.ts';
 import { usabilityOf } from '../keys/usability.ts';
 import type { KeyInfo } from '../types.ts';
 import { challengeHost, type ExchangeDeps, issueReceipts, unknownReport } from './exchange.ts';
-import { type Answer, createState, type Input, isChecking, step, type Target } from './machine.ts';
+import {
+  type Answer,
+  createState,
+  type Input,
+  isChecking,
+  step,
+  type Target,
+  unconfirmedKeys,
+} from './machine.ts';
 import {
   KEYS_PER_REQUEST,
   RECHECK_TOPIC,
@@ -159,6 +167,11 @@ export class Redundancy {
       this.#checks.set(new Set(keyIds), resolve);
       this.#step({ type: 'check', keyIds });
     });
+  }
+
+  /** The keys whose receipts are missing or known to be outdated. */
+  unconfirmedKeys(): readonly KeyId[] {
+    return unconfirmedKeys(this.#state, this.#online());
   }
 
   /**

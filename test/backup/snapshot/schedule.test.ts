@@ -34,6 +34,7 @@ class Host {
   readonly fingerprint = { state: '', uncovered: '' };
   outcome: 'complete' | 'incomplete' | 'crash' = 'complete';
   saves = 0;
+  keys = 0;
   /** Replaces the directory's real location. */
   location: Location | undefined;
   /** How many holders of a key with threshold 2 each save can restore. The default is 2. */
@@ -86,7 +87,10 @@ class Host {
         const suffix = { complete: '', incomplete: '.incomplete', crash: '.0a1b.part' };
         writeFileSync(path + suffix[this.outcome], `${++this.saves}`);
         if (this.outcome === 'crash') throw new Error('crashed');
-        return { problems: this.outcome === 'complete' ? [] : ['key ca is missing'] };
+        return {
+          keys: this.keys,
+          problems: this.outcome === 'complete' ? [] : ['key ca is missing'],
+        };
       },
     });
     this.schedule.start();
@@ -287,6 +291,18 @@ it('saves once a minute during constant changes, and not for other events', asyn
   expect(await host.run(MINUTE)).toBe(3);
   host.fingerprint.uncovered = 'ca';
   expect(await host.run(5 * HOUR)).toBe(4);
+});
+
+it.each([1_000, 4_000])('saves at most 20 keys a second while %i keys grow', async (keys) => {
+  const host = await started();
+  host.keys = keys;
+  for (let second = 0; second < 1_000; second += 10) {
+    host.change();
+    await host.run(10_000);
+  }
+  const perSecond = ((host.saves - 1) * keys) / 1_000;
+  expect(perSecond).toBeLessThanOrEqual(20);
+  expect(perSecond).toBeGreaterThan(15);
 });
 
 it('keeps the last snapshots that it wrote and all other files, whatever the clock says', async () => {
