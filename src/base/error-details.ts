@@ -98,6 +98,7 @@ type OtherField =
   | 'limit'
   | 'line'
   | 'login'
+  | 'messageHash'
   | 'missing'
   | 'most'
   | 'need'

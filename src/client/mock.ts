@@ -19,7 +19,7 @@ import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
-import { fromBase64, toHex } from './hex.ts';
+import { fromBase64, fromHex, toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
@@ -110,6 +110,7 @@ export class MockHost implements Host {
   readonly #loadKeys: () => Promise<KeyBackend>;
   #keys: Promise<KeyBackend> | undefined;
   readonly #startedAt: string;
+  readonly #results = new Map<string, Result>();
   readonly #watchers = new Listeners();
   readonly #subscribers = new Listeners<ChannelMessage>();
 
@@ -121,8 +122,16 @@ export class MockHost implements Host {
 
   async send(request: HostRequest): Promise<HostResponse> {
     const { pathname, searchParams } = new URL(request.path, 'http://mock');
-    if (pathname === '/v1/records/watch') return this.#watch(searchParams, request);
     try {
+      if (
+        /\/(?:watch|discover)$/.test(pathname) &&
+        searchParams.get('address')?.startsWith('ucxl://mpc:')
+      ) {
+        throw new BzzzError('NOT_SUPPORTED', 'cannot list or watch signatures', {
+          hint: 'call `result` with the address that `sign` returned',
+        });
+      }
+      if (pathname === '/v1/records/watch') return this.#watch(searchParams, request);
       if (pathname === '/v1/channels/subscribe') return this.#subscribe(searchParams, request);
       const done = await this.#handle(`${request.method} ${pathname}`, searchParams, request);
       if (done instanceof Uint8Array) return respond(200, 'application/octet-stream', done);
@@ -163,6 +172,10 @@ export class MockHost implements Host {
         };
       case 'POST /v1/sign':
         return this.#sign(query, body ?? new Uint8Array());
+      case 'GET /v1/results':
+        return this.#result({ address });
+      case 'POST /v1/results/verify':
+        return this.#result(JSON.parse(new TextDecoder().decode(body)));
       case 'POST /v1/records/put':
         return this.#write(address, query, body ?? new Uint8Array());
       case 'DELETE /v1/records':
@@ -207,11 +220,14 @@ export class MockHost implements Host {
     };
     const keys = await this.#keyBackend();
     const since = this.#clock.now();
-    const { key: _, keyId, ...signed } = await keys.sign(name, message, options);
+    const { key, keyId, ...signed } = await keys.sign(name, message, options);
     const messageHash = toHex(await sha256(message));
     const requestId = toHex(
       await sha256(utf8.encode(`${keyId} ${messageHash} ${signed.hash} ${signed.path}`)),
     );
+    const address = `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
+    const { digest: _, ...fields } = { ...signed, address, requestId, key, keyId, messageHash };
+    this.#results.set(address, { ...fields, verified: true, record: '' });
     return {
       ...signed,
       messageHash,
@@ -220,9 +236,27 @@ export class MockHost implements Host {
       requestId,
       attempts: 1,
       cached: false,
-      address: `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`,
+      address,
       elapsedMs: this.#clock.now() - since,
     };
+  }
+
+  async #result({
+    address = '',
+    message,
+    encoding,
+  }: Partial<Routes['POST /v1/results/verify']['body']>): Promise<Result> {
+    if (!/^ucxl:\/\/mpc:sign@[^/]+\/result$/.test(address))
+      throw new BzzzError('INVALID_ADDRESS', `${address} is not the address of a signature`);
+    const found = this.#results.get(address);
+    if (found === undefined) throw new BzzzError('NOT_FOUND', `no signature found at ${address}`);
+    if (message === undefined) return found;
+    const bytes =
+      encoding === 'utf8'
+        ? utf8.encode(message)
+        : (encoding === 'base64' ? fromBase64 : fromHex)(message);
+    if (toHex(await sha256(bytes)) === found.messageHash) return found;
+    throw new BzzzError('BAD_REQUEST', 'the result is for a different message');
   }
 
   async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {

@@ -556,10 +556,16 @@ export const discovered = z.strictObject({
   next: z.string().nullable().meta({
     description: 'Value to pass as `after` to get the next page, or null on the last page',
   }),
+  warnings: z
+    .array(z.string())
+    .optional()
+    .meta({
+      description: 'Present if the pattern may be meant for built-in records, which are not listed',
+    }),
 });
 export type DiscoverResponse = ViewOf<typeof discovered>;
 
-export const resolved = z.strictObject({
+const metadata = z.strictObject({
   address: z.string(),
   version: count.nullable(),
   pin: z.string().meta({ description: 'Content hash' }),
@@ -578,9 +584,20 @@ export const resolved = z.strictObject({
     description: 'Conflicting versions, included if the address has the `?siblings` parameter',
   }),
 });
+
+export const resolved = metadata.extend({
+  kind: z
+    .enum(['result', 'certificate', 'proposal', 'events', 'membership', 'leader', 'registry'])
+    .optional()
+    .meta({ description: 'The kind of a built-in record' }),
+  fields: z
+    .record(z.string(), z.unknown())
+    .optional()
+    .meta({ description: 'The decoded fields of a built-in record, with bytes in hex' }),
+});
 export type ResolveResponse = ViewOf<typeof resolved>;
 
-export const record = resolved.extend({ bytes: hex });
+export const record = metadata.extend({ bytes: hex });
 export type RecordResponse = ViewOf<typeof record>;
 
 /** An idempotency key, with which a client can retry a write without creating two versions. */

@@ -17,20 +17,25 @@ export interface ResultAddress {
   readonly pin: string | undefined;
 }
 
-/** @throws INVALID_ADDRESS. */
-export function parseResultAddress(text: string): ResultAddress {
+/** Returns undefined for any other address. @throws INVALID_ADDRESS if it is malformed. */
+export function asResultAddress(text: string): ResultAddress | undefined {
   const parsed = parseConcrete(text);
   const known = parseProtocolAddress(parsed);
   const { temporal } = parsed;
-  if (known?.record !== 'result' || (temporal.form !== 'latest' && temporal.form !== 'pin')) {
-    throw new BzzzError('INVALID_ADDRESS', `${text} is not the address of a signature`, {
-      hint: 'specify the address that signing returned, such as ucxl://mpc:sign@CLUSTER:REQUEST/result',
-    });
-  }
+  if (known?.record !== 'result' || !['latest', 'pin'].includes(temporal.form)) return undefined;
   return {
     address: series(parsed),
     cluster: known.cluster,
     requestId: known.requestId as RequestId,
     pin: temporal.form === 'pin' ? temporal.cid : undefined,
   };
+}
+
+/** @throws INVALID_ADDRESS. */
+export function parseResultAddress(text: string): ResultAddress {
+  const parsed = asResultAddress(text);
+  if (parsed !== undefined) return parsed;
+  throw new BzzzError('INVALID_ADDRESS', `${text} is not the address of a signature`, {
+    hint: 'specify the address that signing returned, such as ucxl://mpc:sign@CLUSTER:REQUEST/result',
+  });
 }

@@ -139,6 +139,10 @@ export class PageConnector implements Connector {
     return this.#ask('exportKey', ...args);
   }
 
+  result(...args: Parameters<Connector['result']>): ReturnType<Connector['result']> {
+    return this.#ask('result', ...args);
+  }
+
   verify(...args: Parameters<Connector['verify']>): ReturnType<Connector['verify']> {
     return this.#ask('verify', ...args);
   }

@@ -509,7 +509,7 @@ describe('the known hosts', () => {
 it("uses the caller's operation ID as the nonce", async () => {
   const { hosts, library } = await setUp();
   const [bzzz, operationId] = [library(), 'ab'.repeat(16)];
-  await bzzz.sign('k', 'text', { operationId });
+  await expect(bzzz.sign('k', 'text', { operationId, fresh: true })).rejects.toThrow();
   const { evidence } = hosts.flatMap((host) => host.requests('/v1/sign'))[0]!.fields;
   const { body } = await verifier.verify('request', Buffer.from(evidence!, 'base64'));
   expect(Buffer.from(body.nonce).toString('hex')).toBe(operationId);

@@ -104,7 +104,11 @@ const decrypted = (ciphertext: string): string => {
 };
 
 /** results.test.ts covers these, with real signatures. */
-const RESULT_ROUTES = ['GET /v1/results', 'POST /v1/results/verify'] as const;
+const RESULT_ROUTES = [
+  'GET /v1/records/resolve',
+  'GET /v1/results',
+  'POST /v1/results/verify',
+] as const;
 
 const CASES: Readonly<Record<Exclude<CheckedRoute, (typeof RESULT_ROUTES)[number]>, Case>> = {
   'GET /v1/keys': {

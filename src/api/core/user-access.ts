@@ -6,6 +6,7 @@
 
 import { ownsPrefix } from '../../access/permissions.ts';
 import {
+  allows,
   checkPath,
   coversPath,
   type Grant,
@@ -17,8 +18,10 @@ import {
 import type { KeyId } from '../../base/brands.ts';
 import type { ResultResponse } from '../../mpc/api/responses.ts';
 import { addressOf } from '../../node/records/content.ts';
+import { findResult, noResult } from '../../node/records/results.ts';
 import { type Address, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
+import { asResultAddress } from '../../ucxl/result-address.ts';
 import type { NodeContext } from './context.ts';
 import type { Call } from './operation.ts';
 
@@ -80,3 +83,19 @@ export function checkResultKey(grant: Grant, { address, keyId }: ResultResponse)
   if (login !== undefined && !maySign(grant, keyId as KeyId))
     throw userLacks(login, `reading the record ${address}`, 'read');
 }
+
+/** Like {@link NAMED_FILE}, but a user who may sign with a key may also read its results. */
+export const NAMED_RECORD = {
+  with: 'any',
+  async check(
+    context: NodeContext,
+    { grant, query: { address = '' } }: Call<{ readonly address?: string | undefined }>,
+  ): Promise<void> {
+    const isSigner = typeof grant !== 'string' && limitedReader(grant) && allows(grant, 'sign');
+    const target = isSigner && address.startsWith('ucxl://') && asResultAddress(address);
+    if (!target) return checkReadable(context, grant, address);
+    const found = await findResult(context.node.records, context.node.party.results, target);
+    if (found === undefined) throw noResult(target);
+    checkResultKey(grant, found);
+  },
+} as const;

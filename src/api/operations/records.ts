@@ -21,7 +21,7 @@ import type { AddressServices, PutRequest } from '../../schemas/services.ts';
 import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
-import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
+import { checkReadable, fileFilter, NAMED_FILE, NAMED_RECORD } from '../core/user-access.ts';
 
 /** The largest version number that an address can hold. */
 const MAX_VERSION = 999_999_999;
@@ -193,12 +193,12 @@ const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: 
   });
 
 const resolveRecord = operation({
-  summary: 'Get the metadata of a record',
+  summary: 'Get the metadata of a record, and the fields of a built-in record',
   scope: 'read',
-  users: NAMED_FILE,
+  users: NAMED_RECORD,
   budget: API_BUDGETS.read,
   retry: 'always',
-  trust: { oneHost: 'files' },
+  trust: 'verified',
   auditRead: 'record.resolve',
   query: byAddress,
   response: s.resolved,
@@ -209,7 +209,7 @@ const resolveRecord = operation({
 const getRecord = operation({
   summary: 'Get a record and its hex-encoded content (up to 4 MiB)',
   scope: 'read',
-  users: NAMED_FILE,
+  users: NAMED_RECORD,
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: { oneHost: 'files' },
@@ -390,7 +390,7 @@ const removeContent = operation({
 /** Streams content of any size. */
 export const readContent = operation({
   scope: 'read',
-  users: NAMED_FILE,
+  users: NAMED_RECORD,
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: { oneHost: 'files' },

@@ -22,7 +22,7 @@ import {
 } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds, userVia } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
-import { fields, table } from '../terminal/text.ts';
+import { fields, table, visible } from '../terminal/text.ts';
 import { withFileArgument } from './content/directories.ts';
 import { VERSION_FORMS } from './content/find-version.ts';
 import { type GetOptions, get } from './content/get.ts';
@@ -47,6 +47,19 @@ import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
 
 type Resolved = ResolveResponse & { readonly readers?: readonly string[] };
 
+/** Formats the fields of a built-in record. `bzzz get` prints the record itself. */
+const decodedText = ({
+  address: _address,
+  record: _record,
+  ...decoded
+}: NonNullable<Resolved['fields']>): string =>
+  fields(
+    Object.entries(decoded).map(([name, value]) => [
+      visible(name),
+      typeof value === 'string' ? value : JSON.stringify(value),
+    ]),
+  );
+
 const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
   fields([
     ...addressRows(r.address),
@@ -61,7 +74,7 @@ const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
     ['stale', r.stale ? 'yes' : 'no'],
     ['found on', r.holders.map(nameOf).join(', ')],
     ...versionRows(nameOf, 'conflicts', r.siblings),
-  ]);
+  ]) + (r.fields === undefined ? '' : `\n${decodedText(r.fields)}`);
 
 /**
  * Matches a bare pin (a content hash) or an address that selects one, but not a file name that
@@ -204,7 +217,7 @@ export function addRecords(program: Command, act: Act): void {
     .action(act<RemoveOptions>((context, options, [what]) => remove(context, what, options)));
   program
     .command('resolve')
-    .description('Show the metadata of a file or record')
+    .description('Show the metadata of a file, or a record such as a signature')
     .examples(
       'bzzz resolve handbook/page.md',
       'bzzz resolve ucxl://leader:slurp@lab:election/current',

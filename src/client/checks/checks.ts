@@ -72,6 +72,8 @@ const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
     changeKey(client, input, 0, () => client.unchecked('POST /v1/keys/{name}/repair', input)),
   'POST /v1/keys/{name}/encrypt': async (client, input) =>
     (await import('./encrypt.ts')).encrypt(client, input),
+  'GET /v1/records/resolve': async (client, input) =>
+    (await import('./resolve.ts')).resolve(client, input),
   'GET /v1/results': async (client, input) =>
     (await import('./result.ts')).verifiedResult(
       client,

@@ -3,9 +3,12 @@
  * so, and gives the checks their access to single hosts.
  * @module
  */
+
 import { unlessAborted } from '../../base/pause.ts';
+import { watchWarnings } from '../../ucxl/unlisted.ts';
 import { Client, type Platform } from '../client.ts';
 import { isChecked, routeOf } from '../declarations.ts';
+import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
 import { encryptInput } from '../key-requests.ts';
@@ -18,6 +21,10 @@ import type {
   Leader,
   RouteInput,
   Routes,
+  Signature,
+  SignOptions,
+  WatchEvent,
+  WatchOptions,
 } from '../types.ts';
 import type { ConnectOptions } from './connect-options.ts';
 import type { Login } from './login.ts';
@@ -111,6 +118,41 @@ export class ClusterClient extends Client {
     return runCheck(client, declared, values as never, !requireQuorum) as Promise<
       Routes[R]['result']
     >;
+  }
+
+  /** With a login, it verifies the response, and tries each host in turn after a false one. */
+  override async sign(
+    key: string,
+    content: Uint8Array | string,
+    options: SignOptions = {},
+  ): Promise<Signature> {
+    const { login, isChosen } = this.#options;
+    if (login === undefined || isChosen) return super.sign(key, content, options);
+    const message = typeof content === 'string' ? Buffer.from(content) : content;
+    const { checkedSignature } = await import('../checks/signature.ts');
+    return checkedSignature(
+      this.#clientOf(undefined, options.signal),
+      { ...options, key, message },
+      (choice) => super.sign(key, message, { ...options, ...choice }),
+      !this.#options.requireQuorum,
+    );
+  }
+
+  /** For a caller that has confirmed the key, and whose peer verifies the signature. */
+  signUnchecked(
+    key: string,
+    message: Uint8Array,
+    options: SignOptions & HostChoice,
+  ): Promise<Signature> {
+    return super.sign(key, message, options);
+  }
+
+  override watch(
+    pattern: string,
+    options?: WatchOptions,
+  ): AsyncGenerator<WatchEvent, void, undefined> {
+    for (const text of watchWarnings(pattern)) this.#warn(text);
+    return super.watch(pattern, options);
   }
 
   get login(): LoginState | undefined {

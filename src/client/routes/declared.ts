@@ -115,7 +115,7 @@ export const DECLARED = {
   'GET /v1/approvals/{id}/message': ['always', 'one-host'],
   'POST /v1/approvals/{id}/approve': ['if-unsent', 'one-host'],
   'POST /v1/approvals/{id}/deny': ['if-unsent', 'one-host'],
-  'GET /v1/records/resolve': ['always', 'one-host'],
+  'GET /v1/records/resolve': ['always', 'verified'],
   'GET /v1/records/get': ['always', 'one-host'],
   'POST /v1/records/put': ['with-key', 'one-host'],
   'POST /v1/records/post': ['with-key', 'one-host'],

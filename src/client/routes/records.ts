@@ -18,6 +18,15 @@ export interface RecordsRoutes {
       conflicts?: number;
       holders: string[];
       siblings?: Version[];
+      kind?:
+        | 'result'
+        | 'certificate'
+        | 'proposal'
+        | 'events'
+        | 'membership'
+        | 'leader'
+        | 'registry';
+      fields?: Record<string, unknown>;
     };
   };
   'GET /v1/records/get': {
@@ -90,6 +99,7 @@ export interface RecordsRoutes {
       partial: boolean;
       unasked: string[];
       next: string | null;
+      warnings?: string[];
     };
   };
   'DELETE /v1/records': {

@@ -3,6 +3,7 @@
  * only declared routes, because the declaration says which check a response needs.
  * @module
  */
+
 import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import type { IncomingMessage, RequestListener } from 'node:http';
@@ -24,6 +25,7 @@ import { callChecked } from './checked.ts';
 import { relayEvents } from './events.ts';
 import { type Reply, relay, replyBehind, type Upstream } from './relay.ts';
 import { type AgentRequest, readRequest } from './request.ts';
+import { relaySignature } from './sign.ts';
 
 interface AppDeps extends Upstream {
   readonly clock: Clock;
@@ -105,6 +107,8 @@ async function serve(deps: AppDeps, c: HttpContext, request: AgentRequest): Prom
     const result = await callChecked(deps, route, request);
     const body = envelope ? ucxiEnvelope(result, status, responseMeta(c, clock)) : result;
     await send(c, jsonReply(status, body));
+  } else if (client.login !== undefined && route === 'POST /v1/sign') {
+    await send(c, jsonReply(status, await relaySignature(deps, request)));
   } else if (isEventStream) {
     await relayEvents({ dispatcher: client.dispatcher, clock }, request, c.env.outgoing);
   } else await send(c, await relay(deps, request));

@@ -3,10 +3,12 @@
  * logs in and adds evidence.
  * @module
  */
+
 import { randomUUID } from 'node:crypto';
 import type { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { retryOf } from '../../client/declarations.ts';
+import type { HostChoice } from '../../client/dispatcher.ts';
 import type { HostRequest, HostResponse } from '../../client/host.ts';
 import type { ClusterClient } from '../../client/node/cluster-client.ts';
 import { decodeError, isErrorStatus, readBytes } from '../../client/responses.ts';
@@ -81,7 +83,11 @@ export function timeoutOf(upstream: Upstream, request: AgentRequest, kind: CallK
 }
 
 /** Returns one host's response, without checking it. @throws if it has an error status. */
-export async function relay(upstream: Upstream, request: AgentRequest): Promise<Reply> {
+export async function relay(
+  upstream: Upstream,
+  request: AgentRequest,
+  choice?: HostChoice,
+): Promise<Reply> {
   const { route, query, body, binary, signal } = request;
   const method = route.split(' ')[0] as HostRequest['method'];
   const path = targetOf(request);
@@ -99,6 +105,7 @@ export async function relay(upstream: Upstream, request: AgentRequest): Promise<
     ...(content && { 'content-type': binary ? 'application/octet-stream' : 'application/json' }),
   };
   return upstream.client.dispatcher.run({
+    ...choice,
     kind,
     method,
     path,

@@ -209,7 +209,7 @@ export class RemoteAgent {
     const hosts = this.#hosts.filter((host) =>
       this.#keysOf(host).some(({ keyId }) => keyId === key.keyId),
     );
-    const { signature } = await this.#cluster.sign(key.keyId, message, {
+    const { signature } = await this.#cluster.signUnchecked(key.keyId, message, {
       publicKey: toHex(key.publicKey),
       timeoutMs,
       signal,

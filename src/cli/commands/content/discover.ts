@@ -80,6 +80,7 @@ async function pageReader(
   return async (after) => {
     const query = { address, removed, after };
     const all = await client.invoke('GET /v1/records/discover', { query });
+    context.warn(all.warnings ?? []);
     return { ...all, found: all.found.filter(({ time }) => time >= since) };
   };
 }
@@ -133,7 +134,11 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
     .flatMap((one) => one.found.map(withPath))
     .sort((a, b) => ((a.path ?? a.address) < (b.path ?? b.address) ? -1 : 1));
   const partial = pages.some((one) => one.partial);
-  if (context.json) return context.result({ found, partial, unasked: page.unasked }, () => '');
+  if (context.json)
+    return context.result(
+      { found, partial, unasked: page.unasked, warnings: pages[0]?.warnings },
+      () => '',
+    );
   if (context.quiet) context.data(found.map((one) => `${printable(one)}\n`).join(''));
   else if (found.length === 0 && prefix === '') context.inform(NO_FILES);
   else if (found.length === 0) context.io.err.write(`no files found in ${visible(prefix)}\n`);
@@ -184,6 +189,10 @@ async function watch(
   const unknown = unknownHostIn(address);
   if (unknown !== undefined) {
     context.io.err.write(`warning: no host is named ${unknown}, so nothing will match\n`);
+  }
+  if (!isPlainPath(pattern)) {
+    const { watchWarnings } = await import('../../../ucxl/unlisted.ts');
+    context.warnAlways(watchWarnings(address));
   }
   if (exec === undefined) {
     for await (const one of client.watch(address, from)) {

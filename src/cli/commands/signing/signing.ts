@@ -160,6 +160,12 @@ function isToolFormat(file: Uint8Array): boolean {
   return isPacket || /-----BEGIN |untrusted comment: /.test(pastedText(file));
 }
 
+const tooLarge = (what: string): BzzzError =>
+  new BzzzError('TOO_LARGE', `${what} is not a signature`, {
+    why: 'the file is too large',
+    hint: 'specify the file written by `sign --out`',
+  });
+
 /** Returns a raw signature, or the whole file if it has another tool's format. */
 async function signatureOf(options: VerifyOptions): Promise<Uint8Array> {
   const given = [options.signature, options.signatureFile].filter((s) => s !== undefined);
@@ -172,13 +178,8 @@ async function signatureOf(options: VerifyOptions): Promise<Uint8Array> {
     const hint = 'use --signature-file FILE for a file written by `sign --out`';
     return hexBytes('--signature', options.signature, hint);
   }
-  const tooLarge = (what: string): BzzzError =>
-    new BzzzError('TOO_LARGE', `${what} is not a signature`, {
-      why: 'the file is too large',
-      hint: 'specify the file written by `sign --out`',
-    });
   const path = options.signatureFile ?? '';
-  const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
+  const bytes = options.signatureBytes ?? new Uint8Array();
   if (isToolFormat(bytes)) return bytes;
   // Imported here, because its libraries would slow down the start of every command.
   const { readBareValue } = await import('../../../formats/files/bare-value.ts');
@@ -195,7 +196,50 @@ const KEY_LOOKUP = {
     'start `bzzz daemon` to look up the key by name, or specify a public key with --key FILE',
 } as const;
 
+const isAddress = (text: string | undefined): boolean => /^ucxl:/i.test(text ?? '');
+/** A record is a libp2p envelope, which starts with its author's Ed25519 public key. */
+const isRecord = (file: Uint8Array): boolean =>
+  Buffer.from(file.subarray(0, 6)).toString('hex') === '0a2408011220';
+
+/** Finds the signature, which may be at an address or in a saved record, and verifies it. */
 async function verify(
+  context: Context,
+  key: string | undefined,
+  dash: string | undefined,
+  options: VerifyOptions,
+): Promise<number> {
+  const { signature, signatureFile, ...rest } = options;
+  const address = [key, dash, signature].find(isAddress);
+  if (address !== undefined) {
+    if ((options.key ?? signatureFile) !== undefined || (signature ?? address) !== address) {
+      throw new BzzzError(
+        'BAD_USAGE',
+        'an address cannot be used with --key or another signature',
+        {
+          hint: 'omit that option, or save the record with `bzzz get ADDRESS --out FILE` and use --signature-file FILE',
+        },
+      );
+    }
+    const { verifyAddress } = await import('./verify-result.ts');
+    return verifyAddress(
+      context,
+      address,
+      [key, dash].map((one) => (one === address ? undefined : one)),
+      options,
+    );
+  }
+  if (signatureFile === undefined || signature !== undefined || (key ?? options.key) === undefined)
+    return verifySignature(context, key, dash, options);
+  const signatureBytes = await readInput(signatureFile, VERIFY_FILE_BYTES, tooLarge);
+  if (!isRecord(signatureBytes))
+    return verifySignature(context, key, dash, { ...options, signatureBytes });
+  const saved = (await import('./verify-result.ts')).savedSignature(signatureBytes);
+  // A key file already has the derived key.
+  const path = options.key === undefined ? saved.path : undefined;
+  return verifySignature(context, key, dash, { ...saved, path, ...rest });
+}
+
+async function verifySignature(
   context: Context,
   key: string | undefined,
   dash: string | undefined,
@@ -331,11 +375,12 @@ export function addSigning(program: Command, act: Act): void {
     .description('Verify a signature (exit code 1 if it is invalid)')
     .examples(
       'bzzz verify release --file app.tar.gz --signature-file app.sig',
+      'bzzz verify ucxl://mpc:sign@lab:REQUEST/result --message hello',
       'bzzz verify --key release.pub --file app.tar.gz --signature-file app.tar.gz.minisig',
     );
-  addMessage(verifying.argument('[key]', 'Key name or ID'))
-    .option('--signature <hex>', 'Signature in hex')
-    .option('--signature-file <file>', 'Read the signature from a file')
+  addMessage(verifying.argument('[key]', "Key name or ID, or a result's address"))
+    .option('--signature <hex>', "Signature in hex, or a result's address")
+    .option('--signature-file <file>', "Read the signature, or a result's record, from a file")
     .option(
       '--key <file>',
       'Verify with this public key file instead of a key name; no daemon is needed',

@@ -31,6 +31,8 @@ import { VERIFY_FILE_BYTES } from './sign-options.ts';
 export interface CheckOptions extends MessageOptions, EcdsaFields {
   readonly signature?: string;
   readonly signatureFile?: string;
+  /** The content of `signatureFile`. It is read only once, because it may be a pipe. */
+  readonly signatureBytes?: Uint8Array;
   readonly namespace?: string;
 }
 
@@ -47,7 +49,7 @@ const read = (path: string, what: string): Promise<Uint8Array> =>
 
 async function signatureOf(options: CheckOptions) {
   if (options.signatureFile !== undefined && options.signature === undefined) {
-    return readSignatureFile(await read(options.signatureFile, 'signature'), options.signatureFile);
+    return readSignatureFile(options.signatureBytes ?? new Uint8Array(), options.signatureFile);
   }
   if (options.signature === undefined || options.signatureFile !== undefined) {
     throw new BzzzError('BAD_USAGE', 'exactly one signature is required', {

@@ -6,16 +6,18 @@
  * challenge of their choice, so those need the message.
  * @module
  */
+
 import { createPublicKey, verify } from 'node:crypto';
 import type { KeyId } from '../../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { EcdsaHash } from '../../../formats/types.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { formatPath } from '../../../threshold/suites/ecdsa-encoding.ts';
 import type { KeyView, SignResponse } from '../../api/responses.ts';
 import type { RequestParts } from '../../request-id.ts';
 
-export type KeyIdentity = Pick<KeyView, 'keyId' | 'name' | 'suite' | 'publicKey'>;
+type KeyIdentity = Pick<KeyView, 'keyId' | 'name' | 'suite' | 'publicKey'>;
 
 interface SignedRequest extends Pick<RequestParts, 'messageHash' | 'ecdsa'> {
   readonly signature: Uint8Array;
@@ -24,10 +26,19 @@ interface SignedRequest extends Pick<RequestParts, 'messageHash' | 'ecdsa'> {
 interface Examined {
   /** Undefined if the signature cannot be verified without the message. */
   readonly isValid: boolean | undefined;
-  readonly fields: Pick<
-    SignResponse,
-    'signature' | 'suite' | 'publicKey' | 'messageHash' | 'hash' | 'path'
-  >;
+  readonly fields: Pick<SignResponse, 'signature' | 'suite' | 'publicKey' | 'messageHash'> & {
+    readonly hash?: EcdsaHash;
+    readonly path?: string;
+  };
+}
+
+/** @throws BAD_REQUEST unless the message has this hash. */
+export function requireMessage(messageHash: Uint8Array, message: Uint8Array): void {
+  if (equalBytes(sha256(message), messageHash)) return;
+  throw new BzzzError('BAD_REQUEST', 'the result is for a different message', {
+    hint: 'specify the exact bytes that were signed',
+    details: { messageHash: toHex(messageHash) },
+  });
 }
 
 /**
@@ -39,12 +50,7 @@ export async function examineSignature(
   { messageHash, ecdsa, signature }: SignedRequest,
   message?: Uint8Array,
 ): Promise<Examined> {
-  if (message !== undefined && !equalBytes(sha256(message), messageHash)) {
-    throw new BzzzError('BAD_REQUEST', 'the result is for a different message', {
-      why: `the SHA-256 of the signed message is ${toHex(messageHash)}`,
-      hint: 'specify the exact bytes that were signed',
-    });
-  }
+  if (message !== undefined) requireMessage(messageHash, message);
   const { suite, publicKey } = key;
   const fields = { signature: toHex(signature), suite, publicKey, messageHash: toHex(messageHash) };
   if (!isEcdsaSuite(suite))

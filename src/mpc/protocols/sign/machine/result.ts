@@ -15,7 +15,11 @@ import { BoundedMap } from '../../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
 import { compareBytes, equalBytes, fromHex, toBase32, toHex } from '../../../../base/bytes.ts';
 import { contentCidBytes, decode, encode, field, wireObject } from '../../../../base/codec.ts';
-import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
+import {
+  type OpenedEnvelope,
+  openEnvelope,
+  readStoredEnvelope,
+} from '../../../../base/envelope.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
@@ -141,6 +145,13 @@ export function openResult(
   const opened = { author: signer, record, envelope: bytes, cid };
   if (open === openEnvelope) openedCache.set(name, opened);
   return opened;
+}
+
+/** Like {@link openResult}, for a record of any cluster. */
+export function openSavedResult(envelope: Uint8Array): OpenedResult {
+  const { payload } = readStoredEnvelope('', envelope);
+  const { clusterId } = decode('signature record', schema, payload, LIMITS.candidateBytes);
+  return openResult(envelope, clusterId);
 }
 
 /** Cache by CID. The session, the DHT and readers all decode the same result. */

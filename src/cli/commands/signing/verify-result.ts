@@ -1,0 +1,84 @@
+/**
+ * Implements `verify` for a result's address, and for its record as `bzzz get` saves it.
+ * @module
+ */
+
+import { toHex } from '../../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { openSavedResult } from '../../../mpc/protocols/sign/machine/result.ts';
+import { requireMessage } from '../../../mpc/protocols/sign/signed-request.ts';
+import { formatPath } from '../../../threshold/suites/ecdsa-encoding.ts';
+import type { Context } from '../../terminal/context.ts';
+import { readMessage } from '../../terminal/input.ts';
+import { visible } from '../../terminal/text.ts';
+import type { CheckOptions } from './verify-file.ts';
+
+/** Returns the signature in a record, with the hash and path that verify it. @throws BAD_MESSAGE. */
+export function savedSignature(
+  bytes: Uint8Array,
+): Pick<CheckOptions, 'hash' | 'path'> & { readonly signature: string } {
+  const { signature, ecdsa } = openSavedResult(bytes).record;
+  const path = ecdsa?.path.length ? formatPath(ecdsa.path) : undefined;
+  return { signature: toHex(signature), hash: ecdsa?.hash, path };
+}
+
+/**
+ * Verifies the result at an address, and returns the exit code.
+ * @param name the key that must have signed it. Like the message, it is optional.
+ */
+export async function verifyAddress(
+  context: Context,
+  address: string,
+  [name, dash]: readonly (string | undefined)[],
+  options: CheckOptions,
+): Promise<number> {
+  const hasMessage = (options.file ?? options.message ?? options.hex ?? dash) !== undefined;
+  const message = hasMessage
+    ? await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes)
+    : undefined;
+  const client = await context.client({ waitForStart: true });
+  const invalid = (why: string): number => {
+    context.result({ valid: false, why }, () => `NOT valid: ${visible(why)}\n`);
+    return 1;
+  };
+  const read = async () => {
+    if (message !== undefined && message.length <= LIMITS.signMessageBytes)
+      return client.invoke('POST /v1/results/verify', {
+        json: { address, message: toHex(message) },
+      });
+    const found = await client.invoke('GET /v1/results', { query: { address } });
+    if (message !== undefined) requireMessage(Buffer.from(found.messageHash, 'hex'), message);
+    return found;
+  };
+  const result = await read().catch((thrown: unknown) => {
+    if (toBzzzError(thrown).details.messageHash === undefined) throw thrown;
+  });
+  if (!result) return invalid('the result is for a different message');
+  if (!result.verified) {
+    throw new BzzzError(
+      'NOT_SUPPORTED',
+      'this host cannot verify the signature without its message',
+      {
+        hint: 'add --file FILE with a message of up to 1 MiB, or run the command on a host that signed',
+      },
+    );
+  }
+  const key =
+    name === undefined ? result : await client.invoke('GET /v1/keys/:name', { params: { name } });
+  if (key.keyId !== result.keyId)
+    return invalid(`the result is from key ${result.key}, not ${name}`);
+  for (const option of ['hash', 'path'] as const) {
+    if ((options[option] ?? result[option]) !== result[option])
+      return invalid(`the result was not signed with --${option} ${options[option]}`);
+  }
+  const at = (result.path ?? 'm') === 'm' ? '' : ` at path ${result.path}`;
+  const what = hasMessage
+    ? 'this message'
+    : `a message with the SHA-256 hash ${result.messageHash}`;
+  context.result(
+    { valid: true, ...result },
+    () => `${visible(`valid: key ${result.key}${at} signed ${what}`)}\n`,
+  );
+  return 0;
+}

@@ -1,0 +1,120 @@
+/** The commands and routes that read built-in records, against three real nodes in this process. */
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import type { KeyId } from '../../../src/base/brands.ts';
+import { series } from '../../../src/ucxl/address.ts';
+import { eventsAddress, proposalAddress } from '../../../src/ucxl/protocol-addresses.ts';
+import { admin, firstList, user } from '../../access/support.ts';
+import { listBody, logIn } from '../../auth/user-client.ts';
+import { World } from '../../budget/world.ts';
+import { inProcess } from '../../cli/harness.ts';
+
+const world = new World();
+let cluster: string;
+let signed: { address: string; signature: string; messageHash: string; publicKey: string };
+
+const bzzz = (...args: string[]) =>
+  inProcess(args, { home: world.honest.dir, env: { BZZZ_DATA_DIR: world.honest.dir } });
+const json = async (...args: string[]) => JSON.parse((await bzzz(...args, '--json')).stdout);
+
+beforeAll(async () => {
+  await world.start();
+  const { node, call } = world.target;
+  cluster = node.roster.view.clusterName;
+  await call('POST', '/v1/keys', {
+    name: 'wallet',
+    suite: 'ecdsa-secp256k1',
+    threshold: 2,
+    parties: 3,
+  });
+  signed = await call('POST', '/v1/sign', {
+    key: 'wallet',
+    message: 'pay',
+    encoding: 'utf8',
+    hash: 'keccak256',
+    path: 'm/7',
+    // The holder that does not sign then verifies the result too.
+    fresh: true,
+  });
+}, 240_000);
+afterAll(() => world.stop());
+
+it('resolve decodes every kind of record', async () => {
+  const { node, peerId } = world.target;
+  const { address, keyId, publicKey, sessionId } = node.party.key('wallet');
+  const { signature, messageHash } = signed;
+  for (const [at, kind, fields] of [
+    [signed.address, 'result', { key: 'wallet', keyId, signature, messageHash, verified: true }],
+    [address, 'certificate', { name: 'wallet', keyId, publicKey, threshold: 2 }],
+    [series(proposalAddress(cluster, sessionId)), 'proposal', { sessionId, proposer: peerId }],
+    [series(eventsAddress(cluster, sessionId, peerId)), 'events', { sessionId, author: peerId }],
+    [`ucxl://roster:chain@${cluster}:membership/0`, 'membership', { name: cluster }],
+    [`ucxl://roster:chain@${cluster}:membership/1`, 'membership', { change: { kind: 'admit' } }],
+    [`ucxl://leader:slurp@${cluster}:election/current`, 'leader', { leader: expect.any(String) }],
+    [`ucxl://self:node@${cluster}:registry/self`, 'registry', { peerId: world.honest.peerId }],
+  ] as const)
+    await vi.waitFor(
+      async () => expect(await json('resolve', at)).toMatchObject({ kind, fields }),
+      20_000,
+    );
+  expect((await bzzz('resolve', signed.address)).stdout).toContain(signature);
+});
+
+it('verify accepts the address and the saved record', async () => {
+  const { address } = signed;
+  const file = join(world.honest.dir, 'record');
+  await bzzz('get', address, '--out', file);
+  for (const [valid, ...args] of [
+    [true, address],
+    [true, address, '--message', 'pay'],
+    [true, 'wallet', '--signature', address, '--message', 'pay'],
+    [true, 'wallet', '--signature-file', file, '--message', 'pay'],
+    [false, address, '--message', 'other'],
+    [false, address, '--path', 'm/8'],
+    [false, 'release', address],
+    [false, 'wallet', '--signature-file', file, '--message', 'other'],
+  ] as const)
+    expect(await json('verify', ...args), args.join(' ')).toMatchObject({ valid });
+});
+
+it('a search for built-in records says how to read them', async () => {
+  const { address } = world.target.node.party.key('wallet');
+  for (const command of ['discover', 'ls', 'watch', 'history']) {
+    for (const at of [signed.address, address, `ucxl://roster:chain@${cluster}:membership/1`])
+      expect((await bzzz(command, at)).stderr, `${command} ${at}`).toContain(
+        'are built-in records',
+      );
+  }
+  expect(await bzzz('discover', 'ucxl://any:sign@any:any/**')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('bzzz resolve ADDRESS'),
+  });
+  expect((await json('discover', 'ucxl://any:any@any:any/**')).found).not.toEqual([]);
+});
+
+it("a user reads a key's results with the permission to sign or to read", async () => {
+  const { node, peerId, port, call } = world.target;
+  const { clusterId } = node.roster.view;
+  const keys = node.party.keys().map(({ name, keyId }) => [name, keyId as KeyId] as const);
+  const cases = [
+    ['sign:wallet', 200],
+    ['read', 200],
+    ['sign:release', 403],
+    ['write', 403],
+  ] as const;
+  const users = [admin('ann'), ...cases.map(([may], i) => user(`u${i}`, { may: [may] }))];
+  await call('POST', '/v1/access/init', listBody(firstList(users, { clusterId, keys })));
+  const host = { clusterId, peerId, port, pin: node.accessLists.ownAddress?.pin ?? '' };
+  const { address } = signed;
+  for (const [i, [may, status]] of cases.entries()) {
+    const client = await logIn(host, `u${i}`);
+    for (const route of ['results', 'records/resolve', 'records/get', 'records/content'])
+      expect(
+        await client.status(`GET /v1/${route}?${new URLSearchParams({ address })}`),
+        `${may} ${route}`,
+      ).toBe(status);
+    expect(await client.status('POST /v1/results/verify', { address, message: '00' })).toBe(
+      status === 200 ? 400 : 403,
+    );
+  }
+});
