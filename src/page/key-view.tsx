@@ -9,11 +9,7 @@ import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
 import { CA_NAMES, keyTypeText } from '../mpc/keys/key-labels.ts';
-import {
-  BACKUP_TEXTS,
-  PROTECTION_TEXTS,
-  SHARE_CONDITIONS,
-} from '../mpc/redundancy/health-labels.ts';
+import { BACKUP_TEXTS, PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts';
 import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
@@ -224,7 +220,7 @@ function Holders({
               <span class="name">
                 <HostLink peerId={peerId} />
               </span>
-              {report && <span class="soft">Share {SHARE_CONDITIONS[report.share]}</span>}
+              {report && <span class="soft">Share {shareText(key, report)}</span>}
               {label && <Badge {...label} />}
             </li>
           );

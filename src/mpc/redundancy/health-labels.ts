@@ -13,6 +13,15 @@ export const SHARE_CONDITIONS = {
   unknown: 'not checked yet',
 } as const;
 
+/** Describes a holder's share. No host can check a share that a delegate has exported. */
+export function shareText(
+  { parties }: { readonly parties: readonly { readonly peerId: string; readonly role: string }[] },
+  { peerId, share }: { readonly peerId: string; readonly share: keyof typeof SHARE_CONDITIONS },
+): string {
+  const isDelegate = parties.some((one) => one.peerId === peerId && one.role === 'delegate');
+  return isDelegate && share === 'unknown' ? 'not verifiable (delegate)' : SHARE_CONDITIONS[share];
+}
+
 /** Describes the newest backups of all hosts together. */
 export const BACKUP_TEXTS = {
   current: 'can restore the key',

@@ -202,7 +202,7 @@ const REFUSALS: readonly Refusal[] = [
     message: /cannot have/,
   },
   {
-    feature: 'Exporting a share',
+    feature: 'Exporting a share as a FROST key package',
     steps: ['export a share'],
     isRefusedFor: (suite) => !isFrostSuite(suite),
     code: 'NOT_SUPPORTED',

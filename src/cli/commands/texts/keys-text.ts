@@ -10,7 +10,7 @@ import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key
 import {
   BACKUP_TEXTS,
   PROTECTION_TEXTS,
-  SHARE_CONDITIONS,
+  shareText,
 } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
@@ -168,7 +168,7 @@ function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [s
   const notes = holders.flatMap(({ peerId, share, problem }) => {
     if (share === 'verified' && problem === undefined) return [];
     const state = problem === undefined || problem === 'no share' ? '' : `${problem}, `;
-    return `${nameOf(peerId)}: ${state}share ${SHARE_CONDITIONS[share]}`;
+    return `${nameOf(peerId)}: ${state}share ${shareText(key, { peerId, share })}`;
   });
   const needed = backups.needed.length === 0 ? '' : `; back up ${list(backups.needed)}`;
   return [
