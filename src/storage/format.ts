@@ -161,12 +161,15 @@ export const encodeFormatRow = (boot: number, features: readonly string[]): Uint
   encode({ v: formatFor(features), boot, ...(features.length > 0 ? { features } : {}) });
 
 /**
- * Makes older releases refuse the directory. Call it before storing the feature's data. Idempotent.
+ * Makes older releases refuse the directory. Call it before storing the feature's data. Writes
+ * nothing if the feature is already recorded.
  * @throws SCHEMA_TOO_NEW, BAD_MESSAGE, DISK_FAILED.
  */
 export const raiseFormat = (root: KeyValue, file: string, feature: Feature): Promise<void> =>
   featureChanges.run(file, async () => {
     const { boot, features } = await readRow(root);
+    // An interrupted `lowerFormat` leaves the feature in the row, but a lower format in the file.
+    if (features.includes(feature) && (await readFormat(file)) === formatFor(features)) return;
     await setFeatures(root, file, boot, [...new Set([...features, feature])]);
   });
 

@@ -1,8 +1,8 @@
 /** Tests data format versions: a newer format is refused, and an older one is migrated. */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import {
@@ -11,6 +11,9 @@ import {
   formatFile,
   lastRun,
   NEWEST_FORMAT,
+  raiseFormat,
+  readFormat,
+  writeFormat,
 } from '../../src/storage/format.ts';
 import { DATA_FORMAT, inNamespace, type Migration } from '../../src/storage/migrations.ts';
 import { openStore } from '../../src/storage/store.ts';
@@ -27,6 +30,25 @@ afterEach(() => rm(root, { recursive: true, force: true }));
 it('fits all features into the 64 bytes that older releases read', () => {
   const features = ['identity', 'recovery', 'blocks', 'access', 'ca'];
   expect(encodeFormatRow(Number.MAX_SAFE_INTEGER, features).length).toBeLessThanOrEqual(64);
+});
+
+describe('raising the format for a recorded feature', () => {
+  it('writes nothing', async () => {
+    const store = memoryKeyValue();
+    await raiseFormat(store, file, 'history');
+    const { ino } = await stat(file);
+    vi.spyOn(store, 'put').mockRejectedValue(new Error('the disk is full'));
+    await raiseFormat(store, file, 'history');
+    expect((await stat(file)).ino).toBe(ino);
+  });
+
+  it('repairs the file after an interrupted attempt to lower the format', async () => {
+    const store = memoryKeyValue();
+    await raiseFormat(store, file, 'recovery');
+    await writeFormat(file, []);
+    await raiseFormat(store, file, 'recovery');
+    expect(await readFormat(file)).toBe(3);
+  });
 });
 
 /** A migration that marks every key with the number of times that it has run. */
