@@ -37,6 +37,7 @@ import { ETCD_DEFAULTS, EtcdCluster, etcdVersion } from './etcd.ts';
 import { bodyOf } from './http.ts';
 import { HttpCluster } from './http-cluster.ts';
 import { interleave } from './interleave.ts';
+import { wholeNumberReader } from './options.ts';
 import { fillCluster } from './seed-results.ts';
 import { mean, quantiles, ratioOfMeans, report, round, timed } from './stats.ts';
 
@@ -62,11 +63,7 @@ const { values } = parseArgs({
   },
 });
 
-function wholeNumber(name: keyof typeof values, min: number): number {
-  const value = Number(values[name]);
-  if (Number.isSafeInteger(value) && value >= min) return value;
-  throw new Error(`--${name} takes a whole number of at least ${min}`);
-}
+const wholeNumber = wholeNumberReader(values);
 const rounds = wholeNumber('rounds', 2);
 const requests = wholeNumber('requests', 1);
 const results = wholeNumber('results', 0);

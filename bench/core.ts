@@ -41,6 +41,7 @@ import { ETCD_DEFAULTS, EtcdCluster } from './etcd.ts';
 import { bodyOf, type ServerAddress } from './http.ts';
 import { HttpCluster } from './http-cluster.ts';
 import { interleave } from './interleave.ts';
+import { wholeNumberReader } from './options.ts';
 import { fillCluster } from './seed-results.ts';
 import { createKey } from './signing.ts';
 import { mean, quantiles, ratioOfMeans, report, round, timed } from './stats.ts';
@@ -80,11 +81,7 @@ const { values } = parseArgs({
   },
 });
 
-function wholeNumber(name: Exclude<keyof typeof values, 'only' | 'old'>, min: number): number {
-  const value = Number(values[name]);
-  if (Number.isSafeInteger(value) && value >= min) return value;
-  throw new Error(`--${name} takes a whole number of at least ${min}`);
-}
+const wholeNumber = wholeNumberReader(values);
 const rounds = wholeNumber('rounds', 2);
 const requests = wholeNumber('requests', 1);
 const results = wholeNumber('results', 0);

@@ -161,17 +161,25 @@ export function appliedChanges(history: KeyHistory): readonly AppliedChange[] {
   });
 }
 
+function verifiedQuorum(
+  envelopes: AgreedChange['confirmations'],
+  change: AppliedChange | undefined,
+  keyId: KeyId,
+  { clusterId }: HistoryDeps,
+): readonly Confirmation[] | undefined {
+  if (envelopes === undefined || !change?.isReshare) return undefined;
+  return confirmingQuorum(change, openConfirmations(envelopes, keyId, clusterId));
+}
+
 /** Verifies the confirmations that are stored with a change of holders, and returns a quorum. */
 export function storedConfirmations(
   { confirmations }: AgreedChange,
   change: DecodedChange,
   before: KeyConfig,
-  { clusterId }: HistoryDeps,
+  deps: HistoryDeps,
 ): readonly Confirmation[] | undefined {
   if (confirmations === undefined) return undefined;
-  const applied = describeChange(change, before);
-  if (!applied.isReshare) return undefined;
-  return confirmingQuorum(applied, openConfirmations(confirmations, change.keyId, clusterId));
+  return verifiedQuorum(confirmations, describeChange(change, before), change.keyId, deps);
 }
 
 /**
@@ -214,15 +222,12 @@ export function reopenHistory(
 }
 
 /** No receipt in a snapshot covers the confirmations, and `compact` relies on them. */
-function withValidConfirmations(history: KeyHistory, { clusterId }: HistoryDeps): KeyHistory {
+function withValidConfirmations(history: KeyHistory, deps: HistoryDeps): KeyHistory {
   if (history.changes.every(({ confirmations }) => confirmations === undefined)) return history;
   const applied = appliedChanges(history);
-  const changes = history.changes.map(({ confirmations = [], ...agreed }, i) => {
-    const change = applied[i];
-    if (!change?.isReshare) return agreed;
-    const opened = openConfirmations(confirmations, keyIdIn(history), clusterId);
-    return withConfirmations(agreed, confirmingQuorum(change, opened));
-  });
+  const changes = history.changes.map(({ confirmations, ...agreed }, i) =>
+    withConfirmations(agreed, verifiedQuorum(confirmations, applied[i], keyIdIn(history), deps)),
+  );
   return { ...history, changes };
 }
 
