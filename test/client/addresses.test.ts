@@ -11,15 +11,18 @@ import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { hostCertificate } from '../../src/auth/listener/certificate.ts';
+import type { Clock } from '../../src/base/ports.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
 import { dial } from '../../src/client/node/dial.ts';
 import { type Endpoint, readEndpoints } from '../../src/client/node/endpoints.ts';
+import { raceAttempts } from '../../src/client/node/happy-eyeballs.ts';
 import type { Connector } from '../../src/client/types.ts';
 import { SIGNED } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
+import { testClock } from '../support/world.ts';
 
 /** A listener that is not the daemon. */
 interface Other {
@@ -124,7 +127,24 @@ it("sends the first request although the host's TLS session tickets are still un
   expect(response.statusCode).toBe(204);
 });
 
-describe.concurrent('a host with several addresses', () => {
+it('starts all overdue attempts at once when the event loop lags', async () => {
+  const time = testClock();
+  const clock: Clock = { ...time, after: (ms, fn) => time.after(ms + 200, fn) };
+  const startedAt: number[] = [];
+  const since = time.now();
+  const start = (): Promise<void> =>
+    startedAt.push(time.now() - since) < 31 ? new Promise(() => undefined) : Promise.resolve();
+  const race = raceAttempts(
+    Array.from({ length: 31 }, () => ({ start, headStartMs: 25 })),
+    { clock },
+  );
+  time.advance(10_000);
+  await race;
+  expect(startedAt.filter((ms, i) => ms < 25 * i || ms > 25 * i + 200)).toEqual([]);
+});
+
+// These tests open many connections under the default timeout, so they do not share the event loop.
+describe('a host with many addresses', () => {
   it.each([3, 30])(
     'is reached despite %i silent addresses, with default options',
     async (count) => {
@@ -136,7 +156,9 @@ describe.concurrent('a host with several addresses', () => {
       await vi.waitFor(() => expect(others.filter(({ open }) => open.size > 0)).toEqual([]), 5_000);
     },
   );
+});
 
+describe.concurrent('a host with several addresses', () => {
   it('is dialled at the last working address first, also by the CLI', async () => {
     const others = await silent(3);
     const endpoint = endpointOf([...addressesOf(others), good]);
@@ -220,7 +242,7 @@ describe.concurrent('a host with several addresses', () => {
   });
 });
 
-describe.concurrent('several hosts, of which most are silent', () => {
+describe('several hosts, of which most are silent', () => {
   const urls = (addresses: readonly string[]): string[] =>
     addresses.map((address) => `http://${address}`);
 

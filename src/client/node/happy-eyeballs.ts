@@ -42,6 +42,7 @@ export function raceAttempts<T>(
     const running = new Set<AbortController>();
     const errors: unknown[] = [];
     let started = 0;
+    let nextDue = 0;
     let isOver = false;
     let cancelTimer = (): void => undefined;
     let stopListening = (): void => undefined;
@@ -52,7 +53,12 @@ export function raceAttempts<T>(
       stopListening();
       for (const loser of running) loser.abort();
     };
-    const startNext = (): void => {
+    // With one attempt per timer, a busy event loop would add its lag once for every address.
+    const startOverdue = (): void => {
+      do startNext(nextDue);
+      while (!isOver && started < attempts.length && nextDue < clock.now());
+    };
+    const startNext = (due: number = clock.now()): void => {
       if (isOver) return;
       cancelTimer();
       const index = started;
@@ -66,7 +72,8 @@ export function raceAttempts<T>(
       started++;
       const lost = new AbortController();
       running.add(lost);
-      cancelTimer = clock.after(attempt.headStartMs, startNext);
+      nextDue = due + attempt.headStartMs;
+      cancelTimer = clock.after(Math.max(0, nextDue - clock.now()), startOverdue);
       attempt.start(lost.signal).then(
         (value) => {
           running.delete(lost);
