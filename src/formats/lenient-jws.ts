@@ -174,6 +174,12 @@ export const couldBeJws: SniffCondition = (head, size) => {
   return isPartial && (header || payload);
 };
 
+/** Whether the bytes contain a dot, and no continuation of them has claims after the first dot. */
+export function rulesOutClaims(bytes: Uint8Array): boolean {
+  const dot = bytes.indexOf(DOT);
+  return dot >= 0 && search(Buffer.from(bytes.subarray(dot + 1)), PAYLOAD_TESTS) === false;
+}
+
 /**
  * Whether a lenient parser could find claims in a decoded payload. If the payload is a JSON string,
  * some libraries parse its content again.

@@ -29,7 +29,7 @@ export type { Certificate };
 export { EXTENSION, ed25519PublicKey };
 
 /** Version 3, the only one with extensions. */
-const VERSION = der(contextConstructed(0), derInteger(Uint8Array.of(2)));
+export const VERSION_3 = der(contextConstructed(0), derInteger(Uint8Array.of(2)));
 
 /**
  * Encodes the TBSCertificate.
@@ -38,7 +38,7 @@ const VERSION = der(contextConstructed(0), derInteger(Uint8Array.of(2)));
 export const encodeCertificate = (certificate: Certificate, algorithm = ED25519): Uint8Array =>
   der(
     TAG.sequence,
-    VERSION,
+    VERSION_3,
     derInteger(certificate.serial),
     algorithm,
     certificate.issuer,

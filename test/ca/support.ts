@@ -4,9 +4,10 @@ import { ECDH, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'no
 import type { KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { sha256, toHex } from '../../src/base/bytes.ts';
 import { DAY_MS, type ManagedKey } from '../../src/ca/types.ts';
-import { serialFrom, validityFrom } from '../../src/ca/x509/fields.ts';
+import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { x509Format } from '../../src/ca/x509/format.ts';
 import { commonName, EMPTY_NAME, hostAltName } from '../../src/ca/x509/names.ts';
+import { newSerial } from '../../src/ca/x509/serial.ts';
 import { leafMessage, rootMessage } from '../../src/ca/x509/templates.ts';
 import { der, TAG } from '../../src/formats/der.ts';
 import { EXTENSION } from '../../src/formats/x509-ids.ts';
@@ -111,7 +112,7 @@ export function testCa(config: Partial<X509CaConfig> = {}, overrides: Overrides 
     leaf: (name = 'wiki.lab', fields: Partial<Parameters<typeof leafMessage>[1]> = {}) =>
       leafMessage(ca.key, {
         ...validityFrom(Date.now(), 7 * DAY_MS),
-        serial: serialFrom(randomBytes(16)),
+        serial: newSerial({ bytes: randomBytes }),
         subject: commonName(name),
         publicKey,
         names: [hostAltName(name)],

@@ -3,7 +3,7 @@
  * key, after checking the message against the key's rules as a holder does.
  */
 import { spawnSync } from 'node:child_process';
-import { generateKeyPairSync, type KeyObject, sign, X509Certificate } from 'node:crypto';
+import { createPrivateKey, sign, X509Certificate } from 'node:crypto';
 import {
   copyFileSync,
   existsSync,
@@ -31,14 +31,20 @@ import { rustlsVerdict } from '../support/rustls.ts';
 import { FakeFileStore } from './fake-file-store.ts';
 import { inProcess, type Ran } from './harness.ts';
 
-function wholeKey(suite: 'ed25519' | 'ecdsa-p256', privateKey: KeyObject) {
+function wholeKey(suite: 'ed25519' | 'ecdsa-p256', pkcs8Header: string) {
+  // The key is fixed, because a random one can make a list or a request resemble a JWS.
+  const key = Buffer.from(pkcs8Header + '07'.repeat(32), 'hex');
+  const privateKey = createPrivateKey({ key, format: 'der', type: 'pkcs8' });
   const { x = '', y } = privateKey.export({ format: 'jwk' });
   const prefix = y === undefined ? [] : [2 + (Buffer.from(y, 'base64url').readUInt8(31) & 1)];
   return { suite, privateKey, groupKey: Buffer.from([...prefix, ...Buffer.from(x, 'base64url')]) };
 }
 const KEYS = {
-  p256: wholeKey('ecdsa-p256', generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey),
-  ed: wholeKey('ed25519', generateKeyPairSync('ed25519').privateKey),
+  p256: wholeKey(
+    'ecdsa-p256',
+    '3041020100301306072a8648ce3d020106082a8648ce3d030107042730250201010420',
+  ),
+  ed: wholeKey('ed25519', '302e020100300506032b657004220420'),
 };
 const keyOf = (name: string) => (name === 'ed' ? KEYS.ed : KEYS.p256);
 

@@ -10,7 +10,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { CA_LIMITS, caRefusal, DAY_MS } from '../../ca/types.ts';
 import { readCsr, requestedContent } from '../../ca/x509/csr.ts';
-import { LEAF_PURPOSES, leafExtensions, serialFrom } from '../../ca/x509/fields.ts';
+import { LEAF_PURPOSES, leafExtensions } from '../../ca/x509/fields.ts';
 import {
   draftLeaf,
   fullChain,
@@ -22,6 +22,7 @@ import {
 import { verifiedPath } from '../../ca/x509/profile.ts';
 import { checkRenewable, decodeLeaf, renewalRequest } from '../../ca/x509/renewal.ts';
 import { ignoredParts } from '../../ca/x509/request-contents.ts';
+import { newSerial } from '../../ca/x509/serial.ts';
 import { isX509Key } from '../../ca/x509/templates.ts';
 import { MAX_NAMES } from '../../formats/x509-names.ts';
 import type { ParsedRequest } from '../../formats/x509-request.ts';
@@ -93,7 +94,7 @@ async function openIssuer(
     } = call;
     const now = clock.wallMs();
     const path = verifiedPath(key, chain.certificates, now);
-    const draft = draftLeaf(key, path, request, serialFrom(systemRandom.bytes(16)), now);
+    const draft = draftLeaf(key, path, request, newSerial(systemRandom), now);
     const { message, certificate } = draft;
     const { signature, messageHash } = await party.sign(
       { key: key.keyId, message, fresh: true, meta, timeoutMs, requestedBy, users, operationId },

@@ -9,6 +9,7 @@ import { taggedHash, taggedHashHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import type { Env } from '../../base/ports.ts';
 import { CLOCK_SKEW_MS, HOUR_MS, type Serial } from '../types.ts';
+import { drawForSerial } from '../x509/serial.ts';
 import { fromBase64Url, readJson, type SignedRequest, toBase64Url } from './jws.ts';
 import { Problem } from './problem.ts';
 import { CERTIFICATE_ID } from './renewal-info.ts';
@@ -62,14 +63,17 @@ function decodeOrder(encoded: string): z.infer<typeof orderSchema> {
   }
 }
 
+/** The first digit makes the number positive, and gives it exactly 20 bytes. */
+const serialOf = (keyId: KeyId, encoded: string): Serial =>
+  `4${taggedHashHex('bzzz/acme/serial', keyId, encoded).slice(0, 39)}`;
+
 /** Reads the order from a path of the form `STEP/ORDER/...`. @throws Problem. */
 export function orderOf(keyId: KeyId, { path, account }: SignedRequest): Order {
   const [, encoded = ''] = path.split('/');
   const [owner, seconds, salt, names] = decodeOrder(encoded);
   if (owner !== account.thumbprint)
     throw new Problem('unauthorized', 'the order belongs to another account');
-  // The first digit makes the number positive, and gives it exactly 20 bytes.
-  const serial = `4${taggedHashHex('bzzz/acme/serial', keyId, encoded).slice(0, 39)}`;
+  const serial = serialOf(keyId, encoded);
   const replacedPrefix = toHex(salt.subarray(0, PREFIX_BYTES));
   return { encoded, serial, names, createdAt: seconds * 1_000, replacedPrefix };
 }
@@ -124,9 +128,12 @@ export function newOrder(
   replaced: string | undefined,
   { clock, random }: Pick<Env, 'clock' | 'random'>,
 ): Order {
-  const salt = random.bytes(16);
-  if (replaced !== undefined) salt.set(Buffer.from(replaced, 'hex').subarray(0, PREFIX_BYTES));
   const seconds = Math.floor(clock.wallMs() / 1_000);
-  const fields = [request.account.thumbprint, seconds, salt, names];
-  return orderOf(keyId, { ...request, path: `order/${toBase64Url(encode(fields))}` });
+  const draw = (): string => {
+    const salt = random.bytes(16);
+    if (replaced !== undefined) salt.set(Buffer.from(replaced, 'hex').subarray(0, PREFIX_BYTES));
+    return toBase64Url(encode([request.account.thumbprint, seconds, salt, names]));
+  };
+  const encoded = drawForSerial(draw, (one) => Buffer.from(serialOf(keyId, one), 'hex'));
+  return orderOf(keyId, { ...request, path: `order/${encoded}` });
 }

@@ -20,8 +20,8 @@ import { Task, type TaskContext } from '../../base/task.ts';
 import type { Authorities } from '../../ca/service/authorities.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { HOUR_MS, MINUTE_MS } from '../../ca/types.ts';
-import { serialFrom } from '../../ca/x509/fields.ts';
 import { pemChain, readSignedCertificate, type SignedCertificate } from '../../ca/x509/pem.ts';
+import { newSerial } from '../../ca/x509/serial.ts';
 import {
   isX509Key,
   listenerMessage,
@@ -227,7 +227,7 @@ class Site {
     const isRecent = leaf && leaf.from <= wallMs && wallMs < leaf.from + DRAFT_MS;
     if (draft && isRecent && !lists.state.entries.has(leaf.serial) && isFor(draft, key, publicKey))
       return draft;
-    const serial = serialFrom(this.#deps.random.bytes(16));
+    const serial = newSerial(this.#deps.random);
     this.#draft = listenerMessage(key, { ...listenerValidity(wallMs), serial, publicKey });
     return this.#draft;
   }

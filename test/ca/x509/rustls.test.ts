@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { authorityCertificate, hostCertificate } from '../../../src/auth/listener/certificate.ts';
 import { DAY_MS } from '../../../src/ca/types.ts';
-import { leafExtensions, serialFrom, validityFrom } from '../../../src/ca/x509/fields.ts';
+import { leafExtensions, validityFrom } from '../../../src/ca/x509/fields.ts';
 import { draftLeaf, fullChain } from '../../../src/ca/x509/issuance.ts';
 import { commonName, EMPTY_NAME, encodeAltName, parseSubject } from '../../../src/ca/x509/names.ts';
 import { pemText } from '../../../src/ca/x509/pem.ts';
 import { verifiedPath } from '../../../src/ca/x509/profile.ts';
+import { newSerial } from '../../../src/ca/x509/serial.ts';
 import { listenerMessage, listenerValidity, rootMessage } from '../../../src/ca/x509/templates.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { lacks } from '../../support/programs.ts';
@@ -26,7 +27,7 @@ const allow = parseRules(['x509:max=90d,wildcard=yes']);
 const ecKey = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve });
 const keyPem = (key: KeyObject) => key.export({ type: 'pkcs8', format: 'pem' });
 const pem = (certificate: Uint8Array): string => pemText('certificate', certificate);
-const serial = (): Uint8Array => serialFrom(randomBytes(16));
+const serial = (): Uint8Array => newSerial({ bytes: randomBytes });
 
 function authority(nameConstraints?: string[], suite: 'ed25519' | 'ecdsa-p256' = 'ecdsa-p256') {
   const subject = commonName(`CA ${randomBytes(4).toString('hex')}`);

@@ -6,7 +6,8 @@
 import { randomBytes, verify } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
 import { DAY_MS } from '../../../ca/types.ts';
-import { serialFrom, type Validity, validityFrom } from '../../../ca/x509/fields.ts';
+import { type Validity, validityFrom } from '../../../ca/x509/fields.ts';
+import { newSerial } from '../../../ca/x509/serial.ts';
 import type { SigningKey } from '../../../formats/types.ts';
 import { encodeSigned, publicKeyInfo } from '../../../formats/x509-key.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -77,4 +78,4 @@ function isSignedBy(signer: SigningKey, body: Uint8Array, signature: Uint8Array)
 
 export const validFor = (days: number): Validity => validityFrom(Date.now(), days * DAY_MS);
 
-export const randomSerial = (): Uint8Array => serialFrom(randomBytes(16));
+export const randomSerial = (): Uint8Array => newSerial({ bytes: randomBytes });

@@ -13,6 +13,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
 import { isInterchangeable } from '../../../ca/x509/chain.ts';
+import { unmanagedCrlMessage } from '../../../ca/x509/crl.ts';
 import {
   authorityKeyId,
   certifiedKeyId,
@@ -30,9 +31,8 @@ import {
   signatureProblem,
 } from '../../../ca/x509/pem.ts';
 import { DerReader, der, readSequence, TAG } from '../../../formats/der.ts';
-import { decode, encodeRevocationList } from '../../../formats/x509-crl.ts';
+import { decode } from '../../../formats/x509-crl.ts';
 import { EXTENSION } from '../../../formats/x509-ids.ts';
-import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import { encodeTime, type RevocationList } from '../../../formats/x509-parts.ts';
 import type { Context } from '../../terminal/context.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
@@ -150,13 +150,8 @@ function nextList(
     { id: EXTENSION.crlNumber, critical: false, value: der(TAG.integer, integerBytes(number)) },
   ];
   const kept = local?.extensions.filter(({ id }) => updated.every((one) => one.id !== id)) ?? [];
-  const list = {
-    ...validity,
-    issuer: ca.subject,
-    revoked: entries.size > 0 ? der(TAG.sequence, Buffer.concat([...entries.values()])) : undefined,
-    extensions: [...updated, ...kept],
-  };
-  const body = encodeRevocationList(list, signatureAlgorithm(key));
+  const list = { ...validity, issuer: ca.subject, extensions: [...updated, ...kept] };
+  const body = unmanagedCrlMessage(key, list, [...entries.values()]);
   // Holders do not parse larger messages.
   if (body.length > LIMITS.signMessageBytes) {
     throw new BzzzError('TOO_LARGE', `the revocation list is too long: ${entries.size} entries`, {

@@ -97,11 +97,13 @@ export function whyNotAllowed(
   const covering = rules.filter((rule) => covers(rule, parsed.form));
   if (covering.length === 0) {
     const formats = [...new Set(rules.map(({ form: format }) => format))].join(', ');
-    const meant = textsOf(parsed.fields.resembles).find((format) =>
-      rules.some((rule) => covers(rule, format)),
-    );
-    const note =
-      meant === undefined ? '' : `; as ${meant}, the message is malformed or unsupported`;
+    const lookalikes = textsOf(parsed.fields.resembles);
+    const meant = lookalikes.find((format) => rules.some((rule) => covers(rule, format)));
+    const reason =
+      lookalikes.length > 1
+        ? `a lenient verifier could accept the message as ${lookalikes.join(' and ')}`
+        : `as ${meant}, the message is malformed or unsupported`;
+    const note = meant === undefined ? '' : `; ${reason}`;
     return `the signing rules do not allow format ${parsed.form} (allowed: ${formats})${note}`;
   }
   const forbidden = whyForbidden(parsed, rules, userId);
