@@ -3,6 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { validate } from '../../src/base/api-input.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { createWithDefaults } from '../../src/client/checks/create-key.ts';
+import type { HostClient } from '../../src/client/host-client.ts';
 import { pageOf } from '../../src/client/key-pages.ts';
 import { type ConnectOptions, connect, type Key } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
@@ -127,6 +129,15 @@ describe('a new key', () => {
       expect(warnings).toEqual(hardened ? [expect.stringContaining('key k is unguarded')] : []);
     },
   );
+});
+
+it("createKey() keeps an agent's refusal of an existing key", async () => {
+  const refusal = new BzzzError('CONFLICT', 'a key named k already exists');
+  const unchecked = async (route: string) => (route === 'GET /v1/whoami' ? { user: {} } : KEY);
+  const agent = { unchecked } as unknown as HostClient;
+  const post = () => Promise.reject(refusal);
+  const options = { guard: true, parties: 3 };
+  await expect(createWithDefaults(agent, post, 'k', options)).rejects.toBe(refusal);
 });
 
 it('leaders() ignores a liar, outlasts an election and a lost host, and ends on close', async () => {

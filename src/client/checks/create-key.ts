@@ -24,6 +24,10 @@ type Wanted = Omit<Request, 'threshold'> & { readonly threshold?: number };
 /** How long to wait for a key that an earlier or concurrent request is still generating. */
 const GENERATION = { ms: 10_000, pollMs: 200 } as const;
 
+/** The token of `bzzz agent --api` also acts as a user. */
+const isUser = async (client: HostClient): Promise<boolean> =>
+  client.login !== undefined || (await client.unchecked('GET /v1/whoami')).user !== null;
+
 async function completedKey(
   client: HostClient,
   { name, timeoutMs = GENERATION.ms }: Wanted,
@@ -88,7 +92,7 @@ export async function createWithDefaults(
     return key;
   } catch (thrown) {
     // A user accepts only a key that is bound to the user's request, which is an owned key.
-    if (toBzzzError(thrown).code !== 'CONFLICT' || client.login !== undefined) throw thrown;
+    if (toBzzzError(thrown).code !== 'CONFLICT' || (await isUser(client))) throw thrown;
     const key = await completedKey(client, wanted);
     if (key === undefined) throw thrown;
     const field = mismatchOf(key, await withMemberIds(client, wanted));

@@ -140,6 +140,8 @@ export class MockKeys implements KeyBackend {
     const body = () => JSON.parse(new TextDecoder().decode(bytes) || '{}');
     const named = (): Entry => this.#get(decodeURIComponent(path.split('/')[3] ?? ''));
     switch (routeOf(method, path)) {
+      case 'GET /v1/whoami':
+        return { caller: 'mock', user: null, host: PEER };
       case 'GET /v1/roster':
         return { cluster: 'mock', epoch: 0, term: 1, members: MEMBERS };
       case 'POST /v1/keys':
