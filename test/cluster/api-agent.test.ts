@@ -40,7 +40,7 @@ beforeAll(async () => {
     ...shape,
     limits: { messageBytes: 4e6 },
   });
-  const ada = await users.add('ada', '--may', 'operate,write,sign:release');
+  const ada = await users.add('ada', '--may', 'operate,write,sign:release,keys:customer-');
   env = { ...ada.env, PATH: `${join(projectRoot, 'bin')}:${process.env.PATH}` };
   agent = await startAgent('bzzz agent --api --listen 127.0.0.1:0', env, cluster.home);
 });
@@ -66,6 +66,12 @@ it('lets the program run bzzz, exempts itself from a proxy, and returns the exit
 it("creates a key with the library's defaults", async () => {
   const key = await (await ask('/v1/keys', { name: 'new', suite: 'ed25519' }, 201)).json();
   expect(key).toMatchObject({ name: 'new', threshold: 2 });
+  const create = async () => (await ask('/v1/keys', { name: 'customer-1' }, 201)).json();
+  const { keyId } = (await create()) as { keyId: string };
+  expect(await create()).toMatchObject({ keyId, guard: { approvals: 0 } });
+  const signed = await ask('/v1/sign', { key: 'customer-1', message: '00' });
+  const { address, signature } = (await signed.json()) as Record<string, string>;
+  expect(await (await ask(`/v1/results?address=${address}`)).json()).toMatchObject({ signature });
   await ask('/v1/keys/missing', undefined, 404);
 });
 

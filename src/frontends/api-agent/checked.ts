@@ -6,14 +6,15 @@ import type { z } from 'zod';
 import { validate } from '../../base/api-input.ts';
 import type { CheckedRoute } from '../../client/declarations.ts';
 import type { CreateKeyOptions } from '../../client/types.ts';
-import { createKeyRequest } from '../../mpc/api/requests.ts';
+import { createKeyRequest, ownedKeyRequest } from '../../mpc/api/requests.ts';
 import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
 import { hostTimeoutOf, timeoutOf, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 
 /** These checks interpret the body before any host has validated it. */
 const BODIES: { readonly [R in CheckedRoute]?: z.ZodType } = {
-  'POST /v1/keys': createKeyRequest.partial({ threshold: true }),
+  'POST /v1/keys': createKeyRequest.partial({ suite: true, threshold: true }),
+  'POST /v1/owned-keys': ownedKeyRequest,
   'POST /v1/ca': createCaRequest,
   'POST /v1/ca/{key}/revoke': revokeRequest,
 };

@@ -43,6 +43,7 @@ const NAMED: Readonly<Record<string, string>> = {
   AuthorityList: 'GetCaResponse.list',
   AuthorityUsage: 'GetCaResponse.usage',
   BackendState: 'GetBackendsResponse',
+  BackupStatus: 'GetStatusResponse.backup',
   CaConfig: 'PostKeysResponse.ca',
   ComponentHealth: 'GetHealthResponse',
   ComponentMetrics: 'GetMetricsResponse',
@@ -59,6 +60,7 @@ const NAMED: Readonly<Record<string, string>> = {
   Leader: 'GetLeaderResponse',
   Member: 'GetRosterResponse.members',
   Peer: 'GetPeersResponse',
+  PendingApprovals: 'GetStatusResponse.pendingApprovals',
   Readiness: 'GetReadyzResponse',
   RecoveryList: 'GetRecoveryResponse',
   Replacement: 'GetReplacementsResponse',
@@ -67,8 +69,10 @@ const NAMED: Readonly<Record<string, string>> = {
   Session: 'GetSessionsResponse',
   Signature: 'PostSignResponse',
   Status: 'GetStatusResponse',
+  StorageStatus: 'GetStatusResponse.storage',
   Token: 'GetTokensResponse',
   Version: 'GetRecordsGetResponse.response.data.siblings',
+  WarningDetails: 'GetStatusResponse.warningDetails',
   WriteRequest: 'PostRecordsPutRequest',
   WriteResponse: 'PostRecordsPutResponse',
   WriteResult: 'PostRecordsPutResponse.response.data',
@@ -123,7 +127,8 @@ export function withNamedSchemas(inline: object): object {
   for (const [name, place] of Object.entries(NAMED)) {
     const [body = '', ...fields] = place.split('.');
     let schema = bodies.get(body)?.schema;
-    for (const field of fields) schema = schema && elementOf(schema).properties?.[field];
+    for (const field of fields)
+      schema = schema && (variantsOf(schema)[0] ?? elementOf(schema)).properties?.[field];
     if (schema === undefined) throw new Error(`cannot name ${name}: there is no ${place}`);
     names.set(shapeOf(elementOf(schema)), name);
   }

@@ -53,7 +53,7 @@ async function start(
     },
   }));
   const login = {
-    ...{ link: { hosts }, linkedHosts: hosts, selectableHosts: hosts },
+    ...{ link: { hosts, clusterId: '00'.repeat(32) }, linkedHosts: hosts, selectableHosts: hosts },
     ...{ witnessIds: () => NAMES, recall() {}, async remember() {} },
   } as unknown as Login;
   const client = new ClusterClient(
@@ -189,6 +189,21 @@ it.each([
   const { ask, sent } = await start(() => json({}));
   expect(await ask(`POST ${path}`, body)).toMatchObject({ status: 400 });
   expect(sent).toEqual([]);
+});
+
+it.each([
+  ['/v1/sign', '{"key":"k","message":"00"}', {}],
+  ['/v1/sig%6e?key=k', 'raw', BINARY],
+])('rejects a false signature from %s', async (path, body, headers) => {
+  const key = {
+    name: 'k',
+    keyId: '00'.repeat(32),
+    suite: 'ed25519',
+    publicKey: `58${'66'.repeat(31)}`,
+    purpose: '',
+  };
+  const { ask } = await start(() => json({ ...key, signature: '11'.repeat(64) }));
+  expect((await ask(`POST ${path}`, body, headers)).text).toContain('false signature');
 });
 
 it('cuts the connection if a download breaks', async () => {
