@@ -99,7 +99,7 @@ it.skipIf(!canHideProc || lacks('ssh-keygen'))(
     echo old | tee notes.txt > old.sig
     bzzz sign release --file notes.txt --out old.sig >&2
     wc -c < old.sig
-    bzzz put notes.txt < notes.txt >&2
+    bzzz put notes.txt - < notes.txt >&2
     EDITOR='sed -i s/old/new/' bzzz edit notes.txt >&2
     bzzz get notes.txt
     bzzz agent --transit -- sh -c 'trap "exit 7" HUP; kill -HUP $PPID; sleep 1; sleep 5' || echo $?`;
