@@ -40,6 +40,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/acme-abuse',
   'cluster/admin-requests',
   'cluster/admission',
+  'cluster/application',
   'cluster/attribution',
   'cluster/automatic-refresh',
   'cluster/automatic-snapshots',

@@ -1,7 +1,8 @@
 /** Checks the promises of the README and SECURITY.md against the guides and their tests. */
+import { globSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { setupGuide } from '../support/guide-procedures.ts';
-import { guide, promptedLines, readPage } from '../support/pages.ts';
+import { blocksOf, guide, promptedLines, readPage } from '../support/pages.ts';
 
 it('the README has the bzzz commands of the production guide, and at most thirteen', () => {
   const readme = promptedLines(guide('package:setup'));
@@ -20,4 +21,18 @@ it('every "No" for a hardened cluster in SECURITY.md has a test with the title o
   expect([...tests].map(([, , title]) => title)).toEqual(
     denied.map(([, goal = '']) => `cannot ${goal.replace(/^./, (c) => c.toLowerCase())}`),
   );
+});
+
+it('"Build an application" shows every source file of the example unchanged', () => {
+  const shown = blocksOf('docs/how-to/build-an-application.md').flatMap(({ name, text }) =>
+    name?.startsWith('examples/') ? [[name, text]] : [],
+  );
+  const files = globSync('examples/wallet/*.{js,py}').map((file) => [file, readPage(file)]);
+  expect(files).not.toEqual([]);
+  expect(Object.fromEntries(shown)).toEqual(Object.fromEntries(files));
+});
+
+it("the example pins the project's version of viem", () => {
+  const { viem } = JSON.parse(readPage('package.json')).devDependencies;
+  expect(JSON.parse(readPage('examples/wallet/package.json')).dependencies).toEqual({ viem });
 });
