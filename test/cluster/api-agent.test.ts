@@ -9,7 +9,7 @@ import { lacks } from '../support/programs.ts';
 import { type RunningAgent, startAgent } from '../support/transit-agent.ts';
 import { Users } from '../support/users.ts';
 
-const ADDRESS = 'ucxl://any:any@shop:files/large';
+const ADDRESS = 'ucxl://shared:crl@shop:files/large';
 
 let cluster: Cluster;
 let agent: RunningAgent;
