@@ -248,7 +248,7 @@ export class OtSetups {
   }
 
   #isCosigner(peer: PeerId): boolean {
-    return this.#keys.values().some(({ cosigners }) => cosigners.includes(peer));
+    return [...this.#keys.values()].some(({ cosigners }) => cosigners.includes(peer));
   }
 
   #stateOf(peer: PeerId): PeerState {
