@@ -185,7 +185,8 @@ export class Api {
     // An upload can take minutes, and the token may have been revoked meanwhile.
     token?.ended.throwIfAborted();
     const context = daemon && needs === 'node' ? requireNode(daemon) : daemon;
-    if (scope === 'users') await operation.users?.check?.(context, call);
+    if (scope === 'users' || (token && operation.users?.checksAll))
+      await operation.users?.check?.(context, call);
     const hasTarget = token !== undefined && scope !== 'read' && scope !== 'users';
     const target = hasTarget ? operation.target?.(context, call) : undefined;
     if (target !== undefined) checkTarget(grant, target);

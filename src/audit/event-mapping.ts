@@ -84,7 +84,7 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
   'key.brought': { key: 'name' },
   'key.change': keyMapping('state', 'answer', 'sessionId', 'reason'),
   'key.conflict': { ...keyMapping('configHash', 'peerHash'), outcome: 'refused', peer: 'from' },
-  'key.created': { ...keyMapping('sessionId', 'imported'), actor: 'requester' },
+  'key.created': { ...keyMapping('sessionId', 'imported', 'owner'), actor: 'requester' },
   'key.decrypted': decryptionMapping(),
   'key.decrypt-refused': { ...decryptionMapping('code', 'rule', 'message'), outcome: 'refused' },
   'key.recovered': keyMapping(

@@ -25,7 +25,7 @@
 
 import { grantCommand, SOME_KEY, SOME_PATH } from '../access/advice.ts';
 import { maySignLists } from '../access/list-rules.ts';
-import { type KeyScope, matchingPrefix, prefixesOf } from '../access/permissions.ts';
+import { type KeyScope, matchingPrefix, ownsPrefix, prefixesOf } from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
@@ -204,12 +204,33 @@ export function userLacks({ user }: LoggedInUser, what: string, permission: stri
 export const limitedReader = (grant: Grant): LoggedInUser | undefined =>
   typeof grant === 'string' || allows(grant, 'read') ? undefined : grant.login;
 
+export interface NamedKey {
+  readonly name: string;
+  readonly keyId: string;
+  readonly owner?: { readonly prefix: string } | undefined;
+}
+
 /** For callers that an operation has admitted. Only users can be limited to some keys. */
 export function maySeeKey(grant: Grant, keyId: string): boolean {
   const login = limitedReader(grant);
   if (login === undefined || login.owns?.(keyId as KeyId)) return true;
   return login.keys.some(({ key }) => key === keyId);
 }
+
+/**
+ * Whether a user would mistake a key for an owned one: its name has the user's prefix, but it was not
+ * created under that prefix, and no administrator has granted it. A host may have planted it.
+ */
+export function isLookalike(grant: Grant, { name, keyId, owner }: NamedKey): boolean {
+  const login = loginOf(grant);
+  if (login?.owns === undefined || ownsPrefix(login.user, owner?.prefix)) return false;
+  if (matchingPrefix(prefixesOf(login.user), name) === undefined) return false;
+  return !login.keys.some(({ key }) => key === keyId);
+}
+
+/** Even `read` does not show a lookalike. Operators see it, so that they can retire it. */
+export const isHiddenLookalike = (grant: Grant, key: NamedKey): boolean =>
+  typeof grant !== 'string' && isLookalike(grant, key) && !allows(grant, 'operate');
 
 /** @throws UNAUTHORISED unless the user has a prefix of this name. */
 export function checkPrefix({ user }: LoggedInUser, name: string): void {

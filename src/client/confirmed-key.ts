@@ -122,7 +122,14 @@ export async function confirmedKey(
     isConfirmed = false;
     return stateOf(only) === client.login?.recall(subject);
   });
-  await checkName(client, input.path.name, key.keyId, isConfirmed);
+  const isOwned = key.owner !== undefined;
+  // A faulty holder can still abort it, and nobody could then sign for its public key.
+  if (isOwned && key.status === 'pending') {
+    throw new BzzzError('NOT_FOUND', `key ${key.name} is still being created`, {
+      hint: 'repeat the request that creates it',
+    });
+  }
+  await checkName(client, input.path.name, key.keyId, isConfirmed, isOwned);
   if (isConfirmed) await client.login?.remember(subject, stateOf(key));
   return key;
 }

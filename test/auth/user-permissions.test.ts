@@ -1,17 +1,21 @@
 /** Users' permissions on every route, against three real nodes in this process. */
 import { once } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
+import { signStatement } from '../../src/access/statements.ts';
 import type { User } from '../../src/access/types.ts';
+import { toBase64 } from '../../src/base/base64.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { sshFingerprint, sshKeyBlob } from '../../src/formats/ssh-key.ts';
+import { readFormat } from '../../src/storage/format.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
-import { admin, firstList, signedBy, user } from '../access/support.ts';
+import { admin, firstList, loginKeyOf, signedBy, user } from '../access/support.ts';
 import { ROUTE_ROWS } from '../budget/clients.ts';
 import { World } from '../budget/world.ts';
 import { until } from '../net/support.ts';
@@ -87,47 +91,51 @@ describe('access/init', () => {
   });
 });
 
-describe('on every route', () => {
-  /** Returns the routes that do not refuse the user. No request is about a file in `docs/`. */
-  async function admitted(name: string, isWanted = (scope: string) => scope !== 'open') {
-    const client = await as(name);
-    const routes: string[] = [];
-    for (const { name: route, operation } of ALL_ROUTES) {
-      if (!isWanted(operation.scope) || route === 'POST /v1/logout') continue;
-      const { query = {}, body, param = 'release' } = ROUTE_ROWS[route]?.request(0) ?? {};
-      const line = `${route.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
-      if ((await client.status(line, body)) !== 403) routes.push(route);
-    }
-    return routes.sort();
+/** Returns the routes that do not refuse the user. No request is about a file in `docs/`. */
+async function admitted(
+  name: string,
+  isWanted = (scope: string) => scope !== 'open',
+  key = 'release',
+) {
+  const client = await as(name);
+  const routes: string[] = [];
+  for (const { name: route, operation } of ALL_ROUTES) {
+    if (!isWanted(operation.scope) || route === 'POST /v1/logout') continue;
+    const { query = {}, body, param = key } = ROUTE_ROWS[route]?.request(0) ?? {};
+    const line = `${route.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
+    if ((await client.status(line, body)) !== 403) routes.push(route);
   }
+  return routes.sort();
+}
 
-  /** Each of these shows a user only the hosts, or what concerns that user. */
-  const FOR_ALL = [
-    'GET /v1/approvals',
-    'GET /v1/approvals/:id/message',
-    'POST /v1/approvals/:id/approve',
-    'POST /v1/approvals/:id/deny',
-    'GET /v1/overview',
-    'GET /v1/leader',
-    'GET /v1/roster',
-    'GET /v1/status',
-    'GET /v1/whoami',
-  ];
-  // These check the key once they have found the result.
-  const RESULTS = ['GET /v1/results', 'POST /v1/results/verify'];
-  const KEY_READS = [
-    ...RESULTS,
-    'GET /v1/ca',
-    'GET /v1/ca/:key',
-    'GET /v1/ca/:key/certificates',
-    'GET /v1/ca/:key/lists',
-    'GET /v1/keys',
-    'GET /v1/keys/:name',
-    'GET /v1/keys/:name/export',
-    'POST /v1/keys/:name/verify',
-    'POST /v1/keys/:name/encrypt',
-  ];
+/** Each of these shows a user only the hosts, or what concerns that user. */
+const FOR_ALL = [
+  'GET /v1/approvals',
+  'GET /v1/approvals/:id/message',
+  'POST /v1/approvals/:id/approve',
+  'POST /v1/approvals/:id/deny',
+  'GET /v1/overview',
+  'GET /v1/leader',
+  'GET /v1/roster',
+  'GET /v1/status',
+  'GET /v1/whoami',
+];
+// These check the key once they have found the result.
+const RESULTS = ['GET /v1/results', 'POST /v1/results/verify'];
+const KEY_READS = [
+  ...RESULTS,
+  'GET /v1/ca',
+  'GET /v1/ca/:key',
+  'GET /v1/ca/:key/certificates',
+  'GET /v1/ca/:key/lists',
+  'GET /v1/keys',
+  'GET /v1/keys/:name',
+  'GET /v1/keys/:name/export',
+  'POST /v1/keys/:name/verify',
+  'POST /v1/keys/:name/encrypt',
+];
 
+describe('on every route', () => {
   it.each([
     ['nobody', []],
     ['reader', ['GET /v1/records/discover', 'GET /v1/records/watch']],
@@ -278,4 +286,98 @@ it("a synced removal ends the user's streams, host tokens and invitations, and n
   ]);
   expect((await ann.call('GET /v1/access/history')).json.lists).toHaveLength(2);
   expect((await ann.call(`GET /v1/access/history?after=${list.hash}`)).json.lists).toEqual([]);
+});
+
+describe('a prefix', () => {
+  const hosts = () => [world.target, world.honest, world.mallory];
+  const formats = () => Promise.all(hosts().map(({ dir }) => readFormat(join(dir, 'format'))));
+  const withPrefixes = () => [
+    ...list.list.users,
+    user('shop', { may: ['keys:rel'] }),
+    user('reading-shop', { may: ['keys:rel', 'read'] }),
+    user('granted-shop', { may: ['keys:rel', 'sign:release'] }),
+    admin('admin-shop', { may: ['keys:rel'] }),
+    user('rival', { may: ['keys:other-'] }),
+  ];
+
+  async function create(name: string, key: string) {
+    const options = JSON.stringify({ name: key });
+    const body = { options, via: world.target.peerId, expires: Date.now() + 60_000 };
+    const loginKey = loginKeyOf(name, Date.now(), list.list.clusterId);
+    const evidence = toBase64(signStatement('creation', body, loginKey));
+    return (await as(name)).call('POST /v1/owned-keys', { name: key, evidence });
+  }
+
+  it('is refused while a member lacks the tag', async () => {
+    const { node, call } = world.target;
+    const isOld = (peer: string, tag: string) =>
+      peer === world.honest.peerId && tag === 'owned-keys/1';
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn(node.network.tags, 'supports').mockImplementation((peer, tag) => !isOld(peer, tag));
+    vi.spyOn(node.network.tags, 'support').mockImplementation((peer, tag) =>
+      isOld(peer, tag) ? 'no' : 'yes',
+    );
+    const body = listBody(signedBy(nextList([list], { users: withPrefixes() }), 'ann'));
+    for (const path of ['/v1/access', '/v1/access/init'])
+      await expect(call('POST', path, body)).rejects.toThrow('needs bzzz 0.6 on every host');
+  });
+
+  it('raises the data format of every host', async () => {
+    expect(await formats()).not.toContain(5);
+    await submit(withPrefixes());
+    await until('the list', () =>
+      hosts().every(({ node }) => node.accessLists.current?.hash === list.hash),
+    );
+    expect(await formats()).toEqual([5, 5, 5]);
+  });
+
+  it('lets only its users create a key, and the holders audit who did', async () => {
+    expect((await create('shop', 'rel-1')).json).toMatchObject({ owner: { user: 'shop' } });
+    for (const name of ['rival', 'ann']) expect((await create(name, 'rel-1')).status).toBe(403);
+    await until('the audit event', () =>
+      world.honest.auditEvents.some(
+        ({ action, details }) => action === 'key.created' && details?.owner === 'shop',
+      ),
+    );
+  });
+
+  it("admits its users only to their own keys' routes", async () => {
+    const general = [
+      ...FOR_ALL,
+      ...RESULTS,
+      'GET /v1/ca',
+      'GET /v1/keys',
+      'POST /v1/decrypt',
+      'POST /v1/decrypt/age',
+    ];
+    expect(await admitted('rival', undefined, 'rel-1')).toEqual(general.sort());
+    const [shop, rival] = [await as('shop'), await as('rival')];
+    for (const route of ['GET /v1/keys/rel-1', 'GET /v1/transit/keys/rel-1'])
+      expect([await shop.status(route), await rival.status(route)]).toEqual([200, 403]);
+    expect((await shop.call('GET /v1/keys?signable=1')).json).toMatchObject([{ name: 'rel-1' }]);
+    expect((await rival.call('GET /v1/keys')).json).toEqual([]);
+    expect((await rival.call('GET /v1/overview')).text).not.toContain('rel-1');
+    const { json } = await rival.call('POST /v1/sign', { key: 'rel-1', message: 'ab' });
+    expect(json.error.code).toBe('UNAUTHORISED');
+  });
+
+  it('hides an ordinary key with such a name, even from a user with read', async () => {
+    const { keyId } = world.target.node.party.key('release');
+    const [reader, operator] = [await as('reading-shop'), await as('admin-shop')];
+    for (const path of [
+      'keys/release',
+      `keys/${keyId}`,
+      'keys/release/export?format=ssh',
+      'transit/keys/release',
+    ])
+      expect([path, await reader.status(`GET /v1/${path}`)]).toEqual([path, 403]);
+    expect((await reader.call('GET /v1/keys?prefix=rel')).json).toMatchObject([{ name: 'rel-1' }]);
+    expect((await reader.call('GET /v1/keys')).json).toMatchObject([
+      { name: 'rel-1' },
+      { name: 'vault' },
+    ]);
+    expect(await operator.status('GET /v1/keys/release')).toBe(403);
+    expect(await operator.status(`GET /v1/keys/${keyId}`)).toBe(200);
+    expect(await (await as('granted-shop')).status('GET /v1/keys/release')).toBe(200);
+  });
 });

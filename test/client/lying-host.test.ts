@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -13,6 +13,7 @@ import { ROUTES } from '../../src/api/routes.ts';
 import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { savedLoginPath, stateFolder } from '../../src/base/home-shell.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
 import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
 import { pemChain } from '../../src/ca/x509/pem.ts';
@@ -28,6 +29,7 @@ import { caToJson } from '../../src/mpc/ca-json.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { hashToScalar, RISTRETTO } from '../../src/threshold/decrypt/groups.ts';
 import { openCiphertext, parseCiphertext } from '../../src/threshold/decrypt/tdh2.ts';
+import { user } from '../access/support.ts';
 import { KEY } from '../api/fake-node.ts';
 import { testCa } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
@@ -53,6 +55,7 @@ const FROM = Math.floor(Date.now() / 1_000) * 1_000 - 60_000;
 const LIST = listOf(ca, ['0a']);
 
 const GUARDED = { guard: { approvals: 2 }, allow: ['ssh-login'], limits: { perMinute: 5 } };
+const SHOP = user('ada', { may: ['keys:k'] });
 const OWNER = { prefix: 'k', user: 'ada', request: OTHER, holders: [], threshold: 2 };
 const CA_KEY = {
   suite: 'ecdsa-p256',
@@ -167,6 +170,7 @@ const CASES: Readonly<Record<Exclude<CheckedRoute, (typeof RESULT_ROUTES)[number
     lies: {
       'plants an ordinary key': { actual: { owner: undefined } },
       'returns a key with other rules': { actual: { allow: undefined } },
+      "returns another program's key": { actual: { owner: { ...OWNER, prefix: 'x' } } },
       'returns a retired key': { actual: { status: 'retired' } },
       'forges a key with a host of its own': {
         actual: { owner: { ...OWNER, holders: [STRANGER] } },
@@ -252,6 +256,7 @@ function serve(hosts: readonly FakeHost[], base: object, route: string, one: Cas
   let liar: FakeHost | undefined;
   let after: object | undefined;
   for (const host of hosts) {
+    if (route === 'POST /v1/owned-keys') host.users = [SHOP];
     host.serve = ({ path }) => {
       if (isRequest(path) || route.endsWith('/encrypt')) liar ??= host;
       if (isRequest(path)) after = { ...one.after };
@@ -315,6 +320,8 @@ it('warns about an unconfirmed read in the library, and refuses an export or an 
   expect(warnings).toEqual([expect.stringContaining('confirm the response of a')]);
   for (const refused of [
     () => library({ requireQuorum: true }).call('GET /v1/keys/{name}', input),
+    () => client.key('k'),
+    () => client.verify('k', 'message', new Uint8Array(64)),
     () => client.call('GET /v1/keys/{name}/export', input),
     () => client.call('POST /v1/keys/{name}/encrypt', { ...input, body: { plaintext: '' } }),
   ])
@@ -571,5 +578,64 @@ describe('a name that gets another key', () => {
       k: key.keyId,
       [OTHER]: OTHER,
     });
+  });
+});
+
+describe('an owned key', () => {
+  async function withOwnedKey() {
+    const { hosts, key, library, ...rest } = await setUp();
+    const owned = { ...key, guard: { approvals: 0 }, limits: {}, owner: OWNER };
+    const report = (fields: object): void => {
+      for (const host of hosts) {
+        host.users = [SHOP];
+        host.serve = ({ path }) =>
+          path === '/v1/roster' ? { members: [] } : { ...owned, ...fields };
+      }
+    };
+    report({});
+    return { ...rest, report, client: library() };
+  }
+
+  it.each(['createKey', 'key'] as const)('keeps its name after %s', async (method) => {
+    const { client, report } = await withOwnedKey();
+    await client[method]('k');
+    report({ keyId: OTHER });
+    for (const use of [
+      () => client.createKey('k'),
+      () => client.key('k'),
+      () => client.exportKey('k', 'pem'),
+    ])
+      await expect(use()).rejects.toThrow('now refers to another key');
+    expect(await client.key(OTHER)).toMatchObject({ keyId: OTHER });
+  });
+
+  it('is neither returned nor remembered while it is pending', async () => {
+    const { client, report } = await withOwnedKey();
+    report({ status: 'pending', keyId: OTHER });
+    await expect(client.key('k')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    report({});
+    expect(await client.key('k')).toMatchObject({ keyId: KEY.keyId });
+  });
+
+  it('of a replaced host is accepted if the user names that host', async () => {
+    const { client, report, link } = await withOwnedKey();
+    const holders = [STRANGER, ...link.hosts.slice(1).map(({ peerId }) => peerId)];
+    report({ configNumber: 1, owner: { ...OWNER, holders } });
+    await expect(client.createKey('k')).rejects.toThrow('not in your link');
+    expect(await client.createKey('k', { participants: holders })).toMatchObject({ name: 'k' });
+  });
+
+  it('is created with a login file without advice about the saved login', async () => {
+    const {
+      home,
+      env: { BZZZ_TOKEN, ...env },
+    } = await withOwnedKey();
+    const file = join(home, 'shop.login');
+    writeFileSync(file, BZZZ_TOKEN, { mode: 0o600 });
+    mkdirSync(stateFolder(env)!, { recursive: true, mode: 0o700 });
+    writeFileSync(savedLoginPath(env)!, '{}');
+    const ran = await inProcess(['--token-file', file, 'key', 'create', 'k'], { home, env });
+    expect(ran).toMatchObject({ code: 0, stdout: expect.stringContaining(`--token-file ${file}`) });
+    expect(ran.stderr).not.toContain('--login');
   });
 });

@@ -24,6 +24,10 @@ it('does not give the name to an aborted key that is completed later', async () 
   const certificate = await world.completeInSecret({ name });
   const [twin] = await Promise.all(nodes.map(({ deps }) => deps.keyring.add(certificate)));
   const twinId = twin!.entry.key.keyId;
+  // Another holder may have confirmed it to the user, so the honest shares must suffice for its ID.
+  await until('the shares are active', () =>
+    world.honest.every(({ party }) => party.key(twinId).status === 'active'),
+  );
   const { keyId } = await world.create(world.honest[0]!, { name });
   expect(keyId).not.toBe(twinId);
   await until('all have the key', () => nodes.every(({ deps }) => deps.keyring.size === 2));

@@ -106,6 +106,8 @@ export interface UserAccess<Context, C> {
   readonly with: UserScope;
   /** Throws unless the permission covers the request. A listing filters its result instead. */
   check?(context: Context, call: C): void | Promise<void>;
+  /** Runs `check` even for callers who have the operation's scope. */
+  readonly checksAll?: true;
 }
 
 interface Properties<Query, Body, Response, Needs> {

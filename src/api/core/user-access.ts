@@ -10,12 +10,16 @@ import {
   checkPath,
   coversPath,
   type Grant,
+  isHiddenLookalike,
+  isLookalike,
   limitedReader,
+  loginOf,
   maySeeKey,
   maySign,
   userLacks,
 } from '../../auth/scope.ts';
 import type { KeyId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { ResultResponse } from '../../mpc/api/responses.ts';
 import { addressOf } from '../../node/records/content.ts';
 import { findResult, noResult } from '../../node/records/results.ts';
@@ -28,13 +32,21 @@ import type { Call } from './operation.ts';
 /** Every permission for the key in the route's path includes using its public half. */
 export const NAMED_KEY = {
   with: 'key',
+  checksAll: true,
   check({ node }: NodeContext, { grant, params }: Call): void {
     const name = params.name ?? params.key ?? '';
     const login = limitedReader(grant);
-    if (login === undefined) return;
+    if (login === undefined && loginOf(grant)?.owns === undefined) return;
+    const key = node.party.findKey(name);
+    const { keyId, owner } = key;
+    if (name === keyId ? isHiddenLookalike(grant, key) : isLookalike(grant, key)) {
+      throw new BzzzError('UNAUTHORISED', `key ${name} was not created under your prefix`, {
+        why: 'its name has the prefix, but a host or another user may control it',
+        hint: `use another name; an administrator can inspect the key with \`bzzz key show ${keyId}\``,
+      });
+    }
     // The grant knows only complete keys, and an owner may also see a pending one.
-    const { keyId, owner } = node.party.findKey(name);
-    if (!maySeeKey(grant, keyId) && !ownsPrefix(login.user, owner?.prefix))
+    if (login && !maySeeKey(grant, keyId) && !ownsPrefix(login.user, owner?.prefix))
       throw userLacks(login, `reading key ${name}`, 'read');
   },
 } as const;

@@ -4,7 +4,15 @@
  */
 
 import { z } from 'zod';
-import { checkPrefix, checkScope, loginOf, maySeeKey, maySign } from '../../auth/scope.ts';
+import {
+  checkPrefix,
+  checkScope,
+  isHiddenLookalike,
+  loginOf,
+  maySeeKey,
+  maySign,
+  type NamedKey,
+} from '../../auth/scope.ts';
 import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { reference } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
@@ -164,12 +172,14 @@ const listKeys = operation({
   }),
   response: z.array(s.key),
   run: ({ node }, { query, grant }) => {
+    const isVisible = (key: NamedKey): boolean =>
+      maySeeKey(grant, key.keyId) && !isHiddenLookalike(grant, key);
     if (isPaged(query)) {
-      if (!query.signable) return node.party.keyPage(query, (keyId) => maySeeKey(grant, keyId));
+      if (!query.signable) return node.party.keyPage(query, isVisible);
       // The filter depends on the host, so no second host could confirm or continue the page.
       throw new BzzzError('BAD_REQUEST', 'signable cannot be used with prefix, after or limit');
     }
-    const keys = node.party.keys().filter(({ keyId }) => maySeeKey(grant, keyId));
+    const keys = node.party.keys().filter(isVisible);
     if (!query.signable) return keys;
     return keys.filter(
       ({ keyId, requesters }) =>

@@ -17,6 +17,7 @@ import {
   leadsTo,
 } from '../../mpc/certificate/history.ts';
 import { lineage } from '../../mpc/certificate/recovery.ts';
+import { hasTwoHosts } from '../../mpc/keys/key-admission.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import type { VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -57,11 +58,19 @@ export function hasSignedRules({ entry, sets }: SnapshotKey, deps: HistoryDeps):
 export const hasSignedRetirement = (saved: SnapshotKey, deps: HistoryDeps): boolean =>
   saved.entry.state.retired !== undefined && hasSignedRules(saved, deps);
 
+const firstAndCurrentHolders = ({ state, key }: KeyEntry): readonly PeerId[] =>
+  [...initialHistory(state).config.parties, ...key.parties].map(({ peerId }) => peerId);
+
 /** Whether a first or current holder was never a member. A forger can sign for invented holders. */
-export const hasUnknownHolder = ({ state, key }: KeyEntry, view: RosterView): boolean =>
-  [...initialHistory(state).config.parties, ...key.parties].some(
-    ({ peerId }) => view.statusOf(peerId) === 'stranger',
-  );
+export const hasUnknownHolder = (entry: KeyEntry, view: RosterView): boolean =>
+  firstAndCurrentHolders(entry).some((peer) => view.statusOf(peer) === 'stranger');
+
+/**
+ * Whether the saving host could have forged an owned key with a delegate or a removed host. The access
+ * list does not have the IDs of owned keys, so the forgery would take the name.
+ */
+export const hasUnprovenOwner = (entry: KeyEntry, view: RosterView): boolean =>
+  entry.key.owner !== undefined && !hasTwoHosts(firstAndCurrentHolders(entry), view);
 
 /** Returns the names for which only the saving host's unsigned metadata chooses among `keys`. */
 export function ambiguousNames(

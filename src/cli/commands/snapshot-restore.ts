@@ -21,6 +21,7 @@ import {
   hasSignedRetirement,
   hasSignedRules,
   hasUnknownHolder,
+  hasUnprovenOwner,
 } from '../../backup/snapshot/key-trust.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../backup/snapshot/read.ts';
 import {
@@ -192,10 +193,14 @@ export function checkKeyRules(
       outdated.push(key.name);
   }
   const ambiguous = ambiguousNames(live, access.chain.at(-1)?.list);
+  const unproven = live.flatMap(({ entry }) =>
+    hasUnprovenOwner(entry, view) ? entry.key.name : [],
+  );
   const doubts = [
     unsigned.length > 0 && `the holders did not sign the saved rules of ${someOf(unsigned)}`,
     retired.length > 0 && `too few holders signed the retirement of ${someOf(retired)}`,
     foreign.length > 0 && `a holder of ${someOf(foreign)} was never a member of the cluster`,
+    unproven.length > 0 && `fewer than two current hosts confirm the owner of ${someOf(unproven)}`,
     ambiguous.length > 0 &&
       `several keys are named ${someOf(ambiguous)}, and the access list names none of them`,
   ].filter((text) => text !== false);

@@ -91,6 +91,7 @@ async function unusedLogin(context: Context): Promise<string | undefined> {
 
 /** For a command that finds or creates a data directory which hides the saved login. */
 export async function mentionUnusedLogin(context: Context): Promise<void> {
+  if (context.openedLogin === 'file') return;
   const { socket, dataDir } = context.options;
   const text = (socket ?? dataDir) === undefined ? await unusedLogin(context) : undefined;
   if (text !== undefined) context.warn([text]);

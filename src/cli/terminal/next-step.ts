@@ -29,6 +29,7 @@ export async function printNextStep(
     '--data-dir': options.dataDir,
     '--config': options.config,
     '--socket': options.socket,
+    '--token-file': context.openedLogin === 'file' ? options.tokenFile : undefined,
   }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, shellQuote(value)]));
   const bzzz = (words: string): string => `\`${['bzzz', words, ...flags].join(' ')}\``;
   const isService = dataDir === SYSTEM.dataDir && (await hasService());

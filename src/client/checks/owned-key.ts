@@ -4,7 +4,6 @@
  * @module
  */
 import { matchingPrefix, prefixesOf } from '../../access/permissions.ts';
-import type { HostAddress } from '../../access/types.ts';
 import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
@@ -18,17 +17,25 @@ import { expectedConfig, trustedHosts, withPeerIds } from './new-key.ts';
 
 type Input = RouteInput<'POST /v1/owned-keys'>;
 
+/** Asks the witnesses about the logged-in user. Unless two agree, one positive response suffices. */
+async function userSatisfies(
+  client: HostClient,
+  test: (prefixes: readonly string[], isOperator: boolean) => boolean,
+): Promise<boolean> {
+  const { responses } = await bestEffortRead(client, async (host) => {
+    const { admin = false, may = [] } = (await host.unchecked('GET /v1/whoami')).user ?? {};
+    return test(prefixesOf({ may }), admin || may.includes('operate'));
+  });
+  return responses.includes(true);
+}
+
 /** Whether a request for a key with this name must use the user's permission `keys:PREFIX`. */
 export async function isOwnedName(client: HostClient, name: string): Promise<boolean> {
   if (client.login === undefined) return false;
-  const { responses } = await bestEffortRead(client, async (host) => {
-    const { admin = false, may = [] } = (await host.unchecked('GET /v1/whoami')).user ?? {};
-    const prefixes = prefixesOf({ may });
-    // Any other name is then refused with an error that lists the user's prefixes.
-    if (!admin && !may.includes('operate')) return prefixes.length > 0;
-    return matchingPrefix(prefixes, String(name)) !== undefined;
-  });
-  return responses.includes(true);
+  // Unless the user is an operator, another name is refused with an error that lists the prefixes.
+  return userSatisfies(client, (prefixes, isOperator) =>
+    isOperator ? matchingPrefix(prefixes, String(name)) !== undefined : prefixes.length > 0,
+  );
 }
 
 export const alwaysGuarded = (name: string): BzzzError =>
@@ -62,17 +69,20 @@ const exists = ({ name }: Key, why: string): BzzzError =>
     hint: `choose another name, or check the key with \`bzzz key show ${name}\``,
   });
 
-/** Unless the cluster is hardened, one voter can admit hosts of its own, and make them holders. */
-function checkFirstHolders(key: Key, trusted: readonly HostAddress[]): void {
+/**
+ * Unless the cluster is hardened, one voter can admit hosts of its own, and make them holders. Once it
+ * has removed them again, they look like replaced hosts, so only the user can vouch for them.
+ */
+function checkFirstHolders(key: Key, trusted: readonly string[]): void {
   const { holders = [], threshold = 0 } = key.owner ?? {};
-  const unknown = holders.filter((id) => !trusted.some(({ peerId }) => peerId === id));
+  const unknown = holders.filter((id) => !trusted.includes(id));
   if (unknown.length + 1 < threshold) return;
   throw new BzzzError(
     'CONFLICT',
     `key ${key.name} was created by hosts that are not in your link`,
     {
       why: `the link is not hardened, so a compromised host could have admitted ${unknown.join(', ')}`,
-      hint: 'if you know these peer IDs, harden the cluster, and get a new link or login file',
+      hint: `if you know these peer IDs, for example as replaced hosts, specify the participants ${holders.join(',')}, or harden the cluster and get a new login file`,
     },
   );
 }
@@ -98,11 +108,16 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   }
   if (!isComplete(key)) throw falseResult(`key ${name} was not completed`, 'repeat the request');
   if (key.owner === undefined) throw exists(key, 'it was not created by a user with keys:PREFIX');
+  // The permission `read` also shows the keys of other programs.
+  const { prefix } = key.owner;
+  if (!(await userSatisfies(client, (prefixes) => prefixes.includes(prefix))))
+    throw exists(key, `it belongs to the users with the permission keys:${prefix}`);
   if (isRetired(key)) throw exists(key, 'it is retired');
   const field = mismatchIn(key, body);
   if (field !== undefined)
     throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
-  if (trusted && client.login?.link.hardened !== true) checkFirstHolders(key, trusted);
-  await checkName(client, name, key.keyId, trusted !== undefined);
+  if (trusted && client.login?.link.hardened !== true)
+    checkFirstHolders(key, [...trusted.map(({ peerId }) => peerId), ...(body.participants ?? [])]);
+  await checkName(client, name, key.keyId, trusted !== undefined, true);
   return key;
 }

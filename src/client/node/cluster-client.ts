@@ -11,7 +11,7 @@ import { isChecked, routeOf } from '../declarations.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
-import { encryptInput } from '../key-requests.ts';
+import { encryptInput, keyPath, verifyInput } from '../key-requests.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type {
   CallOptions,
@@ -23,6 +23,7 @@ import type {
   Routes,
   Signature,
   SignOptions,
+  VerifyOptions,
   WatchEvent,
   WatchOptions,
 } from '../types.ts';
@@ -105,11 +106,28 @@ export class ClusterClient extends Client {
     return result;
   }
 
+  /** Unlike `call`, it never relies on one host, which could then choose the key. */
+  override async key(name: string, options: CallOptions = {}): Promise<Key> {
+    return this.#checked('GET /v1/keys/{name}', { ...options, path: keyPath(name) }, true);
+  }
+
+  /** Like {@link key}, it never relies on one host. */
+  override async verify(
+    key: string,
+    message: Uint8Array | string,
+    signature: Uint8Array | string,
+    options: VerifyOptions = {},
+  ): Promise<boolean> {
+    const input = verifyInput(key, message, signature, options);
+    return (await this.#checked('POST /v1/keys/{name}/verify', input, true)).valid;
+  }
+
   async #checked<R extends keyof Routes>(
     route: R,
     input?: RouteInput<R>,
+    requireQuorum = this.#options.requireQuorum,
   ): Promise<Routes[R]['result']> {
-    const { login, requireQuorum = false } = this.#options;
+    const { login } = this.#options;
     if (login === undefined) return super.call(route, input);
     const [declared, values] = withPlaceholders(route, input ?? {});
     if (!isChecked(declared)) return super.call(route, input);

@@ -17,6 +17,10 @@ export type Membership = Pick<RosterView, 'members' | 'statusOf'>;
 /** Maximum number of keys in the keyring, including retired ones. One creator can use half. */
 const CAPACITY = 2 * LIMITS.keys;
 
+/** Whether the peers include an honest host, provided that only one is compromised. */
+export const hasTwoHosts = (peers: readonly PeerId[], { members }: Membership): boolean =>
+  new Set(peers.filter((peer) => members.get(peer)?.role === 'persistent')).size >= 2;
+
 export class KeyAdmission {
   /** Key ids and creators that the operator blocked with `key forget`. */
   readonly forgotten: Set<string>;
@@ -97,10 +101,8 @@ export class KeyAdmission {
    * @throws NOT_A_MEMBER until then.
    */
   checkVouchedFor(keyId: KeyId, { parties }: DkgProposal, from: PeerId | undefined): void {
-    const { members } = this.#roster();
     const senders = new Set([...(this.#senders.get(keyId) ?? []), ...(from ? [from] : [])]);
-    const all = [...new Set([...senders, ...parties.map(({ peerId }) => peerId)])];
-    if (all.filter((peer) => members.get(peer)?.role === 'persistent').length >= 2) return;
+    if (hasTwoHosts([...senders, ...parties.map(({ peerId }) => peerId)], this.#roster())) return;
     this.#senders.set(keyId, senders);
     throw new BzzzError('NOT_A_MEMBER', `a second host must confirm key ${keyId}`, {
       why: 'fewer than two of the hosts that created it are still members',

@@ -145,6 +145,18 @@ describe('added and retired keys in a snapshot', () => {
     expect(check(snapshot)).toEqual([]);
   });
 
+  it('doubts an owned key of which only one holder is still a member', async () => {
+    const { a, c, cluster, snapshot, check, doubts } = await hardened();
+    const { entry, sets } = snapshot[0]!;
+    const owner = { prefix: key, user: 'shop', request: '' };
+    const owned = [{ entry: { ...entry, key: { ...entry.key, owner } }, sets }];
+    cluster.removed.add(c.peerId);
+    expect(check(owned)).toEqual([]);
+    cluster.removed.add(a.peerId);
+    doubts('confirm the owner', owned);
+    expect(check(snapshot)).toEqual([]);
+  });
+
   it('doubts two live keys with one name, unless the access list names one', async () => {
     const { a, b, snapshot, check, doubts } = await hardened();
     const real = snapshot[0]!;

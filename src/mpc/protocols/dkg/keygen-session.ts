@@ -124,7 +124,8 @@ async function storeCertificate(
   log.info({ sessionId: sid, keyId, name }, 'key created');
   const origin = isImport ? { imported: true } : {};
   const requester = proposal.proposer === context.self ? {} : { requester: proposal.proposer };
-  emit('key.created', { keyId, name, sessionId: sid, ...requester, ...origin });
+  const owner = proposal.owner && { owner: proposal.owner.user };
+  emit('key.created', { keyId, name, sessionId: sid, ...requester, ...origin, ...owner });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
 
