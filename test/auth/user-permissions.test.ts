@@ -374,6 +374,7 @@ describe('a prefix', () => {
     expect((await reader.call('GET /v1/keys?prefix=rel')).json).toMatchObject([{ name: 'rel-1' }]);
     expect((await reader.call('GET /v1/keys')).json).toMatchObject([
       { name: 'rel-1' },
+      { name: 'secrets' },
       { name: 'vault' },
     ]);
     expect(await operator.status('GET /v1/keys/release')).toBe(403);

@@ -42,7 +42,13 @@ export async function serveApi(
   if (options.state !== undefined) await prepareDataDir(options.state);
   // Staying with one host lets the program read its own writes, and find its own sessions.
   const client = connectCluster(
-    { ...credentials, backend: 'real', anyHost: (credentials.tokens?.length ?? 0) > 1 },
+    {
+      ...credentials,
+      backend: 'real',
+      anyHost: (credentials.tokens?.length ?? 0) > 1,
+      // The program would not see the warning that only one host vouches for a key.
+      requireQuorum: true,
+    },
     { isSticky: true },
   );
   const token = randomBytes(32).toString('hex');
