@@ -58,7 +58,7 @@ describe.skipIf(!canHideProc).concurrent('without /proc', () => {
     // The ps of Linux needs /proc, so it gets a namespace of its own.
     const proc = join(dir, 'proc');
     mkdirSync(proc);
-    const ps = `exec unshare -m sh -c 'mount --rbind ${proc} /proc; umount -l "$0"; exec "$0" "$@"' "$0" "$@"`;
+    const ps = `exec unshare -m sh -c 'mount --rbind ${proc} /proc && umount -l "$0" && exec "$0" "$@"' "$0" "$@"`;
     writeFileSync(join(dir, 'ps'), `#!/bin/sh\n${ps}\n`, { mode: 0o755 });
     const code = `const script = '(echo started; echo >&2; sleep 20; echo survived) & wait';
       await Program.run('sh', ['-c', script], { leftovers: 'keep', stderr: () => process.exit() });`;
