@@ -203,9 +203,18 @@ describe('commands in the docs', () => {
     expect(untyped).toEqual([]);
   });
 
-  it('have unique block names, and every exception refers to an existing block', () => {
+  it('are equal in all blocks of one name, because tests run only the first', () => {
+    const unindented = (text = ''): string => text.replaceAll(/^ +/gm, '');
+    const differing = blocks.filter(
+      ({ name, text }) =>
+        name !== undefined &&
+        unindented(text) !== unindented(blocks.find((first) => first.name === name)?.text),
+    );
+    expect(differing).toEqual([]);
+  });
+
+  it('have exceptions only for existing blocks that no test runs', () => {
     const names = blocks.flatMap(({ name }) => name ?? []);
-    expect(names.filter((name, i) => names.indexOf(name) !== i)).toEqual([]);
     expect(Object.keys(NOT_TYPED).filter((name) => !names.includes(name))).toEqual([]);
     expect(Object.keys(NOT_TYPED).filter((name) => typedByTests.has(name))).toEqual([]);
   });
