@@ -186,7 +186,6 @@ async function runStepped(
     text(child.stderr!),
     once(child, 'exit'),
   ]);
-  console.log(stderr);
   expect(code, stderr).toBe(0);
   return stdout;
 }
