@@ -13,7 +13,13 @@ import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './d
 import { fromBase64, toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import { allKeys } from './key-pages.ts';
-import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
+import {
+  checkDecryptedBy,
+  decryptInput,
+  encryptInput,
+  keyPath,
+  verifyInput,
+} from './key-requests.ts';
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
@@ -193,9 +199,8 @@ export class Client implements Connector {
     const headers = { [KEY_NAME_HEADER]: encodeURIComponent(keyPath(key).name) };
     const input = decryptInput(ciphertext, options);
     const result = await this.send('POST /v1/decrypt', input, undefined, headers);
-    // The ciphertext selects the key, so one customer could submit the data of another.
-    if (key === result.key || key === result.keyId) return fromBase64(result.plaintext);
-    throw new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
+    checkDecryptedBy(key, result);
+    return fromBase64(result.plaintext);
   }
 
   leader(options: CallOptions = {}): Promise<Leader> {

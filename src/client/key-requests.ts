@@ -64,3 +64,12 @@ export function decryptInput(
   const body = { ciphertext, ...contextOf(options), ...(timeoutMs !== undefined && { timeoutMs }) };
   return { body, signal, timeoutMs: timeoutMs && timeoutMs + GRACE_MS };
 }
+
+/** The ciphertext selects the key, so one customer could submit the data of another. */
+export function checkDecryptedBy(
+  key: string,
+  result: { readonly key: string; readonly keyId: string },
+): void {
+  if (key !== result.key && key !== result.keyId)
+    throw new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
+}

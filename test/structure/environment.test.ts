@@ -116,6 +116,7 @@ describe('a temporary cluster', () => {
     expect(kept(programEnvironment(real)).filter((name) => HIDDEN.includes(name))).toEqual([]);
     expect(kept(programEnvironment(real))).toEqual(expect.arrayContaining(FOR_THE_PROGRAM));
     expect(shellCommands(real, {})[0]?.split(' ')).toEqual(expect.arrayContaining(HIDDEN));
+    expect(shellCommands({}, {})[0]).toContain('BZZZ_API_URL BZZZ_API_TOKEN');
   });
 
   it.each([

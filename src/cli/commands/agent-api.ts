@@ -12,11 +12,12 @@ import { resolve } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 import { connectCluster } from '../../client/node/connect-cluster.ts';
-import { type HttpListenAddress, parseHttpListen } from '../../config/http-listen.ts';
-import { apiAgentApp, isLoopback } from '../../frontends/api-agent/app.ts';
+import { type HttpListenAddress, isLoopback, parseHttpListen } from '../../config/http-listen.ts';
+import { apiAgentApp } from '../../frontends/api-agent/app.ts';
 import { listen, tokenCheck } from '../../frontends/transit-agent/listener.ts';
 import { prepareDataDir, writePrivateFile } from '../../storage/datadir.ts';
 import { systemClock as clock } from '../../system/system.ts';
+import { proxyExceptions } from '../local-cluster/environment.ts';
 import type { Context } from '../terminal/context.ts';
 import { runWrapped } from '../terminal/wrapped-program.ts';
 import { type HttpAgentOptions, reporter, serveUntilStopped, temporaryDir } from './agent-http.ts';
@@ -61,7 +62,7 @@ export async function serveApi(
     const { BZZZ_TOKEN: _, ...env } = context.io.env;
     return runWrapped(program, {
       ...env,
-      ...proxyExemption(env, address.host),
+      ...proxyExceptions(env, new URL(url).hostname.replaceAll(/[[\]]/g, '')),
       BZZZ_API_URL: url,
       BZZZ_API_TOKEN: token,
     });
@@ -75,14 +76,4 @@ export async function serveApi(
     await client.close();
     await rm(spoolDir, { recursive: true, force: true });
   }
-}
-
-/** curl and Python would send even a loopback request, with its token, to a configured proxy. */
-function proxyExemption(env: NodeJS.ProcessEnv, host: string): NodeJS.ProcessEnv {
-  if (!Object.keys(env).some((name) => /^(?:http|all)_proxy$/i.test(name))) return {};
-  const extended = (list = ''): string => (list === '*' ? list : `${list}${list && ','}${host}`);
-  return {
-    no_proxy: extended(env.no_proxy || env.NO_PROXY),
-    NO_PROXY: extended(env.NO_PROXY || env.no_proxy),
-  };
 }

@@ -19,6 +19,8 @@ const PROXY = /^(?:https?|all)_proxy$/i;
 /** The variables that select a server for bzzz, for Vault's clients, or for OpenBao's and OpenTofu. */
 const REDIRECTS = [
   ...TOKEN_VARIABLES,
+  'BZZZ_API_URL',
+  'BZZZ_API_TOKEN',
   'BZZZ_DATA_DIR',
   'BZZZ_CONTROL_SOCKET',
   'BZZZ_GROUP_SOCKET',
@@ -37,11 +39,11 @@ const FOR_DAEMONS =
 const select = (env: Environment, test: (name: string) => boolean): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(env).filter(([name]) => test(name)));
 
-/** Python, curl and Node send requests for 127.0.0.1 to a proxy, along with their tokens. */
-function proxyExceptions(env: Environment): Variables {
+/** Python, curl and Node send requests for a loopback address to a proxy, along with their tokens. */
+export function proxyExceptions(env: Environment, host = '127.0.0.1'): Variables {
   if (!Object.keys(env).some((name) => PROXY.test(name) && env[name])) return {};
   const extend = (list = ''): string =>
-    list === '*' ? list : [...new Set([...list.split(','), '127.0.0.1'])].filter(Boolean).join();
+    list === '*' ? list : [...new Set([...list.split(','), host])].filter(Boolean).join();
   return {
     no_proxy: extend(env.no_proxy || env.NO_PROXY),
     NO_PROXY: extend(env.NO_PROXY || env.no_proxy),

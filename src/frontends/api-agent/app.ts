@@ -15,17 +15,17 @@ import { Hono } from 'hono';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { isChecked, routeOf } from '../../client/declarations.ts';
+import { routeOf } from '../../client/declarations.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
 import { DECLARED } from '../../client/routes/declared.ts';
+import { isLoopback } from '../../config/http-listen.ts';
 import { SIZE_HEADER } from '../http/body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from '../http/envelopes.ts';
 import { type HttpContext, type HttpEnv, responseMeta } from '../http/request.ts';
-import { callChecked } from './checked.ts';
+import { checkedResult } from './checked.ts';
 import { relayEvents } from './events.ts';
 import { type Reply, relay, replyBehind, type Upstream } from './relay.ts';
 import { type AgentRequest, readRequest } from './request.ts';
-import { relaySignature } from './sign.ts';
 
 interface AppDeps extends Upstream {
   readonly clock: Clock;
@@ -42,14 +42,10 @@ const MAX_REQUESTS = 256;
 /** A download is cut off after this time without progress. */
 const IDLE_MS = 60_000;
 
-/** @param host a name or an address, without a port. */
-export const isLoopback = (host: string): boolean =>
-  /^(?:localhost|127(?:\.\d{1,3}){3}|::1|\[::1\])$/i.test(host);
-
 /** Web pages are refused even with the token. The `Host` header reveals DNS rebinding. */
 function admit({ hasToken }: AppDeps, incoming: IncomingMessage): void {
   const { host = '', origin } = incoming.headers;
-  if (origin !== undefined || !isLoopback(host.replace(/:\d+$/, ''))) {
+  if (origin !== undefined || !isLoopback(host.toLowerCase().replaceAll(/^\[|\]$|\]?:\d+$/g, ''))) {
     throw new BzzzError('UNAUTHORISED', 'the agent does not serve web pages', {
       why: 'the request has an Origin header, or its Host header is not a loopback address',
       hint: 'send the request to BZZZ_API_URL, without an Origin header',
@@ -103,12 +99,11 @@ async function serve(deps: AppDeps, c: HttpContext, request: AgentRequest): Prom
   const { client, clock } = deps;
   const { route } = request;
   const { status = 200, envelope, isEventStream } = BINDINGS[route] ?? {};
-  if (isChecked(route)) {
-    const result = await callChecked(deps, route, request);
+  const checked = checkedResult(deps, request);
+  if (checked !== undefined) {
+    const result = await checked;
     const body = envelope ? ucxiEnvelope(result, status, responseMeta(c, clock)) : result;
     await send(c, jsonReply(status, body));
-  } else if (client.login !== undefined && route === 'POST /v1/sign') {
-    await send(c, jsonReply(status, await relaySignature(deps, request)));
   } else if (isEventStream) {
     await relayEvents({ dispatcher: client.dispatcher, clock }, request, c.env.outgoing);
   } else await send(c, await relay(deps, request));

@@ -1,15 +1,20 @@
 /**
- * Serves the routes that are declared as `verified` or `confirmed`, through the library's checks.
+ * Applies the library's checks: those of the routes that are declared as `verified` or `confirmed`,
+ * and those that its methods add, which a program in another language cannot call.
  * @module
  */
 import type { z } from 'zod';
 import { validate } from '../../base/api-input.ts';
-import type { CheckedRoute } from '../../client/declarations.ts';
-import type { CreateKeyOptions } from '../../client/types.ts';
+import { encrypt } from '../../client/checks/encrypt.ts';
+import { type CheckedRoute, isChecked } from '../../client/declarations.ts';
+import { checkDecryptedBy } from '../../client/key-requests.ts';
+import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
+import type { CreateKeyOptions, Routes } from '../../client/types.ts';
 import { createKeyRequest, ownedKeyRequest } from '../../mpc/api/requests.ts';
 import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
-import { hostTimeoutOf, timeoutOf, type Upstream } from './relay.ts';
+import { hostTimeoutOf, relayJson, timeoutOf, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
+import { relaySignature } from './sign.ts';
 
 /** These checks interpret the body before any host has validated it. */
 const BODIES: { readonly [R in CheckedRoute]?: z.ZodType } = {
@@ -26,8 +31,7 @@ async function bodyOf({ query, body, binary }: AgentRequest): Promise<AgentReque
   return { signature: query.signature ?? '', message };
 }
 
-/** Returns the result, without an envelope. */
-export async function callChecked(
+async function callChecked(
   upstream: Upstream,
   route: CheckedRoute,
   request: AgentRequest,
@@ -42,5 +46,35 @@ export async function callChecked(
   const timeoutMs = hostTimeoutOf(request)
     ? timeoutOf(upstream, request, 'other')
     : upstream.timeoutMs;
-  return upstream.client.call(route, { path, query, body, signal, timeoutMs } as never);
+  const input = { path, query, body, signal, timeoutMs } as never;
+  // With host tokens, `call` would send the plaintext to one host after another.
+  return route === 'POST /v1/keys/{name}/encrypt'
+    ? encrypt(upstream.client.hostClient(signal), input)
+    : upstream.client.call(route, input);
+}
+
+async function decryptWith(
+  key: string,
+  upstream: Upstream,
+  request: AgentRequest,
+): Promise<unknown> {
+  const result = await relayJson<Routes['POST /v1/decrypt']['result']>(upstream, request);
+  checkDecryptedBy(key, result);
+  return result;
+}
+
+/** Returns the result without an envelope, or undefined if the request has no check. */
+export function checkedResult(
+  upstream: Upstream,
+  request: AgentRequest,
+): Promise<unknown> | undefined {
+  const { client, timeoutMs } = upstream;
+  const { route, headers, signal } = request;
+  const key = headers[KEY_NAME_HEADER];
+  if (isChecked(route)) return callChecked(upstream, route, request);
+  if (route === 'POST /v1/sign' && client.login !== undefined)
+    return relaySignature(upstream, request);
+  if (route === 'POST /v1/decrypt' && key !== undefined) return decryptWith(key, upstream, request);
+  if (route === 'GET /v1/leader') return client.leader({ signal, timeoutMs });
+  return undefined;
 }

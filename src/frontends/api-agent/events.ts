@@ -47,9 +47,14 @@ export async function relayEvents(
     reconnectMs: RECONNECT_MS,
     signal,
   };
+  async function drained(): Promise<void> {
+    if (outgoing.writableNeedDrain) await once(outgoing, 'drain', { signal });
+  }
   async function* copied(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const frames of wholeFrames(chunks)) {
-      if (!outgoing.write(frames)) await once(outgoing, 'drain', { signal });
+      // A host could send nothing but comments, which never reach the loop over the events.
+      await drained();
+      outgoing.write(frames);
       yield frames;
     }
   }
@@ -78,6 +83,8 @@ export async function relayEvents(
       // Only the event that reports a failover does not come from a host.
       if (event === 'lagged' && isDeepStrictEqual(data, {}))
         outgoing.write(sseFrame(undefined, event, data));
+      // The idle timer is stopped here, so a slow program is not mistaken for a silent host.
+      await drained();
     }
   } catch (thrown) {
     throw refusal ?? thrown;

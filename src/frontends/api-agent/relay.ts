@@ -5,7 +5,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { BzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { retryOf } from '../../client/declarations.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
@@ -121,4 +121,18 @@ export async function relay(
       return reply;
     },
   });
+}
+
+/** Like {@link relay}, but parses the body. @throws BAD_MESSAGE if it is not JSON. */
+export async function relayJson<T>(
+  upstream: Upstream,
+  request: AgentRequest,
+  choice?: HostChoice,
+): Promise<T> {
+  const { body } = await relay(upstream, request, choice);
+  try {
+    return JSON.parse(body instanceof Uint8Array ? Buffer.from(body).toString() : '');
+  } catch (cause) {
+    throw new BzzzError('BAD_MESSAGE', "the host's response is not JSON", { cause });
+  }
 }

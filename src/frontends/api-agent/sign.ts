@@ -9,7 +9,7 @@ import { checkedSignature, type SignRequest } from '../../client/checks/signatur
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { Signature } from '../../client/types.ts';
 import { verifyRequest } from '../../mpc/api/requests.ts';
-import { relay, type Upstream } from './relay.ts';
+import { relayJson, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 
 const signedFields = verifyRequest.omit({ signature: true }).loose();
@@ -42,14 +42,7 @@ export async function relaySignature(
   upstream: Upstream,
   request: AgentRequest,
 ): Promise<Signature> {
-  const sign = async (choice: HostChoice): Promise<Signature> => {
-    const { body } = await relay(upstream, request, choice);
-    try {
-      return JSON.parse(body instanceof Uint8Array ? Buffer.from(body).toString() : '');
-    } catch (cause) {
-      throw new BzzzError('BAD_MESSAGE', "the host's response is not JSON", { cause });
-    }
-  };
+  const sign = (choice: HostChoice) => relayJson<Signature>(upstream, request, choice);
   const client = upstream.client.hostClient(request.signal);
   return checkedSignature(client, await parse(request), sign, true);
 }

@@ -63,6 +63,8 @@ function namesOf(host: string): readonly string[] {
   return [hostname(), 'localhost', ...interfaces.map(({ address }) => address)];
 }
 
+const inUrl = (host: string): string => (isIPv6(host) ? `[${host}]` : host);
+
 /** A TCP socket and its TLS socket are different objects with the same peer. */
 const peerOf = (socket: Socket): string =>
   `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
@@ -117,9 +119,8 @@ export async function listen(
     lingerIfUnread(incoming, outgoing);
     serve(incoming, outgoing);
   });
-  const name = isIPv6(host) ? `[${host}]` : host;
   await once(server.listen(port, host || undefined), 'listening').catch((cause: unknown) => {
-    throw new BzzzError('BAD_CONFIG', `cannot listen on ${name}:${port}`, {
+    throw new BzzzError('BAD_CONFIG', `cannot listen on ${inUrl(host)}:${port}`, {
       hint: 'check whether another agent is running, or choose an address with --listen HOST:PORT',
       cause,
     });
@@ -127,8 +128,13 @@ export async function listen(
   server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));
   const stopReissuing =
     key && every(clock, REISSUE_MS, () => secure?.setSecureContext(identity(key)));
+  const bound = server.address() as AddressInfo;
+  // `localhost` has two addresses. Without TLS, another user could collect the token at the other one.
+  const origin = secure
+    ? `https://${inUrl(host || '127.0.0.1')}`
+    : `http://${inUrl(bound.address)}`;
   return {
-    url: `${secure ? 'https' : 'http'}://${name || '127.0.0.1'}:${(server.address() as AddressInfo).port}`,
+    url: `${origin}:${bound.port}`,
     close() {
       stopReissuing?.();
       server.close();

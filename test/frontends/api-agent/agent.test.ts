@@ -1,15 +1,18 @@
 /** The API agent and the client library, with scripted hosts. */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { isChecked } from '../../../src/client/declarations.ts';
 import type { HostRequest, HostResponse } from '../../../src/client/host.ts';
-import { hostClock as clock, hostRandom, idleClock } from '../../../src/client/host-clock.ts';
+import { hostClock, hostRandom, idleClock } from '../../../src/client/host-clock.ts';
 import { ClusterClient } from '../../../src/client/node/cluster-client.ts';
 import type { Login } from '../../../src/client/node/login.ts';
 import { ANY_HOST } from '../../../src/client/retry-policy.ts';
@@ -42,6 +45,7 @@ const json = (value: unknown, status = 200, headers = {}): HostResponse =>
 
 async function start(
   respond: (host: string, sent: HostRequest) => HostResponse | Promise<HostResponse>,
+  { hasLogin = true, host = '127.0.0.1', clock = hostClock } = {},
 ) {
   const sent: (HostRequest & { host: string })[] = [];
   const hosts = NAMES.map((name) => ({
@@ -57,7 +61,7 @@ async function start(
     ...{ witnessIds: () => NAMES, recall() {}, async remember() {} },
   } as unknown as Login;
   const client = new ClusterClient(
-    { login, backend: 'real', retryAttempts: 0, onWarning() {} },
+    { login: hasLogin ? login : undefined, backend: 'real', retryAttempts: 0, onWarning() {} },
     {
       hosts,
       clock,
@@ -71,10 +75,7 @@ async function start(
   const spoolDir = mkdtempSync(join(tmpdir(), 'bzzz-agent-test-'));
   const deps = { clock, report() {}, hasToken: tokenCheck('secret') };
   const serve = apiAgentApp({ ...deps, client, spoolDir });
-  const { url, close } = await listen(
-    { host: '127.0.0.1', port: 0, key: undefined },
-    { ...deps, serve },
-  );
+  const { url, close } = await listen({ host, port: 0, key: undefined }, { ...deps, serve });
   onTestFinished(async () => {
     close();
     await client.close();
@@ -92,7 +93,7 @@ async function start(
     );
     return { status: reply.statusCode, headers: reply.headers, text: await text(reply) };
   }
-  return { ask, sent, spoolDir };
+  return { ask, sent, spoolDir, url };
 }
 
 it.each([
@@ -230,4 +231,70 @@ it('reports at once that no host can open an event stream', async () => {
   const { ask, sent } = await start(() => Promise.reject(broken));
   expect((await ask('GET /v1/events')).text).toContain('DAEMON_UNREACHABLE');
   expect(sent).toHaveLength(3);
+});
+
+it('announces the address that it has bound, not a name with a second address', async () => {
+  const { ask, url } = await start(() => json({}), { host: 'localhost' });
+  expect(url).toMatch(/^http:\/\/(127\.0\.0\.1|\[::1\]):\d+$/);
+  for (const host of ['LOCALHOST:1', '[::1]', '[::1]:1'])
+    expect(await ask('GET /v1/status', undefined, { host })).toMatchObject({ status: 200 });
+});
+
+it("never returns one host's false leader", async () => {
+  const { ask } = await start((host) => json({ peerId: host === 'a' ? 'a' : 'b', term: 1 }));
+  expect((await ask('GET /v1/leader')).text).toContain('"peerId":"b"');
+});
+
+it.each([
+  ['mine', 'NOT_DECRYPTABLE'],
+  ['theirs', 'c2VjcmV0'],
+])('returns a plaintext only for the named key: %s', async (key, expected) => {
+  const { ask } = await start(() => json({ key: 'theirs', keyId: 'id', plaintext: 'c2VjcmV0' }));
+  expect((await ask('POST /v1/decrypt', '{}', { 'x-bzzz-key': key })).text).toContain(expected);
+});
+
+it('sends no plaintext to a host, even with host tokens', async () => {
+  const publicKey = 'e2f2ae0a6abc4e71a884a961c500515f58e30b6aa582dd8db6a65945e08d2d76';
+  const key = { name: 'k', keyId: '00'.repeat(32), suite: 'tdh2', status: 'active', publicKey };
+  const { ask, sent } = await start(() => json(key), { hasLogin: false });
+  expect((await ask('POST /v1/keys/k/encrypt', '{"plaintext":"AA=="}')).text).toContain(
+    '"ciphertext"',
+  );
+  expect(sent.map(({ method }) => method)).toEqual(['GET']);
+});
+
+/** Opens event streams on one connection, and reads nothing. Each host sends up to 64 MB. */
+async function unreadStreams(count: number, frame: string, clock = hostClock) {
+  const progress = { frames: 0 };
+  async function* chunks(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    while (progress.frames++ < 64) yield Buffer.from(`${frame}${' '.repeat(1e6)}\n\n`);
+    await once(signal, 'abort');
+  }
+  const { url, sent } = await start(
+    (_, { signal }) => ({ ...response('text/event-stream', []), chunks: chunks(signal) }),
+    { clock },
+  );
+  const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+  const head = 'GET /v1/events HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer secret\r\n\r\n';
+  socket.write(head.repeat(count));
+  await until('the streams are open', () => sent.length >= count, 5_000);
+  return { socket, sent, progress };
+}
+
+it('pauses a stream for a slow program, without timing out', async () => {
+  const clock: typeof hostClock = {
+    ...hostClock,
+    after: (ms, run) => hostClock.after(ms > 30_000 ? 100 : ms, run),
+  };
+  const { sent, progress } = await unreadStreams(1, 'data: 1', clock);
+  await sleep(400);
+  expect(progress.frames).toBeLessThan(64);
+  expect(sent.map(({ signal }) => signal.aborted)).toEqual([false]);
+});
+
+it('closes pipelined streams when the program disconnects', async () => {
+  const { socket, sent, progress } = await unreadStreams(2, ': comment');
+  socket.destroy();
+  await until('the streams are closed', () => sent.every(({ signal }) => signal.aborted), 3_000);
+  expect(progress.frames).toBeLessThan(64);
 });
