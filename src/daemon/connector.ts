@@ -33,7 +33,7 @@ function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: Connect
 
 /** Under `bzzz dev --hardened`, such a program would pass its tests with the administrator's rights. */
 function checkIgnoredTokens(env: NodeJS.ProcessEnv): void {
-  if (!temporaryCluster(env) || !hasTokens(env) || loginFromEnv(env) || ownsDaemon()) return;
+  if (!temporaryCluster(env) || !hasTokens(env) || loginFromEnv(env)) return;
   throw new BzzzError('BAD_CONFIG', 'connect() does not read BZZZ_TOKEN or BZZZ_TOKEN_FILE', {
     why: "it would use the temporary cluster's saved login instead",
     hint: 'call connect(await fromSettings()), or connect({ login: true }) for the saved login',
@@ -47,9 +47,11 @@ function checkIgnoredTokens(env: NodeJS.ProcessEnv): void {
  */
 export function connect(options: ConnectOptions = {}): Connector {
   if (!usesSavedLogin(options)) return connectTo(options);
-  if (options.login === undefined) checkIgnoredTokens(process.env);
   const io = { env: process.env, isBackground: true };
-  return connectTo({ ...options, login: readSavedLogin(io, options.onTokenWarning) });
+  const login = readSavedLogin(io, options.onTokenWarning);
+  // Only `bzzz dev --hardened` saves a key. Any other login is the user's own choice.
+  if (options.login === undefined && login.credential.type === 'key') checkIgnoredTokens(io.env);
+  return connectTo({ ...options, login });
 }
 
 type Settings = Pick<

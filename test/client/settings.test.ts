@@ -2,9 +2,12 @@
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { saveLogin } from '../../src/auth/credentials/saved-login.ts';
+import { LoginStore } from '../../src/client/node/login-store.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { connect, fromSettings } from '../../src/daemon/connector.ts';
+import { fakeCluster } from './login-hosts.ts';
 
 let home: string;
 beforeAll(() => {
@@ -61,4 +64,17 @@ it('rejects the mock backend in production', async () => {
   } finally {
     vi.unstubAllEnvs();
   }
+});
+
+it('refuses to ignore a token only for the login that `dev --hardened` has saved', async () => {
+  const profile = { id: '0'.repeat(32), link: (await fakeCluster()).link };
+  const env = { TEMPORARY_BZZZ_CLUSTER: home, BZZZ_TOKEN: 'token', BZZZ_DATA_DIR: '' };
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const own = { type: 'command', command: 'true' } as const;
+  await saveLogin(process.env, { ...profile, credential: own }, new LoginStore());
+  await connect().close();
+  const generated = { type: 'key', seed: 'A'.repeat(43) } as const;
+  await saveLogin(process.env, { ...profile, credential: generated }, new LoginStore());
+  expect(() => connect()).toThrow('does not read BZZZ_TOKEN');
 });
