@@ -92,8 +92,8 @@ serve() {
   terminate
 }
 
-[ -n "$proc" ] || { serve; exit; }
-# The /proc of another PID namespace would name the wrong processes.
+# The /proc of another PID namespace would name the wrong processes, also through ps.
+[ -n "$proc" ] || { [ -L /proc/self ] || serve; exit; }
 read -r self rest </proc/self/stat && [ "$self" = $$ ] || exit
 exec 3<&0
 : | { exec 4<&0; : | { exec 5<&0; : | { exec 6<&0 <&3 7>/proc/self/fd/4; serve; }; }; }

@@ -54,6 +54,11 @@ describe.skipIf(!canHideProc).concurrent('without /proc', () => {
     expect(await evaluate(code)).toBe('NOT_SUPPORTED');
   });
 
+  it('no program starts if /proc shows only another PID namespace', async ({ expect }) => {
+    const code = `await sh('true').catch(({ code }) => console.log(code));`;
+    expect(await evaluate(code, 'ln -s missing /proc/self')).toBe('NOT_SUPPORTED');
+  });
+
   it.skipIf(lacks('ps'))('descendants end with this process', async ({ expect }) => {
     // The ps of Linux needs /proc, so it gets a namespace of its own.
     const proc = join(dir, 'proc');
