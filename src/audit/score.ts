@@ -65,17 +65,20 @@ interface Weight {
   readonly remedy: string;
 }
 
+const REPLACE_SHARES =
+  'run `bzzz key refresh NAME` or, for a key with a delegate or temporary holder, `bzzz key reshare NAME --threshold T --participants HOST,...`';
+
 export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   expiredKeys: {
     each: 10,
     max: 20,
-    remedy: 'bzzz key refresh NAME',
+    remedy: REPLACE_SHARES,
     text: (n) => `the shares of ${counted(n, 'key')} have expired`,
   },
   expiringKeys: {
     each: 2,
     max: 4,
-    remedy: 'bzzz key refresh NAME',
+    remedy: REPLACE_SHARES,
     text: (n) => `the shares of ${counted(n, 'key')} will expire soon`,
   },
   brokenKeys: {

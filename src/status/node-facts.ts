@@ -8,6 +8,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
 import type { WarningId } from '../base/warning-ids.ts';
+import { isRefreshable } from '../mpc/keys/delegates.ts';
 import { hostPortOf } from '../net/common/host-port.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
 import type { DialResult, HostGap, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
@@ -88,6 +89,7 @@ function checklistFacts(
             name: health.reference,
             isGuarded: key.guard !== undefined,
             needsRefresh: health.protection?.state === 'needs-refresh',
+            isRefreshable: isRefreshable(key),
             holders: key.parties.map(({ peerId }) => peerId),
           },
     ),

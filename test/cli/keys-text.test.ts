@@ -48,3 +48,19 @@ it('the list shows rules, guards and CAs after the columns that scripts read', (
   ]);
   expect(keysText([{ ...KEY, name: 'ca' }], ALL, false)).toContain(` ${KEY.publicKey}  signs`);
 });
+
+it.each([
+  ['persistent', 'bzzz key refresh release'],
+  ['delegate', 'bzzz key reshare release'],
+] as const)('a key with a %s holder gets new shares with `%s`', (role, command) => {
+  const parties = (['persistent', 'persistent', role] as const).map((one) => ({
+    ...KEY.parties[0]!,
+    role: one,
+  }));
+  const redundancy: KeyView['redundancy'] = {
+    ...{ state: 'unusable', verified: 1, spare: -1, holders: [] },
+    backups: { state: 'none', needed: [] },
+    protection: { state: 'needs-refresh', unlisted: [], mismatched: [], unsealed: [] },
+  };
+  expect(keyText(context, { ...KEY, parties, redundancy }, ALL, true)).toContain(command);
+});

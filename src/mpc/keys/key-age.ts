@@ -8,6 +8,7 @@ import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
 import type { PartySettings } from '../settings.ts';
+import { isRefreshable } from './delegates.ts';
 import type { KeyEntry } from './keyring.ts';
 import type { ShareStatus } from './share-store.ts';
 
@@ -60,7 +61,7 @@ export const keyAge = (
     stored: status === 'active' && own?.role === 'persistent',
     ...(isInSnapshot && { isInSnapshot }),
     removedHolders,
-    isRefreshable: parties.every(({ role }) => role === 'persistent'),
+    isRefreshable: isRefreshable({ parties }),
   };
 };
 

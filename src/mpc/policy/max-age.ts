@@ -10,6 +10,7 @@ import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { run, type Warning, warning } from '../../base/warning.ts';
+import { newSharesHint } from '../keys/delegates.ts';
 import { type KeyAge, oldestAgeMs, validityOf } from '../keys/key-age.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { refusalHint, reshareCommand } from '../request-errors.ts';
@@ -39,7 +40,7 @@ export function checkAge(
       'REFUSED_BY_POLICY',
       `sessions.key_max_age cannot be checked for key ${name}: its shares are dated ${durationText(-ageMs)} in the future`,
       {
-        hint: `correct this host's clock, or run \`bzzz key refresh ${name}\``,
+        hint: `correct this host's clock, or ${newSharesHint({ ...entry.key, name })}`,
         details: { rule: 'age' },
       },
     );

@@ -18,6 +18,8 @@ export interface ChecklistKey {
   readonly isGuarded: boolean;
   /** Whether its shares are older than the recovery list. */
   readonly needsRefresh: boolean;
+  /** False if it has a delegate or a temporary holder. */
+  readonly isRefreshable: boolean;
   /** Peer ids. */
   readonly holders: readonly string[];
 }
@@ -127,7 +129,9 @@ function refreshes({ keys }: ChecklistFacts): Note | undefined {
   return {
     id: 'key-needs-refresh',
     text: `${keysAre(old)} not protected yet, because the shares are older than the recovery list`,
-    remedy: `run \`bzzz key refresh ${argumentFor(old)}\``,
+    remedy: old.every(({ isRefreshable }) => isRefreshable)
+      ? `run \`bzzz key refresh ${argumentFor(old)}\``
+      : `run \`bzzz key show ${argumentFor(old)}\` for the remedy, because a key with a delegate or temporary holder cannot be refreshed`,
   };
 }
 

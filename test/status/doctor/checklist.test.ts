@@ -32,6 +32,7 @@ const key = (name: string, changes: Partial<ChecklistKey> = {}): ChecklistKey =>
   name,
   isGuarded: true,
   needsRefresh: false,
+  isRefreshable: true,
   holders: NAMES,
   ...changes,
 });
@@ -82,6 +83,11 @@ it.each<[string, Partial<ChecklistFacts>, RegExp]>([
     'key-unguarded',
     { keys: [key('release'), key('tls', { isGuarded: false })] },
     /\| key tls is not guarded.*key rules tls --guard/,
+  ],
+  [
+    'key-needs-refresh',
+    { keys: [key('a', { needsRefresh: true, isRefreshable: false })] },
+    /\| run `bzzz key show a`/,
   ],
   [
     'key-needs-refresh',

@@ -6,6 +6,7 @@
 
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
+import { newSharesHint } from '../../../mpc/keys/delegates.ts';
 import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key-labels.ts';
 import {
   BACKUP_TEXTS,
@@ -137,10 +138,10 @@ export function redundancyText({ redundancy, parties, suite }: KeyView): string 
 }
 
 function recoveryRows(
-  { name, redundancy }: KeyView,
+  key: KeyView,
   list: (peers: readonly string[]) => string,
 ): readonly (readonly [string, string])[] {
-  const { protection, snapshot } = redundancy ?? {};
+  const { protection, snapshot } = key.redundancy ?? {};
   if (protection === undefined) return [];
   const { state, unlisted, mismatched, unsealed } = protection;
   const problems = [
@@ -151,7 +152,7 @@ function recoveryRows(
   const notes = [PROTECTION_TEXTS[state], ...problems];
   if (problems.length > 0)
     notes.push('run `bzzz recovery set FILE` with your own list on every host');
-  else if (state === 'needs-refresh') notes.push(`run \`bzzz key refresh ${name}\``);
+  else if (state === 'needs-refresh') notes.push(newSharesHint(key));
   const saved = snapshot?.isCurrent
     ? `current, saved at ${snapshot.createdAt}`
     : `${snapshot ? 'outdated' : 'none'}; run \`bzzz snapshot save FILE\``;
