@@ -18,7 +18,7 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
   const self = signer.peerId;
   const keystore = await openShares(
     { paths: files.paths, store },
-    { clusterId, self, random, source: files.source },
+    { clusterId, self, random, clock, source: files.source },
     logOf('keys'),
   );
   const protection = await Protection.open({

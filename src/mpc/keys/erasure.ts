@@ -10,13 +10,17 @@
  */
 
 import { toBzzzError } from '../../base/errors.ts';
-import type { KeyValue } from '../../base/ports.ts';
+import { pause, Wakeup } from '../../base/pause.ts';
+import type { Clock, KeyValue } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 
 /** Database key of the marker, in the same namespace as the shares. */
 export const SWEEP_MARKER_ROW = 'sweep';
 /** Database value of the marker. */
 export const SWEEP_MARKER_VALUE = Uint8Array.of(1);
+/** A sweep rewrites all shares, so a sweep for each key would make replacing a host quadratic. */
+const SWEEP_RATE: Rate = { burst: 16, everyMs: 15_000 };
 
 /** Deletes shares securely from one keystore. */
 export class Erasure {
@@ -28,6 +32,10 @@ export class Erasure {
    */
   #activeWrites = 0;
   readonly #sweeps = new SerialQueue();
+  #clock: Clock | undefined;
+  readonly #rate = new TokenBuckets(1);
+  /** Ends the queued sweep's wait for the rate limit. */
+  readonly #wakeup = new Wakeup();
   /** The most recently requested sweep. */
   #lastSweep: Promise<void> = Promise.resolve();
   /**
@@ -36,16 +44,18 @@ export class Erasure {
   #isSweepQueued = false;
   #hasFailed = false;
 
-  private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined) {
+  private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined, clock?: Clock) {
     this.#kv = kv;
+    this.#clock = clock;
     this.#sweep = sweep;
   }
 
   /**
    * @param sweep purges deleted and replaced rows from the files. Undefined for in-memory stores.
+   * @param clock enables the rate limit for sweeps that no caller waits for.
    */
-  static async open(kv: KeyValue, sweep?: () => Promise<void>): Promise<Erasure> {
-    const erasure = new Erasure(kv, sweep);
+  static async open(kv: KeyValue, sweep?: () => Promise<void>, clock?: Clock): Promise<Erasure> {
+    const erasure = new Erasure(kv, sweep, clock);
     if (sweep !== undefined && (await kv.get(SWEEP_MARKER_ROW)) !== undefined)
       erasure.#scheduleSweep(sweep);
     return erasure;
@@ -74,10 +84,26 @@ export class Erasure {
    */
   async swept(): Promise<void> {
     if (this.#hasFailed && this.#sweep !== undefined) this.#scheduleSweep(this.#sweep);
+    if (this.#isSweepQueued) this.#wakeup.wake();
     try {
       await this.#lastSweep;
     } catch (thrown) {
       throw toBzzzError(thrown, 'DISK_FAILED');
+    }
+  }
+
+  /** Lifts the rate limit, so that the queued sweep starts before the database closes. */
+  drain(): void {
+    this.#clock = undefined;
+    this.#wakeup.wake();
+  }
+
+  async #waitForRate(clock: Clock): Promise<void> {
+    const { signal } = this.#wakeup;
+    while (!signal.aborted) {
+      const waitMs = this.#rate.take('sweep', SWEEP_RATE, clock.now());
+      if (waitMs === 0) return;
+      await pause(clock, waitMs, signal);
     }
   }
 
@@ -86,6 +112,8 @@ export class Erasure {
     this.#isSweepQueued = true;
     // On failure, `sweep` logs the error, `swept` reports it, and the marker stays.
     this.#lastSweep = this.#sweeps.run(async () => {
+      if (this.#clock !== undefined) await this.#waitForRate(this.#clock);
+      this.#wakeup.reset();
       this.#isSweepQueued = false;
       this.#hasFailed = false;
       await sweep();

@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Erasure, SWEEP_MARKER_ROW } from '../../../src/mpc/keys/erasure.ts';
-import { memoryKeyValue } from '../../support/world.ts';
+import { memoryKeyValue, testClock } from '../../support/world.ts';
 
 let map: Map<string, Uint8Array>;
 let begun: PromiseWithResolvers<void>[];
@@ -29,6 +29,31 @@ async function end(n: number, error?: Error): Promise<void> {
   else begun[n]?.reject(error);
   await turn();
 }
+
+it('shares sweeps among many keys, unless a caller is waiting', async () => {
+  const clock = testClock();
+  let sweeps = 0;
+  const erasure = await Erasure.open(memoryKeyValue(map), async () => void sweeps++, clock);
+  for (let key = 0; key < 1_000; key++) {
+    await erasure.destroy(nothing);
+    await turn();
+    clock.advance(100);
+  }
+  expect([sweeps, isNoted()]).toEqual([16 + 6, true]);
+  await erasure.swept();
+  expect([sweeps, isNoted()]).toEqual([23, false]);
+  await erasure.destroy(nothing);
+  await turn();
+  expect(sweeps).toBe(23);
+  clock.advance(15_000);
+  await turn();
+  expect([sweeps, isNoted()]).toEqual([24, false]);
+  await erasure.destroy(nothing);
+  await turn();
+  erasure.drain();
+  await turn();
+  expect([sweeps, isNoted()]).toEqual([25, false]);
+});
 
 describe('the sweep marker', () => {
   it('is stored before shares are destroyed, and deleted after the sweep', async () => {
