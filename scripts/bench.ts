@@ -56,6 +56,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     guarded: { summary: "A user's guarded signature, against the previous release" },
     users: { summary: "A user's guarded signature, against a token's" },
     versions: { summary: 'Traffic for synchronizing file versions' },
+    wallets: { summary: 'A production cluster with 100 and with 1,000 ECDSA keys' },
   },
 };
 
