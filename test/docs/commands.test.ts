@@ -83,7 +83,10 @@ interface Found {
 }
 
 const blocks = pages().flatMap(blocksOf);
-const typedBlocks = blocks.filter(({ text }) => commandsIn(typedOf(text)).some(isCommand));
+// The examples' source files are not shell commands. guides.test.ts checks their copies.
+const typedBlocks = blocks
+  .filter(({ name }) => !name?.startsWith('examples/'))
+  .filter(({ text }) => commandsIn(typedOf(text)).some(isCommand));
 
 const inlineCode = (page: string): readonly string[] =>
   [
