@@ -310,7 +310,8 @@ export class Client implements Connector {
     host?: Host,
     headers?: Readonly<Record<string, string>>,
   ): Promise<Routes[R]['result']> {
-    const given: CallOptions & Partial<Record<'path' | 'query' | 'body', unknown>> = input ?? {};
+    const given: CallOptions & HostChoice & Partial<Record<'path' | 'query' | 'body', unknown>> =
+      input ?? {};
     const [method = 'GET', pattern = ''] = route.split(' ');
     const parts = (given.path ?? {}) as Readonly<Record<string, string>>;
     const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name) =>
@@ -333,6 +334,7 @@ export class Client implements Connector {
       timeoutMs,
       path: path + query,
       isLong: kind === 'sign',
+      isEligible: given.isEligible,
       daemonMs: kind === 'sign' ? Object(body).timeoutMs : undefined,
       ...(body === undefined
         ? {}

@@ -32,7 +32,7 @@ import { interrupted, onAbort } from './signals.ts';
 /** Restricts or orders the hosts of a call. */
 export interface HostChoice {
   /** Selects the hosts that may serve the call. @default all hosts */
-  readonly isEligible?: (host: Host) => boolean;
+  readonly isEligible?: ((host: Host) => boolean) | undefined;
   /** The id of a host to try first, unless it is cooling down after failures. */
   readonly preferred?: string | undefined;
 }
@@ -134,6 +134,8 @@ export interface DispatcherDeps {
  * A call's remaining time is divided among the hosts not yet tried, but each gets at least this.
  */
 export const MIN_ATTEMPT_MS = 250;
+/** Hosts without a connection are raced, so time is reserved for at most this many of them. */
+const MAX_RACED_SHARES = 4;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
 /** The liveness check during a long call. */
@@ -290,9 +292,11 @@ export class Dispatcher {
       }
       const index = winner.value;
       const leftMs = end - clock.now();
+      const raced = [...left].filter((one) => hosts[one]?.isConnected === false).length;
+      const shares = left.size - Math.max(0, raced - MAX_RACED_SHARES);
       // Signing can take hours, so one host gets all the time. Other calls leave time for the
       // next hosts.
-      const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / left.size);
+      const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / shares);
       left.delete(index);
       // Progress reports must come from the host that has the session.
       if (isSticky && kind === 'sign') this.#current = index;

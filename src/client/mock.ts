@@ -56,6 +56,12 @@ const utf8 = new TextEncoder();
 const sha256 = (bytes: Uint8Array): Promise<ArrayBuffer> =>
   crypto.subtle.digest('SHA-256', new Uint8Array(bytes));
 
+const resultAddress = (requestId: string): string =>
+  `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
+
+const decodeMessage = (text: string, encoding: string | undefined): Uint8Array =>
+  encoding === 'utf8' ? utf8.encode(text) : (encoding === 'base64' ? fromBase64 : fromHex)(text);
+
 const notFound = (what: string): BzzzError =>
   new BzzzError('NOT_FOUND', `nothing is stored at ${what}`, {
     hint: 'write content to the address first',
@@ -213,7 +219,7 @@ export class MockHost implements Host {
     // A request with a share or attached content is JSON.
     const json = query.has('key') ? undefined : JSON.parse(new TextDecoder().decode(body));
     const name: string = json?.key ?? query.get('key');
-    const message = json ? fromBase64(json.message) : body;
+    const message = json ? decodeMessage(json.message, json.encoding) : body;
     const options = {
       hash: json?.hash ?? query.get('hash') ?? undefined,
       path: json?.path ?? query.get('path') ?? undefined,
@@ -222,10 +228,13 @@ export class MockHost implements Host {
     const since = this.#clock.now();
     const { key, keyId, ...signed } = await keys.sign(name, message, options);
     const messageHash = toHex(await sha256(message));
-    const requestId = toHex(
-      await sha256(utf8.encode(`${keyId} ${messageHash} ${signed.hash} ${signed.path}`)),
-    );
-    const address = `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
+    // The message's hash is a predictable ID, unless another key or hash function has taken it.
+    const first = this.#results.get(resultAddress(messageHash)) ?? signed;
+    const requestId =
+      first.publicKey === signed.publicKey && first.hash === signed.hash
+        ? messageHash
+        : toHex(await sha256(utf8.encode(`${key} ${messageHash} ${signed.hash} ${signed.path}`)));
+    const address = resultAddress(requestId);
     const { digest: _, ...fields } = { ...signed, address, requestId, key, keyId, messageHash };
     this.#results.set(address, { ...fields, verified: true, record: '' });
     return {
@@ -251,10 +260,7 @@ export class MockHost implements Host {
     const found = this.#results.get(address);
     if (found === undefined) throw new BzzzError('NOT_FOUND', `no signature found at ${address}`);
     if (message === undefined) return found;
-    const bytes =
-      encoding === 'utf8'
-        ? utf8.encode(message)
-        : (encoding === 'base64' ? fromBase64 : fromHex)(message);
+    const bytes = decodeMessage(message, encoding);
     if (toHex(await sha256(bytes)) === found.messageHash) return found;
     throw new BzzzError('BAD_REQUEST', 'the result is for a different message');
   }

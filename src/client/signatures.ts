@@ -90,7 +90,7 @@ function signCall(
     isLong: true,
     daemonMs: timeoutMs,
     preferred: options.preferred,
-    ...(options.isEligible && { isEligible: options.isEligible }),
+    isEligible: options.isEligible,
     signal,
     path: `/v1/sign${queryText({ ...query, meta, hash, path })}`,
     headers: () => ({

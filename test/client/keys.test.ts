@@ -43,6 +43,9 @@ describe('keys()', () => {
   const LIES: Record<string, FakeHost['serve']> = {
     'ends the list': () => [],
     'hides a key': listing(KEYS.filter(({ name }) => name !== 'k3')),
+    "falsifies a key's Bitcoin output": listing(
+      KEYS.map((key) => ({ ...key, taproot: { outputKey: '00', scriptPubKey: '00' } })),
+    ),
     'repeats a page': () => KEYS.slice(1, 3),
     'invents keys without end': ({ fields }) =>
       [0, 1].map((n) => keyOf(`${fields.after || 'k'}${n}`)),

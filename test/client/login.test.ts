@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
+import { Client } from '../../src/client/client.ts';
 import { agreedHosts, type HostReport } from '../../src/client/known-hosts.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import type { LoginDeps } from '../../src/client/node/login.ts';
@@ -46,7 +47,9 @@ async function setUp() {
   const transports = {
     cli: async (route: string, json?: object) =>
       (await command()).call(...(route.split(' ') as ['GET', string]), { json }),
-    library: (route: string, body?: object) => library().call(route as never, { body } as never),
+    // These hosts cannot sign, so this skips the checks, which results.test.ts covers.
+    library: (route: string, body?: object): Promise<unknown> =>
+      Reflect.apply(Client.prototype.call, library(), [route, { body }]),
   };
   const status = () => transports.cli('GET /v1/status');
   const known = () => login().link.hosts.map(({ name }) => name);

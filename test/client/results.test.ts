@@ -2,9 +2,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import type { SignOptions } from '../../src/client/types.ts';
 import { openResult, signResult } from '../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { noResult } from '../../src/node/records/results.ts';
 import { parseResultAddress } from '../../src/ucxl/result-address.ts';
 import { clusterId, forever, TestCluster, until } from '../mpc/service/cluster.ts';
@@ -73,6 +75,7 @@ async function setUp(key = 'ed25519', options: Options = {}) {
     tokens,
     backend: 'real',
     timeoutMs: 30_000,
+    requireQuorum: true,
     onWarning: (text) => warnings.push(text),
   });
   onTestFinished(() => bzzz.close().finally(vi.unstubAllEnvs));
@@ -113,15 +116,20 @@ describe.each(CASES)('%s %j', (key, options) => {
   it('sign rejects a false signature, key or address', async () => {
     const { c, hosts, bzzz, serve, signed, forged } = await setUp(key, options);
     const other = (await sign(key, 'other', options)).signed;
+    const body = { key, message: 'pay', encoding: 'utf8', ...options } as const;
+    const call = () => bzzz.call('POST /v1/sign', { body });
     for (const lie of [
       other,
       { signature: forged.signature },
       { publicKey: '00' },
+      { path: 'm/9' },
       { address: other.address },
     ]) {
       for (const host of hosts) serve(host, undefined, { ...signed, ...lie });
       await expect(bzzz.sign(key, 'pay', options)).rejects.toThrow('false signature');
+      await expect(call()).rejects.toThrow('false signature');
       serve(c, undefined);
+      expect(await call()).toEqual(signed);
       expect(await bzzz.sign(key, 'pay', options)).toEqual(signed);
     }
   });
@@ -131,6 +139,42 @@ it('confirms a key once for many signatures', async () => {
   const { a, bzzz } = await setUp();
   await Promise.all([1, 2, 3].map(() => bzzz.sign('ed25519', 'pay')));
   expect(a.requests('/v1/keys/ed25519').length).toBeLessThanOrEqual(1);
+});
+
+it.each(['down', 'lagging'])('signs with one host, if the second is %s', async (state) => {
+  const { b, c, bzzz, signed, warnings } = await setUp();
+  c.mode = 'down';
+  if (state === 'down') b.mode = 'down';
+  b.serve = () => Promise.reject(new BzzzError('NOT_FOUND', 'no such key'));
+  expect(await bzzz.sign('ed25519', 'pay')).toEqual(signed);
+  expect(warnings).toContainEqual(expect.stringContaining('no second host'));
+});
+
+it('keeps a signature if every witness is too busy for the first lookup', async () => {
+  const { hosts, bzzz, signed } = await setUp();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      request.path !== '/v1/sign' && host.requests(request.path).length === 1
+        ? Promise.reject(new BzzzError('BUSY', 'busy'))
+        : serve(request, response);
+  }
+  expect(await bzzz.sign('ed25519', 'pay')).toEqual(signed);
+});
+
+it('rejects a genuine signature at an address with an invented purpose', async () => {
+  const { hosts, bzzz, serve, truth } = await setUp();
+  const { party, signer } = cluster.node(0);
+  const record = {
+    ...openResult(Buffer.from(truth.record, 'hex'), clusterId).record,
+    purpose: 'x',
+  };
+  const requestId = requestIdOf(record);
+  const alias = party.results.address(requestId);
+  const envelope = signResult({ ...record, requestId }, signer);
+  expect(await party.results.read(parseResultAddress(alias), [envelope])).toBeUndefined();
+  for (const host of hosts) serve(host, { ...truth, record: toHex(envelope) });
+  await expect(bzzz.result(alias, { message: 'pay' })).rejects.toThrow('false result');
 });
 
 it('reads a result that only one host has received from its lost author', async () => {
@@ -181,7 +225,10 @@ it('a host vouches only for what it has verified, also after a restart', async (
 it('the mock returns its own results', async () => {
   const bzzz = connect({ backend: 'mock' });
   onTestFinished(() => bzzz.close());
-  const { address, signature } = await bzzz.sign('k', 'pay');
+  const { address, signature, messageHash } = await bzzz.sign('k', 'pay');
+  expect(address).toBe(`ucxl://mpc:sign@mock:${messageHash.slice(0, 52)}/result`);
+  const other = await bzzz.call('POST /v1/sign', { body: { key: 'other', message: '706179' } });
+  expect(await bzzz.result(other.address!)).toMatchObject({ key: 'other', messageHash });
   expect(await bzzz.result(address!, { message: 'pay' })).toMatchObject({ key: 'k', signature });
   await expect(bzzz.result(address!, { message: '' })).rejects.toThrow('different message');
   await expect(bzzz.watch(address!).next()).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });

@@ -15,7 +15,6 @@ import {
   limitedReader,
   loginOf,
   maySeeKey,
-  maySign,
   userLacks,
 } from '../../auth/scope.ts';
 import type { KeyId } from '../../base/brands.ts';
@@ -89,11 +88,19 @@ export function fileFilter(grant: Grant): ((address: Address) => boolean) | unde
   return login && ((address) => coversPath(login, 'read', address));
 }
 
-/** @throws UNAUTHORISED unless the caller may read everything, or sign with the result's key. */
+/**
+ * An address follows from its message, so a user with `allow` rules could otherwise fetch another
+ * user's signature of a message that those rules forbid.
+ * @throws UNAUTHORISED unless the caller may read everything, or sign anything with the result's key.
+ */
 export function checkResultKey(grant: Grant, { address, keyId }: ResultResponse): void {
   const login = limitedReader(grant);
-  if (login !== undefined && !maySign(grant, keyId as KeyId))
-    throw userLacks(login, `reading the record ${address}`, 'read');
+  if (login === undefined || typeof grant === 'string' || login.owns?.(keyId as KeyId)) return;
+  const maySignAnything = grant.may.some(
+    (one) =>
+      one.scope === 'sign' && one.key === keyId && login.user.may.includes(`sign:${one.name}`),
+  );
+  if (!maySignAnything) throw userLacks(login, `reading the record ${address}`, 'read');
 }
 
 /** Like {@link NAMED_FILE}, but a user who may sign with a key may also read its results. */

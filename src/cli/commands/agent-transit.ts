@@ -85,8 +85,13 @@ export async function serveTransit(
     anyHost: true,
     requireQuorum: true,
   });
-  // An upgrade may delete the file before the first request.
+  // An upgrade may delete these files before the first request.
   await import('../../client/checks/encrypt.ts');
+  await import('../../client/checks/sign-request.ts');
+  await import('../../client/checks/signature.ts');
+  await import('../../threshold/suites/bip32.ts');
+  await import('../../threshold/suites/ecdsa.ts');
+  await import('../../threshold/suites/index.ts');
   const dir = options.state ?? (await temporaryDir('set TMPDIR, or specify --state DIR'));
   try {
     const state = await openAgentState(dir);

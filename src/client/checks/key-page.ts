@@ -1,13 +1,13 @@
 /**
- * Has two witnesses confirm a whole page of keys, so that one host can neither add nor omit a key,
- * nor end the list.
+ * Has two witnesses confirm a whole page of keys, so that one host cannot add, omit or alter a key,
+ * or end the list.
  * @module
  */
 import { counted } from '../../base/counted.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyPage } from '../../base/key-page.ts';
 import { pause } from '../../base/pause.ts';
-import { identityOf, type Key, namedKeys } from '../confirmed-key.ts';
+import { type Key, namedKeys, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
 import { pageOf, readPage } from '../key-pages.ts';
@@ -20,7 +20,7 @@ const CATCH_UP = { attempts: 5, ms: 150 } as const;
 
 type Read = (page: KeyPage) => (host: HostClient) => Promise<Key[]>;
 
-const factOf = (key: Key): string => `${identityOf(key)} ${key.shadowed}`;
+const factOf = (key: Key): string => `${stateOf(key)} ${key.shadowed}`;
 
 /** Marks every key that its name does not identify, which daemons before 0.6 do not. */
 function withShadows(keys: readonly Key[]): Key[] {

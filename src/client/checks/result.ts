@@ -32,7 +32,8 @@ async function examineRecord(
     throw falseResult(address);
   const { keyId } = record;
   const key = await signingKey(client, login, keyId);
-  if (key.keyId !== keyId || key.suite !== record.suite) throw falseResult(address);
+  if (key.keyId !== keyId || key.suite !== record.suite || key.purpose !== record.purpose)
+    throw falseResult(address);
   const { isValid, fields } = await examineSignature(key, record, message);
   if (isValid === false) throw falseResult(address);
   const proof = { verified: isValid === true, record: toHex(bytes) };

@@ -48,9 +48,14 @@ async function isGenuine(
       ? null
       : `ucxl://mpc:sign@${clusterName}:${toBase32(Buffer.from(requestId, 'hex'))}/result`;
   const digest = ecdsa && toHex(messageDigest(hash, message));
-  return Object.entries({ ...fields, requestId, address, digest }).every(
-    ([name, value]) => signed[name as keyof Signature] === value,
-  );
+  return Object.entries({
+    hash: undefined,
+    path: undefined,
+    ...fields,
+    requestId,
+    address,
+    digest,
+  }).every(([name, value]) => signed[name as keyof Signature] === value);
 }
 
 /**
@@ -76,12 +81,15 @@ async function checkSignature(
   });
 }
 
-/** Signs, and tries each host in turn after a false response, unless the request is `fresh`. */
+/**
+ * Signs, and tries each host in turn after a false response, unless the request is `fresh`. It ignores
+ * `requireQuorum`, with which released programs sign through one reachable host.
+ */
 export async function checkedSignature(
   client: HostClient,
   request: SignRequest,
   sign: (choice: HostChoice) => Promise<Signature>,
-  mayFallBack: boolean,
+  mayFallBack = true,
 ): Promise<Signature> {
   const attempt = async (choice: HostChoice): Promise<Signature> => {
     const signed = await sign(choice);

@@ -5,7 +5,7 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { identityOf, type Key } from '../confirmed-key.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
@@ -24,6 +24,8 @@ interface Entry {
 const MAX_KEYS = 10_000;
 /** The name of a retired key can be reused. */
 const MAX_AGE_MS = 600_000;
+/** One host's claim must not outlast the outage of the others for long. */
+const UNCONFIRMED_AGE_MS = 30_000;
 
 type Cache = BoundedMap<string, Entry>;
 
@@ -54,6 +56,39 @@ export function signingKey(
   return own.queue.run(name, () => lookUp(client, own.cache, name, options));
 }
 
+const factOf = (key: Key): unknown => [identityOf(key), key.purpose];
+
+/** With `mayFallBack`, one host suffices, even if the others lag or the link's hosts were replaced. */
+async function readKey(
+  client: HostClient,
+  name: string,
+  mayFallBack: boolean,
+): Promise<{ readonly view: Key; readonly isConfirmed: boolean }> {
+  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', { path: { name } });
+  if (!mayFallBack) {
+    let isConfirmed = true;
+    const view = await quorumRead(client, read, factOf, false, () => {
+      isConfirmed = false;
+      return false;
+    });
+    return { view, isConfirmed };
+  }
+  const { responses, isConfirmed } = await bestEffortRead(client, read, factOf).catch(
+    async (thrown: unknown) => {
+      if (!isUnavailable(toBzzzError(thrown))) throw thrown;
+      return { responses: [await read(client)] as const, isConfirmed: false };
+    },
+  );
+  if (responses.length > 1) {
+    throw new BzzzError('CONFLICT', `the hosts report different keys for ${name}`, {
+      why: 'one of them is outdated or compromised, and no other host confirms either',
+      hint: 'start the other hosts, or name one that you trust with --endpoint NAME',
+    });
+  }
+  if (!isConfirmed) client.warn(`no second host of your link confirms key ${name}`);
+  return { view: responses[0], isConfirmed };
+}
+
 async function lookUp(
   client: HostClient,
   cache: Cache,
@@ -62,23 +97,10 @@ async function lookUp(
 ): Promise<SigningKey> {
   const entry = cache.get(name);
   const known = entry?.isConfirmed || mayFallBack ? entry : undefined;
-  if (known && hostClock.now() - known.at < maxAgeMs) return known.key;
-  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', { path: { name } });
-  const factOf = (one: Key) => [identityOf(one), one.purpose];
-  let isConfirmed = true;
+  const ageLimitMs = known?.isConfirmed ? maxAgeMs : Math.min(maxAgeMs, UNCONFIRMED_AGE_MS);
+  if (known && hostClock.now() - known.at < ageLimitMs) return known.key;
   try {
-    const view = await quorumRead(client, read, factOf, mayFallBack, () => {
-      isConfirmed = false;
-      return false;
-    }).catch(async (thrown: unknown) => {
-      if (!mayFallBack || toBzzzError(thrown).code !== 'NO_QUORUM') throw thrown;
-      // Signing must keep working with a link whose hosts have been replaced.
-      const [only, other] = (await bestEffortRead(client, read, factOf)).responses;
-      if (other !== undefined) throw thrown;
-      isConfirmed = false;
-      client.warn(`fewer than two hosts of your link are available to confirm key ${name}`);
-      return only;
-    });
+    const { view, isConfirmed } = await readKey(client, name, mayFallBack);
     const { keyId, suite, publicKey, purpose } = view;
     // One host cannot overrule what two have confirmed.
     const next =

@@ -127,12 +127,20 @@ export class ClusterClient extends Client {
     input?: RouteInput<R>,
     requireQuorum = this.#options.requireQuorum,
   ): Promise<Routes[R]['result']> {
-    const { login } = this.#options;
+    const { login, isChosen } = this.#options;
     if (login === undefined) return super.call(route, input);
     const [declared, values] = withPlaceholders(route, input ?? {});
+    const client = this.#clientOf(undefined, input?.signal);
+    if (declared === 'POST /v1/sign' && !isChosen) {
+      const { parseSignRequest } = await import('../checks/sign-request.ts');
+      const { checkedSignature } = await import('../checks/signature.ts');
+      const given = values as RouteInput<'POST /v1/sign'>;
+      return checkedSignature(client, parseSignRequest(given.query, given.body), (choice) =>
+        this.send('POST /v1/sign', { ...given, ...choice }),
+      ) as Promise<Routes[R]['result']>;
+    }
     if (!isChecked(declared)) return super.call(route, input);
     const { runCheck } = await import('../checks/checks.ts');
-    const client = this.#clientOf(undefined, input?.signal);
     return runCheck(client, declared, values as never, !requireQuorum) as Promise<
       Routes[R]['result']
     >;
@@ -152,7 +160,6 @@ export class ClusterClient extends Client {
       this.#clientOf(undefined, options.signal),
       { ...options, key, message },
       (choice) => super.sign(key, message, { ...options, ...choice }),
-      !this.#options.requireQuorum,
     );
   }
 

@@ -2,23 +2,20 @@
  * Serves `POST /v1/sign` with the check of the library's `sign`.
  * @module
  */
-import { decodeField, flagParam, validate } from '../../base/api-input.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { parseSignRequest } from '../../client/checks/sign-request.ts';
 import { checkedSignature, type SignRequest } from '../../client/checks/signature.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { Signature } from '../../client/types.ts';
-import { verifyRequest } from '../../mpc/api/requests.ts';
 import { relayJson, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 
-const signedFields = verifyRequest.omit({ signature: true }).loose();
-
-/** As on a host, the body takes precedence over the query. @throws BAD_REQUEST, TOO_LARGE. */
+/** @throws BAD_REQUEST, TOO_LARGE. */
 async function parse({ query, body, binary }: AgentRequest): Promise<SignRequest> {
-  const given = { message: '', ...query, ...body };
-  const { key, message, encoding, hash, path } = validate('request', signedFields, given);
-  if (binary !== undefined && binary.size > LIMITS.largeMessageBytes) {
+  const request = parseSignRequest(query, body);
+  if (binary === undefined) return request;
+  if (binary.size > LIMITS.largeMessageBytes) {
     throw new BzzzError(
       'TOO_LARGE',
       `message size of ${binary.size} bytes exceeds the limit of ${LIMITS.largeMessageBytes}`,
@@ -27,15 +24,7 @@ async function parse({ query, body, binary }: AgentRequest): Promise<SignRequest
       },
     );
   }
-  return {
-    key: String(key),
-    message: binary
-      ? new Uint8Array(await binary.arrayBuffer())
-      : decodeField('message', message, encoding),
-    hash,
-    path,
-    fresh: body?.fresh === true || validate('query parameter fresh', flagParam, query.fresh),
-  };
+  return { ...request, message: new Uint8Array(await binary.arrayBuffer()) };
 }
 
 export async function relaySignature(

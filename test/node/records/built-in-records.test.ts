@@ -101,8 +101,15 @@ it("a user reads a key's results with the permission to sign or to read", async 
     ['read', 200],
     ['sign:release', 403],
     ['write', 403],
+    ['audit', 403, 'wallet'],
+    ['sign:wallet', 200, 'release'],
   ] as const;
-  const users = [admin('ann'), ...cases.map(([may], i) => user(`u${i}`, { may: [may] }))];
+  const users = [
+    admin('ann'),
+    ...cases.map(([may, , limited], i) =>
+      user(`u${i}`, { may: [may], allow: limited ? [[limited, 'jwt']] : [] }),
+    ),
+  ];
   await call('POST', '/v1/access/init', listBody(firstList(users, { clusterId, keys })));
   const host = { clusterId, peerId, port, pin: node.accessLists.ownAddress?.pin ?? '' };
   const { address } = signed;
