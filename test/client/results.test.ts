@@ -5,6 +5,7 @@ import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import type { SignOptions } from '../../src/client/types.ts';
+import { relaySignature } from '../../src/frontends/api-agent/sign.ts';
 import { openResult, signResult } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { noResult } from '../../src/node/records/results.ts';
@@ -52,7 +53,8 @@ async function setUp(key = 'ed25519', options: Options = {}) {
   const forged = { ...truth, signature: toHex(signature), record: toHex(envelope) };
   const { a, b, c, hosts, link, home } = await fakeCluster();
   const serve = (host: FakeHost, result: object | undefined, response: object = signed): void => {
-    host.serve = ({ path }) => {
+    host.serve = ({ path }, outgoing) => {
+      outgoing.setHeader('content-type', 'application/json');
       if (path.startsWith('/v1/keys/')) return cluster.node(0).party.key(path.slice(9));
       if (path === '/v1/sign') return response;
       if (result === undefined) throw noResult(target);
@@ -148,6 +150,17 @@ it.each(['down', 'lagging'])('signs with one host, if the second is %s', async (
   b.serve = () => Promise.reject(new BzzzError('NOT_FOUND', 'no such key'));
   expect(await bzzz.sign('ed25519', 'pay')).toEqual(signed);
   expect(warnings).toContainEqual(expect.stringContaining('no second host'));
+});
+
+it("the API agent does not accept one host's key", async () => {
+  const { b, c, bzzz, signed } = await setUp();
+  const request = { route: 'POST /v1/sign', path: {}, query: {}, headers: {}, signal: forever() };
+  const body = { key: 'ed25519', message: '706179' };
+  const relay = () => relaySignature({ client: bzzz as never }, { ...request, body } as never);
+  b.mode = c.mode = 'down';
+  await expect(relay()).rejects.toMatchObject(QUORUM);
+  b.mode = 'up';
+  expect(await relay()).toEqual(signed);
 });
 
 it('keeps a signature if every witness is too busy for the first lookup', async () => {

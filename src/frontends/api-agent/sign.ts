@@ -33,5 +33,6 @@ export async function relaySignature(
 ): Promise<Signature> {
   const sign = (choice: HostChoice) => relayJson<Signature>(upstream, request, choice);
   const client = upstream.client.hostClient(request.signal);
-  return checkedSignature(client, await parse(request), sign, true);
+  // The program would not see the warning that only one host reports the key.
+  return checkedSignature(client, await parse(request), sign, false);
 }
