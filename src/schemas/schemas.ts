@@ -556,12 +556,9 @@ export const discovered = z.strictObject({
   next: z.string().nullable().meta({
     description: 'Value to pass as `after` to get the next page, or null on the last page',
   }),
-  warnings: z
-    .array(z.string())
-    .optional()
-    .meta({
-      description: 'Present if the pattern may be meant for built-in records, which are not listed',
-    }),
+  warnings: z.array(z.string()).optional().meta({
+    description: 'Present if the pattern may be meant for built-in records, which are not listed',
+  }),
 });
 export type DiscoverResponse = ViewOf<typeof discovered>;
 

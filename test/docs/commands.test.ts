@@ -143,7 +143,9 @@ async function problemOf({ command, inline }: Found): Promise<string | undefined
       return gone.length === 0 ? undefined : `there is no ${gone}`;
     }
     case 'curl': {
-      const path = args.map((arg) => /^https?:\/\/[\w.:]+(\/[^?]*)/.exec(arg)?.[1]).find(Boolean);
+      const path = args
+        .map((arg) => /^(?:https?:\/\/[\w.:]+|\$BZZZ_API_URL)(\/[^?]*)/.exec(arg)?.[1])
+        .find(Boolean);
       const paths = [...ROUTES.map((route) => route.path), '/openapi.json', '/metrics', '/readyz'];
       return path !== undefined && paths.includes(path) ? undefined : `no route ${path}`;
     }

@@ -15,7 +15,7 @@ export function wordsOf(line: string): readonly string[] {
 export function commandsIn(text: string): readonly string[] {
   const joined = text.replaceAll(/\\\n/g, ' ').replaceAll(/(\|\||&&|\|)\n/g, '$1 ');
   return joined.split('\n').flatMap((line) => {
-    const parts = [...line.matchAll(/(?:'[^']*'|"[^"]*"|\s#.*$|[^'"|&;\s]|\s(?!#))+/g)];
+    const parts = [...line.matchAll(/(?:'[^']*'|"[^"]*"|\s#.*$|>&|[^'"|&;\s]|\s(?!#))+/g)];
     return parts.map(([part]) => part.trim()).filter((part) => part !== '' && part[0] !== '#');
   });
 }
