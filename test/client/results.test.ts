@@ -119,7 +119,7 @@ describe.each(CASES)('%s %j', (key, options) => {
     const { c, hosts, bzzz, serve, signed, forged } = await setUp(key, options);
     const other = (await sign(key, 'other', options)).signed;
     const body = { key, message: 'pay', encoding: 'utf8', ...options } as const;
-    const call = () => bzzz.call('POST /v1/sign', { body });
+    const call = () => bzzz.call('POST /v1/sign', { body } as never);
     for (const lie of [
       other,
       { signature: forged.signature },

@@ -18,7 +18,7 @@ import { assess } from './key-health.ts';
 /** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'suite' | 'threshold'> & {
-    readonly parties: readonly { readonly peerId: string }[];
+    readonly parties: KeyView['parties'];
     readonly policy?: PolicyMode;
     readonly guard?: Guard | undefined;
     readonly ca?: { readonly kind: 'x509' | 'ssh' } | undefined;
