@@ -7,6 +7,7 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { bodyOf, bytesOf, checkOptions } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
@@ -90,9 +91,6 @@ const MUTATION_TIMEOUT_MS = 60_000;
 const RETRIES = 3;
 const RECONNECT_MS = 30_000;
 const PROBE_MS = 1_000;
-
-const toBytes = (content: Uint8Array | string): Uint8Array =>
-  typeof content === 'string' ? new TextEncoder().encode(content) : content;
 
 /** Connects to daemons lazily, at the first call. */
 export class Client implements Connector {
@@ -223,13 +221,15 @@ export class Client implements Connector {
   ): Promise<Signature> {
     this.#platform.anyHost?.check('POST', '', { share: options.share });
     checkRecipient({ share: options.share }, this.#daemons);
-    return this.#signatures.sign(key, toBytes(message), options);
+    return this.#signatures.sign(key, bodyOf('message', message), options);
   }
 
-  result(address: string, { message, ...options }: ResultOptions = {}): Promise<Result> {
+  async result(address: string, given: ResultOptions = {}): Promise<Result> {
+    checkOptions(given, 'message');
+    const { message, ...options } = given;
     if (message === undefined)
       return this.call('GET /v1/results', { ...options, query: { address } });
-    const body = { address, message: toHex(toBytes(message)) };
+    const body = { address, message: toHex(bytesOf('message', message)) };
     return this.call('POST /v1/results/verify', { ...options, body });
   }
 
@@ -237,8 +237,12 @@ export class Client implements Connector {
     return this.#records.get(address, options);
   }
 
-  put(address: string, content: Uint8Array | string, options: WriteOptions = {}): Promise<Written> {
-    return this.#records.write('put', address, toBytes(content), options);
+  async put(
+    address: string,
+    content: Uint8Array | string,
+    options: WriteOptions = {},
+  ): Promise<Written> {
+    return this.#records.write('put', address, bodyOf('content', content), options);
   }
 
   upload(address: string, content: Blob, options: UploadOptions = {}): Promise<Written> {
@@ -338,7 +342,10 @@ export class Client implements Connector {
       daemonMs: kind === 'sign' ? Object(body).timeoutMs : undefined,
       ...(body === undefined
         ? {}
-        : { body: toBytes(JSON.stringify(body)), headers: () => ({ ...JSON_TYPE, ...headers }) }),
+        : {
+            body: bytesOf('body', JSON.stringify(body)),
+            headers: () => ({ ...JSON_TYPE, ...headers }),
+          }),
       read: async (response) => (await readJson(response)) as Routes[R]['result'],
     };
     return host

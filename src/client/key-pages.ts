@@ -4,6 +4,7 @@
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { type KeyPage, MAX_PAGE_NAMES, selectPage } from '../base/key-page.ts';
+import { checkOptions } from './arguments.ts';
 import type { Connector, Key, ListKeysOptions } from './types.ts';
 
 const PAGE_NAMES = 100;
@@ -35,8 +36,10 @@ export async function readPage(
 
 export async function* allKeys(
   client: Pick<Connector, 'call'>,
-  { prefix, after, pageSize: limit = PAGE_NAMES, signal, timeoutMs }: ListKeysOptions,
+  options: ListKeysOptions,
 ): AsyncGenerator<Key, void, undefined> {
+  checkOptions(options, 'prefix', 'after', 'pageSize');
+  const { prefix, after, pageSize: limit = PAGE_NAMES, signal, timeoutMs } = options;
   if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_NAMES) {
     throw new BzzzError('BAD_REQUEST', `invalid pageSize: ${limit}`, {
       hint: `specify an integer between 1 and ${MAX_PAGE_NAMES}`,

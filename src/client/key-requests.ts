@@ -3,6 +3,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { bytesOf, checkOptions } from './arguments.ts';
 import { base64, toHex } from './hex.ts';
 import { GRACE_MS } from './signatures.ts';
 import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
@@ -11,12 +12,6 @@ type Data = Uint8Array | string;
 
 /** Longer than the signature of any suite, in any encoding. */
 const SIGNATURE = /^(?:0x)?((?:[\da-f]{2}){1,128})$/i;
-
-function bytesOf(what: string, data: Data): Uint8Array {
-  if (typeof data === 'string') return new TextEncoder().encode(data);
-  if (ArrayBuffer.isView(data)) return data;
-  throw new BzzzError('BAD_REQUEST', `the ${what} must be a string or a Uint8Array`);
-}
 
 /** @throws BAD_REQUEST for a name that would select another route, such as `..`. */
 export function keyPath(name: string): { name: string } {
@@ -40,10 +35,11 @@ export function verifyInput(
   return { path: keyPath(name), query: { hash, path }, body, signal, timeoutMs };
 }
 
-const contextOf = ({ label = '', associatedData = '' }: EncryptionOptions) => ({
-  label,
-  associatedData: base64(bytesOf('associated data', associatedData)),
-});
+function contextOf(options: EncryptionOptions): { label: string; associatedData: string } {
+  checkOptions(options, 'label', 'associatedData');
+  const { label = '', associatedData = '' } = options;
+  return { label, associatedData: base64(bytesOf('associated data', associatedData)) };
+}
 
 export function encryptInput(
   name: string,
@@ -60,16 +56,18 @@ export function decryptInput(
   options: EncryptionOptions,
 ): RouteInput<'POST /v1/decrypt'> {
   const { signal, timeoutMs } = options;
-  const ciphertext = typeof data === 'string' ? data : base64(bytesOf('ciphertext', data));
+  const ciphertext = typeof data === 'string' ? data.trim() : base64(bytesOf('ciphertext', data));
   const body = { ciphertext, ...contextOf(options), ...(timeoutMs !== undefined && { timeoutMs }) };
   return { body, signal, timeoutMs: timeoutMs && timeoutMs + GRACE_MS };
 }
+
+export const wrongKey = (key: string): BzzzError =>
+  new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
 
 /** The ciphertext selects the key, so one customer could submit the data of another. */
 export function checkDecryptedBy(
   key: string,
   result: { readonly key: string; readonly keyId: string },
 ): void {
-  if (key !== result.key && key !== result.keyId)
-    throw new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
+  if (key !== result.key && key !== result.keyId) throw wrongKey(key);
 }

@@ -44,6 +44,22 @@ export function keySuite(title: string, begin: () => Connector): void {
       await fails(bzzz.keys({ pageSize: 0 }).next(), 'BAD_REQUEST');
     });
 
+    it('neither signs nor stores a value that is not text or bytes', async () => {
+      for (const value of [undefined, null, 42, { a: 1 }] as never[]) {
+        await fails(bzzz.sign('lib-once', value), 'BAD_REQUEST');
+        await fails(bzzz.put('ucxl://shared:files@bzzz:root/lib-bad', value), 'BAD_REQUEST');
+      }
+    });
+
+    it('does not ignore misplaced or misspelled options', async () => {
+      const { address } = await bzzz.sign('lib-once', 'deed');
+      for (const options of ['forged', '', Buffer.from('forged'), { msg: 'forged' }] as never[]) {
+        await fails(bzzz.result(address, options), 'BAD_REQUEST');
+        await fails(bzzz.encrypt('lib-bad', 'm', options), 'BAD_REQUEST');
+        await fails(bzzz.keys(options).next(), 'BAD_REQUEST');
+      }
+    });
+
     it('lists keys in pages', async () => {
       const all = ['lib-page-1', 'lib-page-10', 'lib-page-2'];
       for (const name of all.toReversed()) await bzzz.createKey(name);
@@ -88,6 +104,7 @@ export function keySuite(title: string, begin: () => Connector): void {
       const sealed = await bzzz.encrypt(name, 'sécret', context);
       const plaintext = new TextEncoder().encode('sécret');
       expect(await bzzz.decrypt(name, sealed, context)).toEqual(plaintext);
+      expect(await bzzz.decrypt(name, `${sealed}\n`, context)).toEqual(plaintext);
       expect(await bzzz.decrypt(keyId, Buffer.from(sealed, 'base64'), context)).toEqual(plaintext);
       for (const other of [{ label: 'other' }, { associatedData: 'row 8' }])
         await fails(bzzz.decrypt(name, sealed, { ...context, ...other }), 'NOT_DECRYPTABLE');

@@ -8,6 +8,7 @@ import type { HostClient } from '../../src/client/host-client.ts';
 import { pageOf } from '../../src/client/key-pages.ts';
 import { type ConnectOptions, connect, type Key } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
+import { keyHintOf } from '../../src/threshold/decrypt/tdh2.ts';
 import { KEY } from '../api/fake-node.ts';
 import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
 
@@ -38,6 +39,23 @@ async function setUp(options: ConnectOptions = {}) {
   const names = () => Array.fromAsync(bzzz.keys({ prefix: 'k', pageSize: 2 }), ({ name }) => name);
   return { ...cluster, bzzz, warnings, serve, names };
 }
+
+it('connect() refuses tokens that are not an array', () => {
+  for (const tokens of ['shop.login', Promise.resolve([])] as never[])
+    expect(() => connect({ tokens })).toThrow('tokens must be an array');
+});
+
+it("decrypt() distinguishes another key's ciphertext from a guard's other refusals", async () => {
+  const { bzzz, serve } = await setUp();
+  serve(({ path }) => {
+    if (path !== '/v1/decrypt') return KEY;
+    throw new BzzzError('REFUSED_BY_POLICY', 'refused', { details: { rule: 'evidence' } });
+  });
+  const decrypt = (publicKey: string) =>
+    bzzz.decrypt(KEY.name, Uint8Array.of(1, ...keyHintOf(Buffer.from(publicKey, 'hex'))));
+  await expect(decrypt('07')).rejects.toMatchObject({ code: 'NOT_DECRYPTABLE' });
+  await expect(decrypt(KEY.publicKey)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+});
 
 describe('keys()', () => {
   const LIES: Record<string, FakeHost['serve']> = {

@@ -4,8 +4,10 @@
  * @module
  */
 
+import { toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { watchWarnings } from '../../ucxl/unlisted.ts';
+import { bodyOf } from '../arguments.ts';
 import { Client, type Platform } from '../client.ts';
 import { isChecked, routeOf } from '../declarations.ts';
 import type { HostChoice } from '../dispatcher.ts';
@@ -89,6 +91,24 @@ export class ClusterClient extends Client {
     return (await encrypt(this.#clientOf(undefined, options.signal), input)).ciphertext;
   }
 
+  /** A guard reports another key's ciphertext as invalid evidence, like a request that has expired. */
+  override async decrypt(
+    key: string,
+    ciphertext: Uint8Array | string,
+    options: EncryptionOptions = {},
+  ): Promise<Uint8Array> {
+    try {
+      return await super.decrypt(key, ciphertext, options);
+    } catch (thrown) {
+      if (toBzzzError(thrown).details.rule === 'evidence') {
+        const { checkEncryptedTo } = await import('../checks/encrypt.ts');
+        const { signal, timeoutMs } = options;
+        checkEncryptedTo(await this.key(key, { signal, timeoutMs }), ciphertext);
+      }
+      throw thrown;
+    }
+  }
+
   override async leader(options: CallOptions = {}): Promise<Leader> {
     const { currentLeader } = await import('../checks/leader.ts');
     return currentLeader(this.#clientOf(undefined, options.signal), options);
@@ -154,7 +174,7 @@ export class ClusterClient extends Client {
   ): Promise<Signature> {
     const { login, isChosen } = this.#options;
     if (login === undefined || isChosen) return super.sign(key, content, options);
-    const message = typeof content === 'string' ? Buffer.from(content) : content;
+    const message = bodyOf('message', content);
     const { checkedSignature } = await import('../checks/signature.ts');
     return checkedSignature(
       this.#clientOf(undefined, options.signal),
