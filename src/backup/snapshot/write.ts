@@ -49,6 +49,8 @@ export interface SnapshotDeps {
 
 /** How many recent snapshots a client can still confirm. */
 const MAX_UNCONFIRMED = 8;
+/** Keys are written in time slices. With a write for each key, a busy host would need minutes. */
+const SLICE_MS = 20;
 
 export class SnapshotMaker {
   readonly #deps: SnapshotDeps;
@@ -154,15 +156,21 @@ export class SnapshotMaker {
     const saved: SnapshotKey[] = [];
     const challenged = reusesReceipts ? party.redundancy.unconfirmedKeys() : undefined;
     const { keys, hostSeals } = await party.sealSets.collect(signal, challenged);
+    const slice: Entry[] = [];
+    let startedAt = clock.now();
     for await (const found of keys) {
       const key = this.#verified.verify(found, { clusterId });
       saved.push(key);
       completeness.addKey(key);
       if (found.coverage !== undefined) coverage.push(found.coverage);
-      yield pack(keyEntries(key));
+      slice.push(...keyEntries(key));
+      if (clock.now() - startedAt < SLICE_MS) continue;
+      yield pack(slice.splice(0));
       // Most keys need no I/O, and must not delay signing.
       await setImmediate();
+      startedAt = clock.now();
     }
+    if (slice.length > 0) yield pack(slice);
     const checked = new Map(hostSeals.map((seal) => [seal.host, completeness.addHost(seal)]));
     const restorable = restorableWith(view, saved, checked);
     for (const hostSeal of hostSeals) yield pack(hostEntries(hostSeal));

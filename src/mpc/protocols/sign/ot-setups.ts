@@ -248,7 +248,8 @@ export class OtSetups {
   }
 
   #isCosigner(peer: PeerId): boolean {
-    return [...this.#keys.values()].some(({ cosigners }) => cosigners.includes(peer));
+    for (const { cosigners } of this.#keys.values()) if (cosigners.includes(peer)) return true;
+    return false;
   }
 
   #stateOf(peer: PeerId): PeerState {
