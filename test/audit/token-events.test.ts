@@ -137,7 +137,7 @@ describe('a read', () => {
 
   it('is audited on every record and channel route, and every route within a session', () => {
     const reading = ALL_ROUTES.map(({ name }) => name).filter((name) =>
-      /^GET \/v1\/(?:records|channels|sessions\/:id\/)/.test(name),
+      /^GET \/v1\/(?:records|results|channels|sessions\/:id\/)/.test(name),
     );
     expect(Object.keys(READ_ROUTES).sort()).toEqual(reading.sort());
   });

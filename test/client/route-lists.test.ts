@@ -20,7 +20,12 @@ it('signs, retries and correlates every request that accepts evidence', () => {
   expect(routes(({ operation }) => operation.retry === 'joined')).toEqual(guarded);
   expect(routes(({ operation }) => REQUESTED.includes(operation.audit?.action ?? ''))).toEqual(
     // These two build their own message, so a user cannot sign it.
-    [...guarded, 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'].sort(),
+    // A new key has its own audit events.
+    [
+      ...guarded.filter((name) => name !== 'POST /v1/owned-keys'),
+      'POST /v1/ca/:key/certificates',
+      'POST /v1/ca/:key/renew',
+    ].sort(),
   );
 });
 

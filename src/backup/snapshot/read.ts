@@ -152,7 +152,8 @@ export async function readRestorable(path: string, signal?: AbortSignal): Promis
     }
     const head = await reader.head();
     const { keys, hostSeals, chain } = await parse(head, entries, signal ? { signal } : {});
-    return restorableWith(chain.view, keys.values(), hostSeals);
+    const restorable = restorableWith(chain.view, keys.values(), hostSeals);
+    return restorable;
   } catch (thrown) {
     signal?.throwIfAborted();
     if (thrown instanceof BzzzError) return NOTHING_RESTORABLE;

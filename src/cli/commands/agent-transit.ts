@@ -89,9 +89,6 @@ export async function serveTransit(
   await import('../../client/checks/encrypt.ts');
   await import('../../client/checks/sign-request.ts');
   await import('../../client/checks/signature.ts');
-  await import('../../threshold/suites/bip32.ts');
-  await import('../../threshold/suites/ecdsa.ts');
-  await import('../../threshold/suites/index.ts');
   const dir = options.state ?? (await temporaryDir('set TMPDIR, or specify --state DIR'));
   try {
     const state = await openAgentState(dir);

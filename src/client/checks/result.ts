@@ -34,7 +34,7 @@ async function examineRecord(
   const key = await signingKey(client, login, keyId);
   if (key.keyId !== keyId || key.suite !== record.suite || key.purpose !== record.purpose)
     throw falseResult(address);
-  const { isValid, fields } = await examineSignature(key, record, message);
+  const { isValid, fields } = examineSignature(key, record, message);
   if (isValid === false) throw falseResult(address);
   const proof = { verified: isValid === true, record: toHex(bytes) };
   return { author, result: { address, requestId, key: key.name, keyId, ...fields, ...proof } };

@@ -21,12 +21,12 @@ export interface SignRequest extends Pick<SignOptions, 'hash' | 'path' | 'fresh'
   readonly message: Uint8Array;
 }
 
-async function isGenuine(
+function isGenuine(
   { link: { clusterId, clusterName } }: LoginState,
   key: SigningKey,
   { message, hash = 'sha256', path }: SignRequest,
   signed: Signature,
-): Promise<boolean> {
+): boolean {
   const { suite, purpose } = key;
   if (isDecryptionSuite(suite)) return false;
   const ecdsa = isEcdsaSuite(suite)
@@ -40,7 +40,7 @@ async function isGenuine(
     ecdsa,
   };
   const signature = Buffer.from(String(signed?.signature), 'hex');
-  const { isValid, fields } = await examineSignature(key, { ...request, signature }, message);
+  const { isValid, fields } = examineSignature(key, { ...request, signature }, message);
   if (!isValid) return false;
   const requestId = requestIdOf(request);
   const address =
@@ -73,7 +73,7 @@ async function checkSignature(
   // The cached key is outdated if its name has been reused.
   for (const age of [{}, { maxAgeMs: 0 }]) {
     const key = await signingKey(client, login, request.key, { mayFallBack, ...age });
-    if (await isGenuine(login, key, request, signed)) return;
+    if (isGenuine(login, key, request, signed)) return;
   }
   throw new BzzzError('BAD_MESSAGE', `a host returned a false signature for key ${request.key}`, {
     why: 'the response does not match the request, or the key that the other hosts report',

@@ -7,13 +7,15 @@
  * @module
  */
 
-import { createPublicKey, verify } from 'node:crypto';
 import type { KeyId } from '../../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { EcdsaHash } from '../../../formats/types.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { deriveKey } from '../../../threshold/suites/bip32.ts';
+import { verifyEcdsa } from '../../../threshold/suites/ecdsa.ts';
 import { formatPath } from '../../../threshold/suites/ecdsa-encoding.ts';
+import { frostSuiteOf } from '../../../threshold/suites/index.ts';
 import type { KeyView, SignResponse } from '../../api/responses.ts';
 import type { RequestParts } from '../../request-id.ts';
 
@@ -41,23 +43,18 @@ export function requireMessage(messageHash: Uint8Array, message: Uint8Array): vo
   });
 }
 
-/**
- * The curve libraries are loaded on first use, and Ed25519 needs none.
- * @throws BAD_REQUEST if the request is for another message.
- */
-export async function examineSignature(
+/** @throws BAD_REQUEST if the request is for another message. */
+export function examineSignature(
   key: KeyIdentity,
   { messageHash, ecdsa, signature }: SignedRequest,
   message?: Uint8Array,
-): Promise<Examined> {
+): Examined {
   if (message !== undefined) requireMessage(messageHash, message);
   const { suite, publicKey } = key;
   const fields = { signature: toHex(signature), suite, publicKey, messageHash: toHex(messageHash) };
   if (!isEcdsaSuite(suite))
-    return { fields, isValid: message && (await verifySchnorr(key, message, signature)) };
+    return { fields, isValid: message && verifySchnorr(key, message, signature) };
   if (ecdsa === undefined) return { fields, isValid: false };
-  const { deriveKey } = await import('../../../threshold/suites/bip32.ts');
-  const { verifyEcdsa } = await import('../../../threshold/suites/ecdsa.ts');
   const { hash, path } = ecdsa;
   const groupKey = Buffer.from(publicKey, 'hex');
   const derived = deriveKey({ suite, keyId: key.keyId as KeyId, groupKey }, path).publicKey;
@@ -70,17 +67,12 @@ export async function examineSignature(
   };
 }
 
-async function verifySchnorr(
+function verifySchnorr(
   { suite, publicKey }: KeyIdentity,
   message: Uint8Array,
   signature: Uint8Array,
-): Promise<boolean> {
+): boolean {
   // A BIP 340 public key omits the prefix of its even point.
   const groupKey = Buffer.from(suite === 'secp256k1-tr' ? `02${publicKey}` : publicKey, 'hex');
-  if (suite === 'ed25519') {
-    const key = { kty: 'OKP', crv: 'Ed25519', x: groupKey.toString('base64url') };
-    return verify(null, message, createPublicKey({ key, format: 'jwk' }), signature);
-  }
-  const { frostSuiteOf } = await import('../../../threshold/suites/index.ts');
   return frostSuiteOf(suite).verify(groupKey, message, signature);
 }
