@@ -1,5 +1,5 @@
 /** Tests how nodes pull key certificates from each other. */
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -87,3 +87,26 @@ it('fetches a new key without listing the others', async () => {
     .map(({ body }) => wire.readCertsRequest(body).known.size);
   expect(new Set(listed)).toEqual(new Set([0]));
 });
+
+it.each(['INTERNAL', 'NOT_A_MEMBER'] as const)(
+  'fetches a key that it missed (%s) with the next one',
+  async (code) => {
+    cluster = await TestCluster.start(3);
+    const [a, b, other] = cluster.nodes as [TestNode, TestNode, TestNode];
+    const { keyring } = other.deps;
+    const participants = [a.peerId, b.peerId];
+    const create = (name: string) =>
+      a.party.createKey({ name, suite: 'ed25519', threshold: 2, participants }, forever());
+    const add = vi.spyOn(keyring, 'add').mockRejectedValue(new BzzzError(code, 'not now'));
+    await create('missed');
+    await until(
+      'both holders have sent it',
+      () => new Set(add.mock.calls.flatMap(([, source]) => source?.from ?? [])).size === 2,
+    );
+    add.mockRestore();
+    await create('next');
+    await expect
+      .poll(() => keyring.list().map(({ key }) => key.name), { timeout: 3_000 })
+      .toEqual(['missed', 'next']);
+  },
+);
