@@ -129,6 +129,11 @@ export class HostSeals {
     return this.#accepted.get(host);
   }
 
+  /** Whether a host has offered a seal that its receipts do not name yet. */
+  awaitsReceipts(host: PeerId): boolean {
+    return this.#offered.has(host);
+  }
+
   /** Whether a seal is for its host's listed recipient, and agrees with all its receipts. */
   isAcceptable(seal: HostSeal): boolean {
     return (

@@ -132,7 +132,12 @@ export class SealSets {
     const { keyring, direct, self } = this.#deps;
     await this.#challenge(signal, challenged);
     signal?.throwIfAborted();
-    await this.hosts.exchange([self, ...direct.connected()]);
+    const online = [self, ...direct.connected()];
+    await this.hosts.exchange(online);
+    // If a host's hint was lost or is late, the reused receipts would keep its previous host seal,
+    // which may contain revoked tokens.
+    if (challenged !== undefined && online.some((host) => this.hosts.awaitsReceipts(host)))
+      await this.#challenge(signal);
     const sources = this.#sources();
     const fetched = new Map<KeyId, readonly VerifiedSet[]>();
     for (const entry of keyring.list()) {

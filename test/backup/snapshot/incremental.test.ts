@@ -72,6 +72,16 @@ it(
       expect(manifest).toMatchObject({ keys: 3, problems: [], warnings: [] });
       expect(hostSeals.get(a.peerId)).toMatchObject({ ...own!.hostSeal, state: 'proven' });
 
+      // The other host's seal changes too, but its hint to renew the receipts is lost.
+      const { redundancy, sealSets } = b.node.party;
+      vi.spyOn(redundancy, 'hostStateChanged').mockImplementation(() =>
+        sealSets.hosts.invalidate(),
+      );
+      await proofsOf(() => b.call('POST', '/v1/tokens', { may: ['read'], name: 'unannounced' }));
+      await snapshots.save(path);
+      const saved = (await openSnapshot(path)).hostSeals.get(b.peerId);
+      expect(saved).toMatchObject({ ...(await sealSets.hosts.own())!.hostSeal, state: 'proven' });
+
       truncateSync(path, 2_048);
       expect(await snapshots.restorable(path, signal)).toEqual(NOTHING_RESTORABLE);
     }),
