@@ -78,8 +78,8 @@ it("creates a key with the library's defaults", async () => {
 it('transfers files, signs and keeps a watch open when the serving host dies', async () => {
   const content = randomBytes(3_000_000);
   const watch = await ask(`/v1/records/watch?address=${ADDRESS}`);
-  const { name } = (await (await ask('/v1/status')).json()) as { name: string };
-  await cluster.node(cluster.nodes.findIndex((node) => node.name === name)).kill();
+  const { host } = (await (await ask('/v1/whoami')).json()) as { host: string };
+  await cluster.node(cluster.nodes.findIndex((node) => node.peerId === host)).kill();
   await ask(`/v1/records/put?address=${ADDRESS}`, new Blob([content]), 201);
   const download = await ask(`/v1/records/content?address=${ADDRESS}`);
   expect(content.equals(Buffer.from(await download.arrayBuffer()))).toBe(true);

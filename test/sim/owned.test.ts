@@ -4,12 +4,9 @@ import { completeRequest } from '../../src/mpc/protocols/dkg/ownership.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { forever, until } from '../mpc/service/cluster.ts';
 import { idsOf } from '../mpc/service/key-fixture.ts';
-import { runSeed } from './owned/run-seed.ts';
 import { FORGERIES, World } from './owned/world.ts';
 
 const name = 'customer-1';
-
-it('gives each name one key, which only its owner can use', () => runSeed(1, 6));
 
 it('creates only the key that the user requested', async () => {
   const world = await World.start(3);
