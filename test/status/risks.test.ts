@@ -27,7 +27,7 @@ const key = (
     keyId: name,
     suite: 'ed25519',
     threshold,
-    parties: holders.map((peerId) => ({ peerId })),
+    parties: holders.map((peerId) => ({ peerId, role: 'persistent' as const })),
   },
   status,
 });

@@ -18,7 +18,7 @@ import { assess } from './key-health.ts';
 /** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'suite' | 'threshold'> & {
-    readonly parties: KeyView['parties'];
+    readonly parties: readonly Pick<KeyView['parties'][number], 'peerId' | 'role'>[];
     readonly policy?: PolicyMode;
     readonly guard?: Guard | undefined;
     readonly ca?: { readonly kind: 'x509' | 'ssh' } | undefined;

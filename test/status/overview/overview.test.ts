@@ -16,7 +16,7 @@ const key = (
   holders: readonly string[],
   status: KeySummary['status'] = 'active',
 ): KeySummary => {
-  const parties = holders.map((peerId) => ({ peerId }));
+  const parties = holders.map((peerId) => ({ peerId, role: 'persistent' as const }));
   return {
     key: { name, keyId: name.padEnd(64, '0'), suite: 'ed25519', threshold, parties },
     status,
