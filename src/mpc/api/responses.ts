@@ -22,7 +22,7 @@ import {
   KEY_STATES,
   PROTECTION_STATES,
   REMEDY_ACTIONS,
-} from '../redundancy/assessment.ts';
+} from '../redundancy/states.ts';
 import { KEY_EXPORT_FORMATS, POLICIES } from '../types.ts';
 
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
