@@ -440,6 +440,7 @@ describe('routes', () => {
     expect(unbounded.map(({ operation }) => operation.audit?.action)).toEqual([
       'key.verify',
       'key.sign',
+      'key.verify',
       'key.encrypt',
       'key.decrypt',
       'key.decrypt-age',
@@ -461,7 +462,10 @@ describe('routes', () => {
     const actions = ROUTES.flatMap(({ operation }) => operation.audit?.action ?? []);
     expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
     // Hosts and users decide on requests through different routes. Issuing and renewing sign too.
+    // Owned keys and results have routes of their own.
     expect(actions.filter((action, i) => actions.indexOf(action) < i)).toEqual([
+      'key.create',
+      'key.verify',
       'key.sign',
       'key.sign',
       'session.approve',

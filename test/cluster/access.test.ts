@@ -122,7 +122,7 @@ console.log(JSON.stringify([
     const attic = cluster.node(0);
     const generator = join(projectRoot, 'node_modules/.bin/swagger-typescript-api');
     const node = `'${process.execPath}' --no-warnings --experimental-transform-types`;
-    const filled = { ...place, 'npx swagger-typescript-api': `${node} '${generator}'` };
+    const filled = { 'npx swagger-typescript-api': `${node} '${generator}'` };
     const document = await (await fetch(`${daemon}/openapi.json`, { headers })).text();
     writeFileSync(join(attic.home, 'openapi.json'), document);
     await type(attic, steps('access:generate', filled));
@@ -166,6 +166,7 @@ console.log(JSON.stringify([
       '/v1/records/contents': '',
       '/v1/records/under-replicated': '',
       '/v1/records/unreadable': '',
+      '/v1/results': `?address=${(signed as { address: string }).address}`,
       '/v1/replacements/plan': `?old=${cluster.node(2).name}&new=${cluster.node(1).name}`,
     };
     for (const [path, { get }] of Object.entries(api.paths)) {
