@@ -13,6 +13,10 @@ import { sizeText } from './size-text.ts';
 
 export const MIN_BYTES_PER_SECOND = 8_192;
 
+/** How long `bytes` take at the minimum rate. For a bounded transfer whose progress is not visible. */
+export const slowestMs = (bytes: number): number =>
+  Math.floor((1_000 * bytes) / MIN_BYTES_PER_SECOND);
+
 export interface ProgressDeadline {
   /** Aborts with a TIMEOUT error that states the rate, or with the reason of `outer`. */
   readonly signal: AbortSignal;

@@ -50,7 +50,10 @@ export interface Piggyback {
 export interface ConnectionMonitorDeps extends NetEnv {
   readonly piggyback?: Piggyback;
   readonly self: PeerId;
-  readonly direct: Pick<DirectService, 'note' | 'onNote' | 'connected' | 'onPeer' | 'lastFrameAt'>;
+  readonly direct: Pick<
+    DirectService,
+    'note' | 'onNote' | 'connected' | 'onPeer' | 'lastFrameAt' | 'lastProgressAt'
+  >;
   /** The members with a libp2p connection, with or without a direct stream. */
   readonly connectedMembers: () => readonly PeerId[];
   /** Aborts all connections to the peer. */
@@ -189,7 +192,11 @@ export class ConnectionMonitor {
 
   /** A stall of this process can use up the timeout before the peer has been pinged at all. */
   #isDead(peer: PeerId, state: PeerState, now: number): boolean {
-    const lastSeenAt = this.#lastSeenAt(peer, state);
+    // Pongs wait behind a large frame. The pings continue, and show its sender that this host is up.
+    const lastSeenAt = Math.max(
+      this.#lastSeenAt(peer, state),
+      this.#deps.direct.lastProgressAt(peer),
+    );
     const [, secondLastPingAt = Number.NEGATIVE_INFINITY] = state.pingedAt;
     const deadMs = this.#options.deadMs + graceMs(this.#deps.clock);
     return now - lastSeenAt > deadMs && secondLastPingAt >= lastSeenAt;

@@ -14,7 +14,7 @@ const B = 'b' as PeerId;
 
 /** Two monitors joined by a link that has a one-way delay of `travelMs` and can be cut. */
 function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
-  const state = { cut: false, streams: true, travelMs };
+  const state = { cut: false, streams: true, isReceiving: false, travelMs };
   const cuts: string[] = [];
   const sent: PeerId[] = [];
   const handlers = new Map<PeerId, NoteHandler>();
@@ -35,6 +35,7 @@ function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
       direct: {
         connected: () => (state.streams ? [other] : []),
         lastFrameAt: () => lastFrames.get(self) ?? Number.NEGATIVE_INFINITY,
+        lastProgressAt: () => (state.isReceiving ? clock.now() : Number.NEGATIVE_INFINITY),
         onPeer: () => () => undefined,
         onNote: (_topic, handler) => void handlers.set(self, handler),
         note(to, _topic, body) {
@@ -63,6 +64,14 @@ describe('ConnectionMonitor', () => {
     clock.advance(60_000);
     expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
     expect(cuts).toEqual([]);
+  });
+
+  it('keeps and pings a peer whose pongs wait behind a large frame', () => {
+    const { clock, state, cuts, sent } = pair();
+    Object.assign(state, { cut: true, isReceiving: true });
+    clock.advance(30_000);
+    expect(cuts).toEqual([]);
+    expect(sent.length).toBeGreaterThan(30);
   });
 
   it('reports how long a peer has been silent before it disconnects it', () => {

@@ -14,11 +14,13 @@
 import type { Stream } from '@libp2p/interface';
 import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { NOTHING_LOST } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel } from '../../base/ports.ts';
+import { progressDeadline, slowestMs } from '../../base/progress-deadline.ts';
 import { Timer } from '../../base/task.ts';
 import { HandlerCalls, type HandlerCallsDeps, type Request } from './handler-calls.ts';
 import { DirectInbox, type InboxOptions } from './inbox.ts';
@@ -68,6 +70,8 @@ export interface ChannelDeps extends HandlerCallsDeps {
 
 interface Call {
   accepted: boolean;
+  /** Extends the timeout, for a topic in `BULK_TOPICS`. */
+  readonly advance?: (bytes: number) => void;
   readonly finish: (result: Uint8Array | BzzzError) => void;
 }
 
@@ -86,6 +90,23 @@ const ACK_FRAMES = 32;
 /** Frames are batched into writes of about this size. */
 const WRITE_BYTES = 32_768;
 
+/**
+ * The topics with large pages. Their timeout is an idle timeout, which any incoming large frame
+ * extends, because the response may be queued behind that frame. Other requests keep a total
+ * timeout, so that a peer cannot delay an election or a quorum by sending data.
+ */
+const BULK_TOPICS: ReadonlySet<string> = new Set<Topic>([
+  'access/sync',
+  'ca/sync',
+  'mpc/certs',
+  'mpc/host-seal',
+  'mpc/seal-sets',
+  'versions/follow',
+  'versions/get',
+]);
+/** Limits the extension, because unrelated frames could otherwise renew it forever. */
+const BULK_MS = slowestMs(2 * LIMITS.directFrameBytes);
+
 const tooMany = (what: string): BzzzError =>
   new BzzzError('TOO_LARGE', `too many concurrent ${what}`, {
     why: 'each host limits the number that it handles at the same time',
@@ -94,6 +115,8 @@ const tooMany = (what: string): BzzzError =>
 
 /** A channel lives for as long as its peer is a member, across reconnections. */
 export class DirectChannel {
+  /** When part of an incomplete frame last arrived, on the monotonic clock. */
+  lastProgressAt = Number.NEGATIVE_INFINITY;
   readonly #options: ChannelOptions;
   readonly #deps: ChannelDeps;
   readonly #session: DirectSession;
@@ -169,6 +192,7 @@ export class DirectChannel {
       events: {
         onHello: (_from, hello) => this.#onHello(hello),
         frames: (from, frames) => this.#onFrames(from, frames),
+        progress: (bytes) => this.#onProgress(bytes),
         drained: (from) => this.#onDrained(from),
         closed: (from, fault) => this.#onClosed(from, fault),
       },
@@ -203,25 +227,37 @@ export class DirectChannel {
   request(topic: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const id = this.#nextCall++;
     const payload = { kind: 'request', id, topic, body: new Uint8Array(body) } as const;
+    const { clock } = this.#deps;
+    const { peer } = this.#options;
+    // The progress of the request itself is not visible, so it gets time at the minimum rate.
+    const idle =
+      BULK_TOPICS.has(topic) && this.live
+        ? progressDeadline(clock, { idleMs: timeoutMs + slowestMs(body.length) })
+        : undefined;
+    const totalMs = timeoutMs + (idle ? BULK_MS : 0);
     return new Promise((resolve, reject) => {
-      const cancel = this.#deps.clock.after(timeoutMs, () => {
-        const { peer } = this.#options;
+      const cancel = clock.after(totalMs, () => {
         const error = new BzzzError('TIMEOUT', `${topic} request to ${peer} timed out`);
         this.#calls.get(id)?.finish(error);
       });
       const finish = (result: Uint8Array | BzzzError): void => {
         cancel();
+        idle?.end();
         if (!this.#calls.delete(id)) return;
         if (result instanceof BzzzError) reject(result);
         else resolve(result);
       };
-      const call: Call = { accepted: false, finish };
+      const call: Call = { accepted: false, finish, ...(idle && { advance: idle.advance }) };
       this.#calls.set(id, call);
       // The queued frame expires 1 ms before the request times out, so that the caller gets
       // different errors for "not delivered" and "no response".
-      this.#enqueue(payload, timeoutMs - 1, (error) => {
+      const expire = this.#enqueue(payload, totalMs - 1, (error) => {
         if (error === undefined) call.accepted = true;
         else finish(error);
+      });
+      idle?.signal.addEventListener('abort', () => {
+        if (call.accepted) finish(idle.signal.reason);
+        else expire?.(timeoutMs);
       });
     });
   }
@@ -244,32 +280,40 @@ export class DirectChannel {
 
   // -- sending
 
-  #enqueue(payload: Payload, ttlMs: number, settle: (error?: BzzzError) => void): void {
+  /** @returns a function that expires the frame early, if it was queued. */
+  #enqueue(
+    payload: Payload,
+    ttlMs: number,
+    settle: (error?: BzzzError) => void,
+  ): ((afterMs: number) => void) | undefined {
     const { peer } = this.#options;
     if (this.#closed !== undefined) {
       settle(this.#closed);
-      return;
+      return undefined;
     }
     const seq = this.#session.enqueue(payload);
     if (seq === undefined) {
       this.#deps.counters.dropped++;
       settle(new BzzzError('PEER_UNREACHABLE', `the send queue for ${peer} is full`));
-      return;
+      return undefined;
     }
-    const cancel = this.#deps.clock.after(ttlMs, () => {
+    const expire = (afterMs: number): void => {
+      cancel();
       this.#waiting.delete(seq);
       this.#session.drop(seq);
       this.#deps.counters.expired++;
       settle(
         new BzzzError(
           'PEER_UNREACHABLE',
-          `${peer} did not acknowledge a message within ${ttlMs} ms`,
+          `${peer} did not acknowledge a message within ${afterMs} ms`,
         ),
       );
-    });
+    };
+    const cancel = this.#deps.clock.after(ttlMs, () => expire(ttlMs));
     this.#waiting.set(seq, { cancel, settle });
     this.#flushSoon();
     if (this.#current === undefined && this.#failures === 0) this.#schedule(0);
+    return expire;
   }
 
   /**
@@ -316,6 +360,11 @@ export class DirectChannel {
   }
 
   // -- receiving
+
+  #onProgress(bytes: number): void {
+    this.lastProgressAt = this.#deps.clock.now();
+    for (const call of this.#calls.values()) call.advance?.(bytes);
+  }
 
   #onFrames(link: DirectLink, frames: readonly Frame[]): void {
     const { instance } = link;
@@ -397,7 +446,8 @@ export class DirectChannel {
   /** If the response cannot be queued, it is counted as dropped and the request times out. */
   async #respond(request: Request): Promise<void> {
     const payload = await this.#handlers.respond(request);
-    this.#enqueue(payload, LIMITS.directTtlMs, () => undefined);
+    const ttlMs = BULK_TOPICS.has(request.topic) ? BULK_MS : LIMITS.directTtlMs;
+    this.#enqueue(payload, ttlMs, () => undefined);
   }
 
   // -- streams

@@ -8,6 +8,11 @@
 import type { Stream } from '@libp2p/interface';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import {
+  type ProgressDeadline,
+  progressDeadline,
+  slowestMs,
+} from '../../base/progress-deadline.ts';
 import { Timer } from '../../base/task.ts';
 import type { NetEnv } from '../common/env.ts';
 import { encodeFrames, FrameDecoder } from '../wire/frames.ts';
@@ -16,7 +21,7 @@ import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note
 export interface LinkOptions {
   /** Timeout for the peer's hello. */
   readonly helloMs: number;
-  /** Timeout for the rest of a partial frame, and for a full send buffer to drain. */
+  /** Idle timeout for the rest of a partial frame, and for a full send buffer to drain. */
   readonly frameMs: number;
 }
 
@@ -24,6 +29,8 @@ interface LinkEvents {
   onHello(link: DirectLink, hello: Hello): void;
   /** Called with all the frames that a received chunk completes. */
   frames(link: DirectLink, frames: readonly Frame[]): void;
+  /** Called for each chunk of a frame that arrives in several chunks. */
+  progress(bytes: number): void;
   drained(link: DirectLink): void;
   /**
    * Called once.
@@ -54,7 +61,8 @@ export class DirectLink {
   #instance: Uint8Array | undefined;
   #full = false;
   #notesWhenFull = 0;
-  readonly #readTimeout: Timer;
+  readonly #helloTimeout: Timer;
+  #frameDeadline: ProgressDeadline | undefined;
   readonly #writeTimeout: Timer;
 
   constructor(stream: Stream, opener: 'self' | 'peer', options: LinkOptions, deps: LinkDeps) {
@@ -63,7 +71,7 @@ export class DirectLink {
     this.#options = options;
     this.#deps = deps;
     this.#writeTimeout = new Timer(deps.clock);
-    this.#readTimeout = new Timer(deps.clock);
+    this.#helloTimeout = new Timer(deps.clock);
   }
 
   /**
@@ -71,7 +79,11 @@ export class DirectLink {
    */
   start(): void {
     const stream = this.#stream;
-    this.#setReadTimeout(this.#options.helloMs, 'the hello frame');
+    const { helloMs } = this.#options;
+    this.#helloTimeout.set(helloMs, () => {
+      const message = `timed out after ${helloMs} ms waiting for the hello frame`;
+      this.abort(new BzzzError('TIMEOUT', message), true);
+    });
     stream.addEventListener('close', () => this.#end(undefined));
     stream.addEventListener('remoteCloseWrite', () => this.close());
     stream.addEventListener('drain', () => {
@@ -135,8 +147,10 @@ export class DirectLink {
 
   #send(...frames: readonly Frame[]): void {
     try {
-      this.#full = !this.#stream.send(encodeFrames(frames.map(encodeDirectFrame)));
-      if (this.#full) this.#setWriteTimeout();
+      const bytes = encodeFrames(frames.map(encodeDirectFrame));
+      const { length } = bytes;
+      this.#full = !this.#stream.send(bytes);
+      if (this.#full) this.#setWriteTimeout(this.#options.frameMs + slowestMs(length));
     } catch {
       // The stream is closed. Its close event is still to come, or fired before `start`.
       this.#end(undefined);
@@ -146,13 +160,14 @@ export class DirectLink {
   #onData(chunk: Uint8Array): void {
     if (this.#state === 'closed') return;
     try {
+      const wasPartial = this.#decoder.partial;
       const frames = this.#decoder.push(chunk).map(decodeDirectFrame);
-      if (this.#state === 'live' && frames.length > 0) this.#readTimeout.clear();
+      if (this.live && (wasPartial || this.#decoder.partial))
+        this.#deps.events.progress(chunk.length);
+      if (frames.length > 0) this.#endFrame();
       const rest = this.#state === 'greeting' ? this.#onHello(frames) : frames;
       if (rest.length > 0) this.#deps.events.frames(this, rest);
-      if (this.live && this.#decoder.partial && !this.#readTimeout.isPending) {
-        this.#setReadTimeout(this.#options.frameMs, 'the rest of a frame');
-      }
+      if (this.live && this.#decoder.partial) this.#onPartialFrame(chunk.length);
     } catch (thrown) {
       this.abort(toBzzzError(thrown, 'BAD_MESSAGE'), true);
     }
@@ -164,26 +179,33 @@ export class DirectLink {
     if (hello.kind !== 'hello') {
       throw new BzzzError('BAD_MESSAGE', 'the stream did not start with a hello frame');
     }
-    this.#readTimeout.clear();
+    this.#helloTimeout.clear();
     this.#state = 'live';
     this.#instance = hello.instance;
     this.#deps.events.onHello(this, hello);
     return rest;
   }
 
-  #setReadTimeout(ms: number, what: string): void {
-    this.#readTimeout.set(ms, () => {
-      this.abort(new BzzzError('TIMEOUT', `timed out after ${ms} ms waiting for ${what}`), true);
-    });
+  #onPartialFrame(bytes: number): void {
+    if (this.#frameDeadline === undefined) {
+      this.#frameDeadline = progressDeadline(this.#deps.clock, { idleMs: this.#options.frameMs });
+      const { signal } = this.#frameDeadline;
+      signal.addEventListener('abort', () => this.abort(signal.reason, true));
+    }
+    this.#frameDeadline.advance(bytes);
+  }
+
+  #endFrame(): void {
+    this.#frameDeadline?.end();
+    this.#frameDeadline = undefined;
   }
 
   /**
    * Resets the stream if the peer stops reading. Otherwise the send buffer would never be freed.
    */
-  #setWriteTimeout(): void {
+  #setWriteTimeout(ms: number): void {
     if (this.#writeTimeout.isPending) return;
-    this.#writeTimeout.set(this.#options.frameMs, () => {
-      const ms = this.#options.frameMs;
+    this.#writeTimeout.set(ms, () => {
       this.abort(
         new BzzzError('TIMEOUT', `timed out after ${ms} ms writing to the other host`),
         true,
@@ -194,7 +216,8 @@ export class DirectLink {
   #end(fault: BzzzError | undefined): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#readTimeout.clear();
+    this.#helloTimeout.clear();
+    this.#endFrame();
     this.#writeTimeout.clear();
     this.#deps.events.closed(this, fault);
   }

@@ -10,12 +10,12 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
-import { deadline } from '../../base/deadline.ts';
 import type { DiskReserve } from '../../base/disk-reserve.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
+import { progressDeadline } from '../../base/progress-deadline.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
 import type { FetchedContent } from '../version-reader.ts';
 import type { ContentStore } from './content-store.ts';
@@ -33,7 +33,7 @@ export interface ContentFetcherDeps extends SyncDeps {
 
 /** Pause between background batches, which lets other work go first. */
 const BATCH_PAUSE_MS = 20;
-/** Timeout for one peer to deliver one batch. */
+/** Idle timeout for one peer to deliver one batch. */
 const PEER_TIMEOUT_MS = 60_000;
 /**
  * Delays before retrying contents that no peer had. The short delay applies if a peer did not
@@ -176,9 +176,14 @@ export class SmallContentFetcher {
   }
 
   async #fetchWithTimeout(peer: PeerId, wants: readonly Want[]): Promise<readonly Want[]> {
-    const limit = deadline(this.#deps.clock, PEER_TIMEOUT_MS, this.#stop.signal);
+    const limit = progressDeadline(
+      this.#deps.clock,
+      { idleMs: PEER_TIMEOUT_MS },
+      this.#stop.signal,
+    );
     try {
-      return await this.#fetchFrom(new VersionSyncClient(this.#deps, peer, limit.signal), wants);
+      const client = new VersionSyncClient(this.#deps, peer, limit.signal);
+      return await this.#fetchFrom(client, wants, limit.advance);
     } finally {
       limit.end();
     }
@@ -187,7 +192,11 @@ export class SmallContentFetcher {
   /**
    * @returns the wants that the peer does not have, or that exceed their author's storage quota.
    */
-  async #fetchFrom(client: VersionSyncClient, wants: readonly Want[]): Promise<readonly Want[]> {
+  async #fetchFrom(
+    client: VersionSyncClient,
+    wants: readonly Want[],
+    onReceived?: (bytes: number) => void,
+  ): Promise<readonly Want[]> {
     const { contents } = this.#deps;
     const wanted = wants.filter(({ by }) => contents.hasCapacity(by));
     const authors = new Map(wanted.map(({ pin, by }) => [pin, by]));
@@ -196,7 +205,11 @@ export class SmallContentFetcher {
     for (let at = 0; at < pins.length && this.#hasDiskRoom; ) {
       const response = await client.get({ ids: [], pins: pins.slice(at, at + MAX_WANTS) });
       const { overQuota } = await contents.put(response.contents, authors, 'replica');
-      for (const bytes of response.contents) found.add(contentPin(bytes));
+      for (const bytes of response.contents) {
+        const pin = contentPin(bytes);
+        if (authors.has(pin) && !found.has(pin)) onReceived?.(bytes.length);
+        found.add(pin);
+      }
       for (const pin of overQuota) found.delete(pin);
       at += response.done;
     }
@@ -218,14 +231,16 @@ export class SmallContentFetcher {
     for (const peer of syncPeers()) {
       const wanted = [...pins].filter((pin) => !found.has(pin));
       if (wanted.length === 0 || failed.has(peer)) continue;
-      const limit = deadline(clock, PEER_TIMEOUT_MS, signal);
+      const limit = progressDeadline(clock, { idleMs: PEER_TIMEOUT_MS }, signal);
       try {
         const client = new VersionSyncClient(this.#deps, peer, limit.signal);
         for (let at = 0; at < wanted.length; ) {
           const response = await client.get({ ids: [], pins: wanted.slice(at) });
           for (const bytes of response.contents) {
             const pin = contentPin(bytes);
-            if (pins.has(pin) && bytes.length <= LIMITS.contentBytes) found.set(pin, bytes);
+            if (!pins.has(pin) || found.has(pin) || bytes.length > LIMITS.contentBytes) continue;
+            found.set(pin, bytes);
+            limit.advance(bytes.length);
           }
           at += response.done;
         }

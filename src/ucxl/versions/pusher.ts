@@ -9,7 +9,9 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
+import { slowestMs } from '../../base/progress-deadline.ts';
 import type { Refusal } from '../../dht/refusal.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
@@ -113,7 +115,9 @@ export class Pusher {
     const { direct, log, timeoutMs } = this.#deps;
     let statuses: readonly PushStatus[];
     try {
-      statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, timeoutMs(peer)));
+      // The usual timeout covers one content. A batch gets more time.
+      const limitMs = timeoutMs(peer) + slowestMs(Math.max(0, body.length - LIMITS.contentBytes));
+      statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, limitMs));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
       if (toBzzzError(thrown).code === 'DISK_FAILED')

@@ -39,7 +39,7 @@ export interface SyncDeps extends Pick<Env, 'clock' | 'log'> {
   readonly onRollback: (peer: PeerId) => void;
 }
 
-/** Long enough for a 512 KiB response on a slow link. */
+/** The transport extends it while a page of the feed or of contents is arriving. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 
 /** The error for requests while replication is turned off. */

@@ -65,6 +65,7 @@ function noteLink() {
     },
     connected: () => [peer],
     lastFrameAt: () => 0,
+    lastProgressAt: () => 0,
     onPeer: () => () => {},
   };
   return { direct, sent, receive: (body: Uint8Array) => handler(peer, body) };
