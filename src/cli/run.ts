@@ -58,7 +58,7 @@ export async function buildProgram(
       '--timeout <duration>',
       'Timeout, such as 5m, 30s or 250ms (a plain number is in milliseconds)',
     )
-    .option('--full', 'Do not abbreviate IDs or tables')
+    .option('--full', 'Show all details, and full IDs')
     .option('-q, --quiet', 'Print only the result, such as an ID, address or signature')
     .option('-V, --version', 'Print the version')
     .addOption(new Option('-v').hideHelp())

@@ -898,6 +898,13 @@ describe('on a terminal', () => {
     expect((await run(args)).stdout).toMatch(/^session /m);
   });
 
+  it('`status` prints a summary', async () => {
+    const text = await shown('status');
+    expect(text).toMatch(/^Cluster /);
+    expect(text).not.toContain('COMPONENT');
+    expect((await run(['status'])).stdout).toMatch(/^peer id .*\nCOMPONENT /s);
+  });
+
   it('`status --lost` starts with the steps', async () => {
     const steps = [{ hosts: ['attic'], text: 'invite a host', command: 'bzzz invite' }];
     const status = { ...(await h.node.status()), warningDetails: [], steps };

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { stepWarnings } from '../../src/base/step-text.ts';
 import { sentenceOf, warning } from '../../src/base/warning.ts';
 import { waitForAdmission } from '../../src/cli/commands/admission.ts';
-import { statusText } from '../../src/cli/commands/node.ts';
 import { overviewScreen, overviewText } from '../../src/cli/commands/texts/overview-text.ts';
+import { statusText, summaryText } from '../../src/cli/commands/texts/status-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
 import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
@@ -174,6 +174,45 @@ describe('the layout of top', () => {
     expect(clip('a界🙂🙂b', 6)).toBe('a界..');
     expect(clip('a界🙂b', 6)).toBe('a界🙂b');
     expect(fold('🙂'.repeat(8), 9, '+ ')).toEqual(['🙂🙂🙂🙂', '+ 🙂🙂🙂', '+ 🙂']);
+  });
+});
+
+describe('the summary of status', () => {
+  const election = { component: 'election', backend: 'real', status: 'healthy' };
+  const healthy = { cluster: 'lab', ready: true, components: [election], warningDetails: [] };
+  const away = { id: 'member-away', text: 'shed is offline', remedy: 'start it' };
+  const attention = 'Cluster lab needs attention. This host is ready.\n';
+
+  it.each<[string, object, string]>([
+    ['no problem', {}, 'Cluster lab is healthy.\n\npeer id'],
+    ['a warning', { warningDetails: [away] }, `${attention}warning  shed is offline: start it\n`],
+    [
+      'a warning from 0.5',
+      { warningDetails: undefined, warnings: ['old'] },
+      `${attention}warning  old\n`,
+    ],
+    [
+      'a failed component',
+      { components: [{ ...election, status: 'failed', reason: 'no quorum' }] },
+      `${attention}failed  election: no quorum\n`,
+    ],
+    [
+      'an approval',
+      { pendingApprovals: { users: 0, operator: 0, keys: 1, replacements: 0, members: 0 } },
+      `${attention}to approve  1 key change\n`,
+    ],
+    [
+      'a remaining step',
+      { steps: [{ hosts: ['attic'], text: 'wait', command: null }] },
+      `${attention}\nRemaining steps:`,
+    ],
+    ['an unready host', { ready: false }, 'This host of cluster lab is not ready.'],
+    ['a shutdown', { ready: false, draining: true }, 'This host of cluster lab is shutting down.'],
+    ['a non-member', { ready: false, role: null }, 'This host is not a member of cluster lab.'],
+    ['hidden health', { components: [] }, 'This host is ready. You need the permission `read`'],
+  ])('starts with the answer for %s', async (_, more, start) => {
+    const status: object = { ...(await h.node.status()), ...healthy, ...more };
+    expect(summaryText(status as StatusResponse, []).slice(0, start.length)).toBe(start);
   });
 });
 
