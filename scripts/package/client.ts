@@ -162,7 +162,8 @@ function addManifest(stage: Stage): void {
   const own = {
     name: CLIENT_PACKAGE,
     version,
-    description: 'The command line and client library of bzzz, without the daemon.',
+    description:
+      'The command line and JavaScript library for bzzz, a libp2p daemon for threshold signing and decryption without a coordinator.',
     type,
     license,
     bin,

@@ -140,10 +140,11 @@ Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1, passwd, procps
 Suggests: curl, openssh-client
 Section: net
 Priority: optional
-Description: threshold signing without a coordinator
+Description: threshold signing and decryption without a coordinator
  A few hosts on a LAN generate keys together, so that no host holds a full
- private key. Signing works as long as enough of them are online. Each host runs
- one daemon.
+ private key. They sign and decrypt as long as enough of them are online, and
+ any host resolves a signature from its UCXL address. Each host runs one libp2p
+ daemon, which has a command line and an HTTP API.
 `;
 
 function progress(step: string): void {

@@ -59,6 +59,8 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples, ssh and sops
   onTestFinished(() => sshd.stop());
   const login = ['ssh', ...sshd.options('SSH_AUTH_SOCK'), '127.0.0.1', 'echo logged in'];
   const script = [
+    steps('readme:sign'),
+    steps('readme:resolve'),
     steps('readme:encrypt'),
     'bzzz key import ~/.ssh/id_ed25519 --name desk --threshold 2 --parties 3 --allow ssh',
     'eval "$(bzzz agent)"',
@@ -80,6 +82,9 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples, ssh and sops
     cwd: home,
   });
   expect(ran.code, ran.stderr).toBe(42);
+  expect(ran.stdout).toMatch(
+    /^signature +(\w{128})$.*^signers +node\d, node\d$.*^signature +\1$.*^verified +true$/ms,
+  );
   // On a real cluster, the import advises deleting the file.
   expect(ran.stderr).toContain(`warning: keep ${key}, because`);
   expect(ran.stdout.match(/^(?:the launch code|logged in|password: hunter2)$/gm)).toEqual([
