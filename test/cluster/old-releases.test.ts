@@ -13,6 +13,7 @@ import {
   oldReleaseMissing,
   openOldRelease,
 } from '../support/old-release.ts';
+import { readPage } from '../support/pages.ts';
 
 const statusOf = (node: TestNode) => node.get<StatusResponse>('/v1/status');
 
@@ -80,13 +81,25 @@ for (const version of ['0.1.0', '0.2.0', '0.3.0', '0.4.0'] as const) {
       }
     });
 
-    it('cannot join until it is upgraded, and is told why', async () => {
-      const joiner = await cluster.prepare();
-      joiner.spawn();
-      const line = await until('the refusal', async () => (await loggedBy(joiner, refusal))[0]);
-      expect(line).toContain(UPGRADE_PATH);
-      expect(await memberCount()).toBe(2);
-      await upgrade(joiner);
+    it('cannot join until it is upgraded, and its operator can learn why', async () => {
+      const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
+      const joiner = await cluster.create();
+      if (version === '0.1.0') {
+        // Only 0.1 rejects unknown fields, so it never contacts the cluster. The guide explains it.
+        const { stderr } = await joiner.cli(['join', invitation]);
+        for (const text of [stderr, readPage('docs/how-to/upgrade.md')])
+          expect(text).toContain('Unrecognized key');
+        joiner.program = bzzzPath;
+        await joiner.json(['join', invitation]);
+        await joiner.start();
+      } else {
+        await joiner.json(['join', invitation]);
+        joiner.spawn();
+        const line = await until('the refusal', async () => (await loggedBy(joiner, refusal))[0]);
+        expect(line).toContain(UPGRADE_PATH);
+        expect(await memberCount()).toBe(2);
+        await upgrade(joiner);
+      }
       expect(await memberCount()).toBe(3);
     });
 
