@@ -124,7 +124,7 @@ export interface Resolved extends ResolvedMeta {
 /** Like {@link Resolved}, with the bytes as a stream. */
 export interface Opened extends ResolvedMeta {
   /**
-   * Verifies each block before yielding it.
+   * Verifies each block before yielding it. A block is valid only until the next is requested.
    * @throws NOT_FOUND if no member has a block.
    */
   read(signal?: AbortSignal): AsyncIterable<Uint8Array>;

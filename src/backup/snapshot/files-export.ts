@@ -74,6 +74,7 @@ interface Usage {
 
 /**
  * Exports the versions that exist at the time of this call, even if iteration begins later.
+ * An entry's bytes are valid only until the next entry is requested.
  * @throws DISK_FAILED, DRAINING or the reason of `signal`, during iteration.
  */
 export const exportFiles = (
@@ -241,14 +242,14 @@ class FileExport {
   ): AsyncGenerator<FileItem, { isCertain: boolean } | undefined> {
     const { blocks } = this.#records.content;
     try {
-      for await (const bytes of blocks.read(list, this.#signal, (cid) => this.#blocks.has(cid))) {
-        const cid = contentPin(bytes);
+      const isKnown = (cid: string): boolean => this.#blocks.has(cid);
+      for await (const { cid, bytes } of blocks.readBlocks(list, this.#signal, isKnown)) {
         if (!this.#blocks.has(cid)) yield { t: 'block', bytes };
         this.#blocks.add(cid);
       }
       return undefined;
     } catch (thrown) {
-      // `read` reports any failure on unpinned content as a deletion.
+      // `readBlocks` reports any failure on unpinned content as a deletion.
       const error = toBzzzError(thrown);
       const cause = error.details.isGivenUp === true ? error.cause : thrown;
       const { code, details } = toBzzzError(cause);

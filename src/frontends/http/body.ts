@@ -1,6 +1,6 @@
 /**
- * Reads request bodies, buffered or streamed, and streams response bodies. Size limits and
- * backpressure keep a client from filling the daemon's memory.
+ * Reads request bodies, buffered or streamed. Size limits and backpressure keep a client from
+ * filling the daemon's memory.
  * @module
  */
 
@@ -141,30 +141,4 @@ async function* streamBody(
     throw disconnected(thrown);
   }
   if (!incoming.complete || isDiscarded(incoming)) throw disconnected();
-}
-
-/**
- * Creates a response body with backpressure. It resolves only after the first chunk has been read,
- * so that unreadable content still gets an error response.
- * @throws the source's error, if it fails before its first chunk.
- */
-export async function responseStream(
-  source: AsyncIterable<Uint8Array>,
-): Promise<ReadableStream<Uint8Array>> {
-  const chunks = source[Symbol.asyncIterator]();
-  let next: IteratorResult<Uint8Array> | undefined = await chunks.next();
-  return new ReadableStream(
-    {
-      async pull(controller) {
-        const { value, done } = next ?? (await chunks.next());
-        next = undefined;
-        if (done === true) controller.close();
-        else controller.enqueue(value);
-      },
-      async cancel() {
-        await chunks.return?.();
-      },
-    },
-    { highWaterMark: 0 },
-  );
 }

@@ -24,7 +24,7 @@ export interface FileReadersDeps {
   readonly store: Pick<VersionStore, 'scanAddresses' | 'latest' | 'onAdded'>;
   /** Returns a small content, or the block list of a large one. Undefined if no host has it. */
   readonly record: (pin: string) => Promise<Uint8Array | undefined>;
-  readonly blocks: Pick<Blocks, 'describe' | 'read'>;
+  readonly blocks: Pick<Blocks, 'describe' | 'readBlocks'>;
   readonly isMember: (host: PeerId) => boolean;
   readonly hasLostMembers: () => boolean;
   readonly onRosterChange: (listener: () => void) => Cancel;
@@ -175,8 +175,8 @@ export class FileReaders {
     if (bytes === undefined) throw new BzzzError('NOT_FOUND', `content ${pin} not found`);
     const [first] = asBlockList(bytes)?.chunks ?? [];
     if (first === undefined) return readersAtStart(bytes);
-    for await (const block of blocks.read(bytes, signal, (cid) => cid !== first))
-      return readersAtStart(block);
+    for await (const block of blocks.readBlocks(bytes, signal, (cid) => cid !== first))
+      return readersAtStart(block.bytes);
     return undefined;
   }
 }

@@ -86,7 +86,8 @@ async function save(host: Host, meanwhile?: () => Promise<unknown>) {
   const checker = new FilesChecker(host.node.roster.view);
   const entries: FileEntry[] = [];
   let next = await stream.next();
-  for (; !next.done; next = await stream.next()) entries.push(next.value);
+  for (; !next.done; next = await stream.next())
+    entries.push({ ...next.value, bytes: new Uint8Array(next.value.bytes) });
   for (const entry of entries) checker.add(entry);
   checker.finish(next.value);
   return { entries, summary: next.value };

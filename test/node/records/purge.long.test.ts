@@ -84,7 +84,8 @@ async function save({ node }: Host): Promise<readonly FileEntry[]> {
   const checker = new FilesChecker(node.roster.view);
   const entries: FileEntry[] = [];
   let next = await stream.next();
-  for (; !next.done; next = await stream.next()) entries.push(next.value);
+  for (; !next.done; next = await stream.next())
+    entries.push({ ...next.value, bytes: new Uint8Array(next.value.bytes) });
   for (const entry of entries) checker.add(entry);
   checker.finish(next.value);
   expect(next.value.missing).toBe(0);
