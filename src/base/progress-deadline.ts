@@ -62,7 +62,7 @@ export function progressDeadline(
   };
 }
 
-function tooSlow(bytes: number, ms: number): BzzzError {
+export function tooSlow(bytes: number, ms: number): BzzzError {
   const bytesPerSecond = Math.floor((1_000 * bytes) / ms);
   const rate = `${sizeText(bytesPerSecond)}/s in the last ${Math.round(ms / 1_000)} s`;
   return new BzzzError('TIMEOUT', `the transfer is too slow: ${rate}`, {

@@ -140,6 +140,7 @@ export class Client implements Connector {
       random,
       store,
       timeoutMs,
+      hasTotalTimeout: options.timeoutMs !== undefined,
       isHybrid,
       hasFallenBack: () => this.#status.hasFallenBack,
       reconnectMs: this.#reconnectMs,

@@ -58,7 +58,7 @@ type AnyCall<T> = Call<T> | CustomCall<T>;
 export interface Call<T> extends Dispatched, Pick<HostRequest, 'body' | 'onSent'> {
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
-  readonly idleMs?: number;
+  readonly idleMs?: number | undefined;
   /**
    * Converts a response to the call's result, or throws its error.
    * @param close closes a response that is still being read after this function has returned.
@@ -410,7 +410,9 @@ export class Dispatcher {
     const progress = (): void => {
       if (isOver || 'attempt' in call || call.idleMs === undefined) return;
       timer?.();
-      timer = wait(call.idleMs);
+      // A read keeps at least its own share of the timeout.
+      const leftMs = call.kind === 'read' ? since + limitMs - clock.now() : 0;
+      timer = wait(Math.max(call.idleMs, leftMs));
     };
     const stopWatching = isWatched ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
@@ -471,7 +473,8 @@ export class Dispatcher {
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(body === undefined ? {} : { body }),
     });
-    return read(response, host, () => abort.abort(), progress);
+    const chunks = call.idleMs ? withProgress(response.chunks, progress) : response.chunks;
+    return read({ ...response, chunks }, host, () => abort.abort(), progress);
   }
 
   /**
@@ -514,6 +517,19 @@ export class Dispatcher {
 
   #set(index: number, change: (load: HostLoad) => HostLoad): void {
     this.#loads[index] = change(this.#loads[index] ?? UNKNOWN_LOAD);
+  }
+}
+
+/** The part of a response that counts as progress. An occasional byte is not enough. */
+const PROGRESS_BYTES = 16_384;
+
+async function* withProgress(chunks: AsyncIterable<Uint8Array>, progress: () => void) {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    if (bytes >= PROGRESS_BYTES) progress();
+    bytes %= PROGRESS_BYTES;
+    yield chunk;
   }
 }
 

@@ -9,14 +9,24 @@ import { checkStatus } from './responses.ts';
 import { interrupted, onAbort } from './signals.ts';
 
 /**
+ * Extra idle time for a download that has taken `ms` for `bytes`. After 64 MiB, blocks have 2 MiB,
+ * and a daemon is silent until it has fetched and verified a whole block. This is the time for two
+ * blocks at the rate so far, so a frozen host on a fast link is still noticed soon.
+ */
+export const blockWaitMs = (bytes: number, ms: number): number =>
+  bytes < 2 ** 26 ? 0 : Math.floor((ms * 2 ** 22) / bytes);
+
+/**
  * The request starts with the iteration, and can fail over until the response begins.
  * @param timeoutMs the longest wait for a chunk. The consumer's own time does not count.
+ * @param isDefault whether `blockWaitMs` may extend the timeout.
  */
 export async function* download(
   { dispatcher, clock }: { readonly dispatcher: Dispatcher; readonly clock: Clock },
   path: string,
   timeoutMs: number,
   signal: AbortSignal | undefined,
+  isDefault: boolean,
 ): AsyncGenerator<Uint8Array> {
   const [chunks, close] = await dispatcher.run({
     kind: 'read',
@@ -34,8 +44,10 @@ export async function* download(
     error ??= reason;
     close();
   };
+  const since = clock.now();
+  let bytes = 0;
   const wait = () =>
-    clock.after(timeoutMs, () =>
+    clock.after(timeoutMs + (isDefault ? blockWaitMs(bytes, clock.now() - since) : 0), () =>
       fail(new BzzzError('TIMEOUT', `the download made no progress for ${timeoutMs} ms`)),
     );
   const stopListening = onAbort(() => fail(interrupted()), signal, dispatcher.closed);
@@ -44,6 +56,7 @@ export async function* download(
     for await (const chunk of chunks) {
       cancel();
       if (error) break;
+      bytes += chunk.length;
       yield chunk;
       cancel = wait();
     }

@@ -10,7 +10,7 @@ export interface HostRequest {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | Blob;
-  /** Receives the number of bytes of a `Blob` that have been sent. Browsers cannot report it. */
+  /** Receives the number of bytes of a large body that have been sent. Browsers cannot report it. */
   readonly onSent?: ((bytes: number) => void) | undefined;
   /** Aborts the request, or the response while it is being read. */
   readonly signal: AbortSignal;

@@ -68,6 +68,8 @@ export interface RecordsDeps {
   readonly store: WriteStore;
   readonly random: (length: number) => Uint8Array;
   readonly timeoutMs: number;
+  /** Whether the program has set `timeoutMs`. Progress extends only the default. */
+  readonly hasTotalTimeout: boolean;
   /** How long a stream keeps reconnecting while no daemon responds, in ms. */
   readonly reconnectMs: number;
   readonly isHybrid: boolean;
@@ -94,6 +96,8 @@ const CACHE_ENTRY_BYTES = 65_536;
 const BYTES_PER_MS = 1_000;
 /** The default time that a transfer may take without progress. */
 const IDLE_MS = 30_000;
+/** Larger content is replicated in blocks, with progress reports. */
+const INLINE_BYTES = 32_768;
 
 /** Exceeds the 10 s that a daemon waits for the other hosts to erase purged content. */
 const PURGE_WAIT_MS = 15_000;
@@ -171,11 +175,12 @@ export class Records {
 
   async download(
     given: string,
-    { signal, timeoutMs = IDLE_MS, consistent }: ReadOptions,
+    { signal, timeoutMs: givenMs, consistent }: ReadOptions,
   ): Promise<Download> {
+    const timeoutMs = givenMs ?? IDLE_MS;
     const options = { signal, timeoutMs, consistent };
     const found = await this.#resolve(await this.#expandSelf(given, options), options);
-    const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal);
+    const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal, !givenMs);
     return { ...metadataOf(found), size: found.size, chunks };
   }
 
@@ -287,6 +292,11 @@ export class Records {
     }
   }
 
+  /** Returns the idle timeout of a `get` or `put`, unless the program has set a total timeout. */
+  #idleMs(timeoutMs: number | undefined): number | undefined {
+    return timeoutMs !== undefined || this.#deps.hasTotalTimeout ? undefined : IDLE_MS;
+  }
+
   #readCall(address: string, { signal, timeoutMs, consistent }: ReadOptions): Call<Content> {
     const fast = { method: 'GET', kind: 'read', signal } as const;
     const limit = timeoutMs ?? this.#deps.timeoutMs;
@@ -294,6 +304,8 @@ export class Records {
       ...fast,
       path: readPath('get', address, consistent),
       timeoutMs: limit,
+      // Short, so that time remains for another host if this one stops in mid-response.
+      idleMs: this.#idleMs(timeoutMs) && limit / 2,
       read: async (response, host) => {
         const found = await this.#readFound<Found>(response, host, address);
         return contentOf({ ...found, queued: false }, fromHex(found.bytes));
@@ -358,7 +370,8 @@ export class Records {
 
   /** Reads content that is too large for a JSON response in two steps: metadata, then bytes. */
   async #getLarge(address: string, options: ReadOptions): Promise<Content> {
-    const { signal, timeoutMs = this.#deps.timeoutMs } = options;
+    const idleMs = this.#idleMs(options.timeoutMs);
+    const { signal, timeoutMs = idleMs ?? this.#deps.timeoutMs } = options;
     const found = await this.#resolve(address, options);
     if (found.size > MAX_BYTES) {
       throw new BzzzError('TOO_LARGE', `${address} is too large to read into memory`, {
@@ -371,6 +384,7 @@ export class Records {
       signal,
       path: contentPath(found, options),
       timeoutMs: timeoutMs + found.size / BYTES_PER_MS,
+      idleMs,
       read: async (response) => {
         await checkStatus(response);
         return readBytes(response);
@@ -386,11 +400,12 @@ export class Records {
   ): Call<Written> {
     const { action, address, request, ifVersion } = write;
     const isBlob = 'size' in content;
+    const isLong = !isBlob && content.length > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
     const {
       signal,
       ack,
       onProgress,
-      timeoutMs = isBlob ? IDLE_MS : this.#deps.timeoutMs,
+      timeoutMs = isBlob || isLong ? IDLE_MS : this.#deps.timeoutMs,
     } = options;
     const canonical = canonicalAddress(address) ?? address;
     // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
@@ -406,7 +421,7 @@ export class Records {
       path: `/v1/records${isPut ? '/put' : ''}${queryText(query)}`,
       ...(isPut ? { body: content, headers: () => PUT_HEADERS } : {}),
       timeoutMs: timeoutMs + (isBlob ? content.size : content.length) / BYTES_PER_MS,
-      ...(isBlob ? { idleMs: timeoutMs } : {}),
+      ...(isBlob || isLong ? { idleMs: timeoutMs, isLong } : {}),
       onSent: (bytes) => onProgress?.('uploading', bytes),
       isEligible: ({ id }) => writer === '' || (this.#agents.get(id) ?? writer) === writer,
       preferred: this.#writers.get(canonical),

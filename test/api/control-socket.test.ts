@@ -177,7 +177,7 @@ describe('misbehaving clients do not affect others', () => {
         'Content-Type: application/octet-stream\r\n\r\n',
     );
     const dribble = setInterval(() => slow.write('x'), 50);
-    expect(await closed).toMatch(/^HTTP\/1\.1 408/);
+    expect(await closed).toMatch(/^HTTP\/1\.1 408.*too slow: \d+ \w+\/s/s);
     clearInterval(dribble);
     expect(h.node.calls).toEqual([]);
     expect((await h.get('/livez')).status).toBe(200);

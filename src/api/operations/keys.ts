@@ -344,6 +344,12 @@ export const verify = operation({
   },
 });
 
+/** Starts the response's heartbeat after the upload, because the holders may download for long. */
+async function* withHeartbeat(stream: AsyncIterable<Uint8Array>, { onProgress }: SignCall) {
+  yield* stream;
+  onProgress?.(0);
+}
+
 export const sign = operation({
   summary: 'Create a threshold signature (send JSON, or the raw message with ?key=NAME)',
   scope: 'sign',
@@ -366,7 +372,7 @@ export const sign = operation({
       // Use the key id that was authorized. The name may refer to another key by now.
       key:
         target !== undefined && 'key' in target ? target.key : requireKey(body?.key ?? query.key),
-      message: call.stream ?? messageOf(call, body),
+      message: call.stream ? withHeartbeat(call.stream, call) : messageOf(call, body),
       shown:
         body?.shown === undefined ? undefined : decodeField('shown', body.shown, body.encoding),
       ...ecdsaFieldsOf(body, query),

@@ -14,17 +14,19 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
+import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { subscription } from '../../client/channels.ts';
 import { isChecked, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
+import { blockWaitMs } from '../../client/download.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
-import { hostClock } from '../../client/host-clock.ts';
+import { hostClock, idleClock } from '../../client/host-clock.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
-import { sendBody } from '../../client/node/send-body.ts';
+import { STEP_BYTES, sendBody } from '../../client/node/send-body.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
 import {
   decodeError,
@@ -65,6 +67,8 @@ export interface ClientOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** The timeout of one call. */
   readonly timeoutMs: number;
+  /** Whether a transfer extends the timeout of any call, and not only of one with `onProgress`. */
+  readonly isIdleTimeout?: boolean;
   /** How long to retry connecting, because the daemon may be starting or busy. @default 0 */
   readonly connectRetryMs?: number;
   /** Replaces the default hint when no daemon is running. */
@@ -79,7 +83,7 @@ export interface ClientOptions {
   readonly onRemoteHeaders?: HeaderObserver;
   /** Shared by the clients that derive from one another. See {@link ControlClient.clockAheadMs}. */
   readonly measured?: { clockAheadMs?: number };
-  /** Times streams and reconnection. */
+  /** Times calls, streams and reconnection. */
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
   readonly signal?: AbortSignal;
@@ -255,22 +259,35 @@ export class ControlClient implements HostClient {
    * host goes dead, a request that is safe to repeat is sent again until the timeout.
    */
   text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
-    return this.#onAnyHost(method, path, call, (client, one) => client.#text(method, path, one));
+    return this.#onAnyHost(method, path, call, (client, one) => {
+      const limit = progressDeadline(this.#options.clock ?? idleClock, {
+        idleMs: this.#limitMs(one),
+      });
+      // A host must not be able to extend a timeout that the command has chosen for this call.
+      const isDefault = this.#options.isIdleTimeout && call.timeoutMs === undefined;
+      return client
+        .#text(method, path, one, limit, isDefault ? limit.advance : undefined)
+        .finally(limit.end);
+    });
   }
 
-  async #text(method: Method, path: string, call: ClientCall): Promise<string> {
+  async #text(
+    method: Method,
+    path: string,
+    call: ClientCall,
+    limit: ProgressDeadline,
+    onReceived?: (bytes: number) => void,
+  ): Promise<string> {
     const limitMs = this.#limitMs(call);
-    const late = new AbortController();
-    const timeout = late.signal;
-    const timer = setTimeout(
-      () => late.abort(new DOMException('timed out', 'TimeoutError')),
-      limitMs,
-    ).unref();
+    const timeout = limit.signal;
+    const isIdle = this.#options.isIdleTimeout === true || call.onProgress !== undefined;
     const onProgress: OnProgress = (phase, bytes) => {
-      timer.refresh();
+      // The daemon enforces the minimum rate of uploads and replication.
+      if (isIdle) limit.advance(Number.POSITIVE_INFINITY);
       call.onProgress?.(phase, bytes);
     };
-    const headers = call.onProgress ? { accept: `application/json, ${PROGRESS_TYPE}` } : {};
+    const wantsProgress = call.onProgress || (isIdle && path === '/v1/records/put');
+    const headers = wantsProgress ? { accept: `application/json, ${PROGRESS_TYPE}` } : {};
     const signal = AbortSignal.any([timeout, ...this.#signals()]);
     const explain = (thrown: unknown): BzzzError =>
       this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
@@ -279,7 +296,7 @@ export class ControlClient implements HostClient {
       try {
         if (response.headers['content-type'] === PROGRESS_TYPE)
           return await readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
-        const text = await readText(response);
+        const text = await readText(response, onReceived);
         const status = response.statusCode ?? 0;
         if (isErrorStatus(status)) throw decodeError(status, text);
         return text;
@@ -367,7 +384,14 @@ export class ControlClient implements HostClient {
   async *#octets(method: Method, path: string, call: ClientCall): AsyncGenerator<Uint8Array> {
     const limitMs = this.#limitMs(call);
     const silence = new AbortController();
-    const wait = (): NodeJS.Timeout => setTimeout(() => silence.abort(), limitMs);
+    const since = performance.now();
+    let bytes = 0;
+    const wait = (): NodeJS.Timeout => {
+      const extraMs = this.#options.isIdleTimeout
+        ? blockWaitMs(bytes, performance.now() - since)
+        : 0;
+      return setTimeout(() => silence.abort(), limitMs + extraMs);
+    };
     const signal = AbortSignal.any([silence.signal, ...this.#signals()]);
     let timer = wait();
     try {
@@ -388,6 +412,7 @@ export class ControlClient implements HostClient {
       call.onHeaders?.(response.headers);
       for await (const part of response) {
         clearTimeout(timer);
+        bytes += part.length;
         yield part;
         timer = wait();
       }
@@ -622,7 +647,8 @@ export class ControlClient implements HostClient {
     limitMs: number,
   ): BzzzError {
     if (this.#options.signal?.aborted === true) return interrupted();
-    if (thrown instanceof BzzzError) return thrown;
+    if (timeout?.reason?.details?.bytesPerSecond > 0) return timeout?.reason;
+    if (thrown instanceof BzzzError && thrown !== timeout?.reason) return thrown;
     if (timeout?.aborted === true && !isNotListening(thrown)) {
       return new BzzzError(
         'TIMEOUT',
@@ -728,21 +754,25 @@ function send(
     });
     outgoing.once('response', done);
     outgoing.on('error', fail);
-    if (!isStreamed) outgoing.end(body);
+    if (body === undefined || (!isStreamed && body.length <= STEP_BYTES)) outgoing.end(body);
     // Connection attempts are not progress.
     else
       void sendBody(
         outgoing,
-        body.read(),
+        'read' in body ? body.read() : [body],
         (bytes) => bytes > 0 && onProgress?.('uploading', bytes),
       );
   });
 }
 
-async function readText(response: IncomingMessage): Promise<string> {
+async function readText(
+  response: IncomingMessage,
+  onReceived?: (bytes: number) => void,
+): Promise<string> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of response) {
+    onReceived?.(chunk.length);
     length += chunk.length;
     if (length > LIMITS.controlResponseBytes) {
       const maxBytes = LIMITS.controlResponseBytes;

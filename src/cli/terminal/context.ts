@@ -316,6 +316,7 @@ export class Context {
         socketPath: () => findSocket(effective),
         dataDir: dataDirOfSocket(effective),
         timeoutMs,
+        isIdleTimeout: (options.timeoutMs ?? this.timeoutMs) === undefined,
         connectRetryMs: mayStart ? Math.min(startWaitMs, timeoutMs * 0.8) : 0,
         onWarning,
         onRemoteHeaders,

@@ -12,7 +12,7 @@ import type { Host, HostRequest, HostResponse } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
 import { type Connection, dial } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
-import { sendBody } from './send-body.ts';
+import { STEP_BYTES, sendBody } from './send-body.ts';
 import type { HeaderObserver } from './token-warnings.ts';
 
 /** The limit for each pool. A daemon accepts 256 connections from all clients together. */
@@ -248,6 +248,7 @@ export class HttpHost implements Host {
         else void this.#explain(brokenConnectionError(this.name, error)).then(fail);
       });
       if (body !== undefined && 'size' in body) void sendBody(outgoing, partsOf(body), onSent);
+      else if (body && body.length > STEP_BYTES) void sendBody(outgoing, [body], onSent);
       else outgoing.end(body);
     });
   }

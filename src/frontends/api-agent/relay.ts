@@ -7,6 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { slowestMs } from '../../base/progress-deadline.ts';
 import { retryOf } from '../../client/declarations.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { HostRequest, HostResponse } from '../../client/host.ts';
@@ -43,8 +44,6 @@ const ATTEMPT_MS: Readonly<Record<CallKind, number>> = {
 };
 /** The host times out first, because its error says more. */
 const SLACK_MS = 2_000;
-/** An upload gets additional time at this rate. */
-const BYTES_PER_MS = 1_000;
 
 const errorReplies = new WeakMap<BzzzError, Reply>();
 
@@ -76,7 +75,8 @@ export function hostTimeoutOf({ body, query }: AgentRequest): number | undefined
 export function timeoutOf(upstream: Upstream, request: AgentRequest, kind: CallKind): number {
   const hostMs = hostTimeoutOf(request);
   if (hostMs === undefined && upstream.timeoutMs !== undefined) return upstream.timeoutMs;
-  const ms = (hostMs ?? ATTEMPT_MS[kind]) + SLACK_MS + (request.binary?.size ?? 0) / BYTES_PER_MS;
+  // The host ends an upload or a replication that is too slow, but may report no progress.
+  const ms = (hostMs ?? ATTEMPT_MS[kind]) + SLACK_MS + slowestMs(request.binary?.size ?? 0);
   const hosts = kind === 'sign' ? 1 : upstream.client.dispatcher.hosts.length;
   // Longer delays overflow Node's timers.
   return Math.min(Math.ceil(ms * hosts), 2 ** 31 - 1);
@@ -114,6 +114,7 @@ export async function relay(
     headers: () => headers,
     isLong: kind !== 'read',
     timeoutMs: timeoutOf(upstream, request, kind),
+    idleMs: method === 'GET' && upstream.timeoutMs === undefined ? ATTEMPT_MS.read : undefined,
     daemonMs: kind === 'sign' ? hostTimeoutOf(request) : undefined,
     async read(response, _host, close) {
       const reply = await replyOf(response, route);

@@ -123,9 +123,9 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
       return;
     }
     const watch = (): void =>
-      watchBody(incoming, outgoing, bodyMs, () => {
+      watchBody(incoming, outgoing, bodyMs, (reason) => {
         if (outgoing.headersSent) socket.destroy();
-        else refuse(TOO_SLOW, socket);
+        else refuse(Object.assign(new Error(reason), { code: TOO_SLOW.code }), socket);
       });
     if (expects) {
       onFirstRead(incoming, () => {
@@ -290,7 +290,9 @@ function refuseConnection(
   const head = `HTTP/1.1 ${status}\r\nConnection: close\r\n`;
   if (error.code === TOO_SLOW.code) {
     // Without `destroy`, a slow client could keep its half of the connection open.
-    socket.end(`${head}Content-Length: 0\r\n\r\n`, () => socket.destroy());
+    const body = `${error.message}\n`;
+    const fields = `Content-Type: text/plain\r\nContent-Length: ${Buffer.byteLength(body)}`;
+    socket.end(`${head}${fields}\r\n\r\n${body}`, () => socket.destroy());
     return;
   }
   const refusal = new BzzzError('BAD_REQUEST', 'the request is not valid HTTP', {

@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isLingering } from '../../auth/listener/lingering-close.ts';
+import { tooSlow } from '../../base/progress-deadline.ts';
 
 /** The progress that resets the timeout. An occasional byte is not enough. */
 const PROGRESS_BYTES = 65_536;
@@ -21,7 +22,7 @@ export function watchBody(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   limitMs: number,
-  disconnect: () => void,
+  disconnect: (reason: string) => void,
 ): void {
   const { socket } = incoming;
   let mark = socket.bytesRead;
@@ -43,6 +44,6 @@ export function watchBody(
     }
     if (++waits < CHECKS) return;
     clearInterval(timer);
-    disconnect();
+    disconnect(tooSlow(socket.bytesRead - mark, limitMs).message);
   }, limitMs / CHECKS).unref();
 }

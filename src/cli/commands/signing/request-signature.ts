@@ -27,7 +27,7 @@ export const GRACE_MS = 10_000;
 /** How long a person at a terminal waits for approval, unless `--timeout` is given. */
 export const TERMINAL_APPROVAL_MS = 3_600_000;
 
-/** The assumed transfer rate between hosts on a slow link or under load. */
+/** The assumed transfer rate between hosts, for daemons before 0.6, which send no heartbeat. */
 const SLOW_BYTES_PER_MS = 500;
 
 /**
@@ -115,7 +115,8 @@ export async function requestSignature(
     const call = body
       ? { json: { ...body, meta, hash, path, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
-    return client.invoke('POST /v1/sign', { ...call, headers, timeoutMs });
+    const heartbeat = transferMs(octets) > 0 && { onProgress() {} };
+    return client.invoke('POST /v1/sign', { ...call, ...heartbeat, headers, timeoutMs });
   });
   return whileApproving(context, client, { key, message: octets }, request);
 }

@@ -1,0 +1,113 @@
+/** The timeouts of the library and the CLI on a slow link, with a fake clock. */
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer, type RequestListener } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { LIMITS } from '../../src/base/limits.ts';
+import { pause } from '../../src/base/pause.ts';
+import { PROGRESS_TYPE, progressLine } from '../../src/base/progress-lines.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
+import type { Dispatcher } from '../../src/client/dispatcher.ts';
+import { download } from '../../src/client/download.ts';
+import { readBytes } from '../../src/client/responses.ts';
+import type { ConnectorOptions } from '../../src/client/types.ts';
+import { testClock } from '../support/world.ts';
+import { clientFixture } from './support.ts';
+
+const ADDRESS = 'ucxl://shared:files@lab:a/film';
+const CONTENT = new Uint8Array(1_200_000);
+
+describe('the library at 256 kbit/s', () => {
+  function slowClient(options: ConnectorOptions = {}) {
+    const fixture = clientFixture(1, { backend: 'real', ...options });
+    const host = fixture.hosts[0]!;
+    const send = host.send.bind(host);
+    async function* slowly(bytes: Uint8Array, signal: AbortSignal) {
+      for (let at = 0; at < bytes.length; at += 32_000) {
+        if (at > 0) await pause(fixture.clock, 1_000, signal);
+        yield bytes.subarray(at, at + 32_000);
+      }
+    }
+    host.send = async (request) => {
+      const { body, signal, onSent } = request;
+      if (body instanceof Uint8Array)
+        for await (const { byteOffset } of slowly(body, signal)) onSent?.(byteOffset);
+      const response = await send(request);
+      return { ...response, chunks: slowly(await readBytes(response), signal) };
+    };
+    onTestFinished(() => fixture.bzzz.close());
+    return fixture;
+  }
+
+  it('extends the default timeout of put and get', async () => {
+    const { bzzz, during } = slowClient();
+    expect(await during(bzzz.put(ADDRESS, CONTENT))).toMatchObject({ version: 1 });
+    expect((await during(bzzz.get(ADDRESS))).bytes.length).toBe(CONTENT.length);
+    await expect(during(bzzz.get(ADDRESS, { timeoutMs: 5_000 }))).rejects.toThrow('5000 ms');
+  });
+
+  it('waits for a daemon to fetch a large block, unless the timeout is explicit', async () => {
+    const clock = testClock();
+    async function* blocks() {
+      const small = new Uint8Array(LIMITS.chunkBytes);
+      for (let at = 0; at <= LIMITS.smallChunksBytes; at += small.length) {
+        const block = at < LIMITS.smallChunksBytes ? small : new Uint8Array(LIMITS.largeChunkBytes);
+        clock.advance(block.length / 32);
+        yield block;
+      }
+    }
+    const dispatcher = { run: () => [blocks(), () => {}] } as unknown as Dispatcher;
+    const read = async (isDefault: boolean): Promise<void> => {
+      for await (const _ of download({ dispatcher, clock }, '/', 30_000, undefined, isDefault));
+    };
+    await read(true);
+    await expect(read(false)).rejects.toThrow('no progress');
+  });
+
+  it("keeps a program's total timeout", async () => {
+    const { bzzz, during } = slowClient({ timeoutMs: 5_000 });
+    await expect(during(bzzz.put(ADDRESS, CONTENT))).rejects.toMatchObject({ code: 'TIMEOUT' });
+  });
+});
+
+describe('the CLI', () => {
+  /** The server sends `text` every second for a minute, and then an empty object. */
+  async function slowCall(path: string, text: string, isIdleTimeout: boolean): Promise<unknown> {
+    const clock = testClock();
+    const respond: RequestListener = async ({ headers }, response) => {
+      if (headers.accept?.includes(PROGRESS_TYPE))
+        response.setHeader('content-type', PROGRESS_TYPE);
+      for (let second = 0; second < 60; second++) {
+        response.write(text);
+        await setImmediate();
+        clock.advance(1_000);
+      }
+      response.end('{}');
+    };
+    const dir = await mkdtemp(join(tmpdir(), 'bzzz-'));
+    const socketPath = join(dir, 'socket');
+    const server = createServer(respond).listen(socketPath);
+    onTestFinished(async () => {
+      server.close();
+      await rm(dir, { recursive: true, force: true });
+    });
+    await once(server, 'listening');
+    const client = new ControlClient({ socketPath, timeoutMs: 30_000, isIdleTimeout, clock });
+    return client.call('POST', path).catch(({ message }: Error) => message);
+  }
+
+  it.each([
+    ['a response', '/v1/large', ' '.repeat(32_000)],
+    ['the replication of any write', '/v1/records/put', progressLine(1)],
+  ])('waits for %s, except with --timeout', async (_, path, text) => {
+    expect(await slowCall(path, text, true)).toEqual({});
+    expect(await slowCall(path, text, false)).toMatch('did not respond within');
+  });
+
+  it('states the rate of a response that is too slow', async () => {
+    expect(await slowCall('/v1/large', ' '.repeat(2_048), true)).toMatch(/too slow: .*KiB\/s/);
+  });
+});
