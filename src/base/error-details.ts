@@ -45,6 +45,8 @@ type ClientDetails = {
   readonly waitingFor?: readonly string[];
   /** How long to wait before a retry. */
   readonly waitMs?: number;
+  /** The rate of a transfer that was too slow. */
+  readonly bytesPerSecond?: number | undefined;
 };
 
 type OtherField =

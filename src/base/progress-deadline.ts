@@ -62,12 +62,20 @@ export function progressDeadline(
   };
 }
 
+const SLOW_HINT = 'check the network link and the disks at both ends, and try again';
+
+/** The `why` and the `hint` of another error that a slow transfer has caused. */
+export const slowTransfer = (bytesPerSecond: number): { why: string; hint: string } => ({
+  why: `the transfer is too slow: ${sizeText(bytesPerSecond)}/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
+  hint: SLOW_HINT,
+});
+
 export function tooSlow(bytes: number, ms: number): BzzzError {
   const bytesPerSecond = Math.floor((1_000 * bytes) / ms);
   const rate = `${sizeText(bytesPerSecond)}/s in the last ${Math.round(ms / 1_000)} s`;
   return new BzzzError('TIMEOUT', `the transfer is too slow: ${rate}`, {
     why: `a transfer needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
-    hint: 'check the network link and the disks at both ends, and try again',
+    hint: SLOW_HINT,
     details: { bytesPerSecond },
   });
 }

@@ -10,6 +10,7 @@
 import type { PeerId } from '../base/brands.ts';
 import type { ErrorDetails } from '../base/error-details.ts';
 import { BzzzError } from '../base/errors.ts';
+import { slowTransfer } from '../base/progress-deadline.ts';
 import type { Acknowledgement, PutOptions, PutOutcome } from './store.ts';
 
 export interface QuorumSizes {
@@ -51,7 +52,7 @@ export const meets = (reached: Acknowledgement, required: Acknowledgement): bool
  * Returns the outcome of a put if it meets the required acknowledgement level.
  * @param subject names the stored item in the error, such as `record X`.
  * @param why a one-line reason for the error.
- * @param details extra details for the error.
+ * @param details extra details for the error. With `bytesPerSecond`, it blames a slow transfer.
  * @throws NO_QUORUM. This does not undo the put: the value stays on this node's disk.
  */
 export function requireAck(
@@ -69,6 +70,7 @@ export function requireAck(
     {
       why,
       hint: 'start more hosts, or specify a lower level with --ack',
+      ...(details.bytesPerSecond !== undefined && slowTransfer(details.bytesPerSecond)),
       details: { ack, holders, pending, required, ...details },
     },
   );

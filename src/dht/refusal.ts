@@ -30,6 +30,8 @@ export interface Refusal<Peer extends string = PeerId> {
 /** The outcome of writing a file. `refusals` is absent if no member refused. */
 export interface WriteOutcome extends PutOutcome {
   readonly refusals?: readonly Refusal[];
+  /** Set if a member did not get large content, because it received it at only this rate. */
+  readonly bytesPerSecond?: number;
 }
 
 const NOUNS: Readonly<Record<DataKind, string>> = {

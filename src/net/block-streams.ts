@@ -5,14 +5,17 @@
  * @module
  */
 
-import type { Stream } from '@libp2p/interface';
+import type { Connection, Stream } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { BlockNet, BlockStream } from '../dht/blocks/wire.ts';
+import { systemClock } from '../system/system.ts';
 import { idOf, openConnections, type ProtocolHost } from './common/connections.ts';
 import type { MemberGate } from './members/gate.ts';
 import { frameStream } from './wire/frames.ts';
+import { pingMuxer } from './wire/muxer.ts';
+import { Pacer } from './wire/pacer.ts';
 
 export interface BlockStreamsOptions {
   readonly protocol: string;
@@ -35,6 +38,7 @@ const STEP_MS = 5_000;
 export class BlockStreams implements BlockNet {
   readonly #options: Required<BlockStreamsOptions>;
   readonly #deps: BlockStreamsDeps;
+  readonly #pacers = new WeakMap<Connection, Pacer>();
 
   constructor(options: BlockStreamsOptions, deps: BlockStreamsDeps) {
     this.#options = { stepMs: STEP_MS, ...options };
@@ -45,7 +49,7 @@ export class BlockStreams implements BlockNet {
   async start(accept: (peer: PeerId, stream: BlockStream) => Promise<void>): Promise<void> {
     const { host, gate } = this.#deps;
     const inbound = gate.guard((stream, connection) =>
-      accept(idOf(connection.remotePeer), this.#frames(stream)),
+      accept(idOf(connection.remotePeer), this.#frames(connection, stream)),
     );
     await host.handle(this.#options.protocol, inbound, {
       maxInboundStreams: STREAMS,
@@ -65,13 +69,25 @@ export class BlockStreams implements BlockNet {
     }
     try {
       const timed = AbortSignal.any([signal, AbortSignal.timeout(this.#options.stepMs)]);
-      return this.#frames(await connection.newStream(this.#options.protocol, { signal: timed }));
+      const stream = await connection.newStream(this.#options.protocol, { signal: timed });
+      return this.#frames(connection, stream);
     } catch (thrown) {
       throw toBzzzError(thrown, 'PEER_UNREACHABLE');
     }
   }
 
-  #frames(stream: Stream): BlockStream {
-    return frameStream(stream, { maxBytes: LIMITS.blockFrameBytes, stepMs: this.#options.stepMs });
+  #frames(connection: Connection, stream: Stream): BlockStream {
+    const pacer =
+      this.#pacers.get(connection) ?? new Pacer(systemClock, () => pingMuxer(connection));
+    this.#pacers.set(connection, pacer);
+    const closed = new AbortController();
+    const onClose = (): void =>
+      closed.abort(new BzzzError('PEER_UNREACHABLE', 'the stream was closed'));
+    if (stream.status === 'open') stream.addEventListener('close', onClose, { once: true });
+    else onClose();
+    return {
+      ...frameStream(stream, { maxBytes: LIMITS.blockFrameBytes, stepMs: this.#options.stepMs }),
+      pace: (wanted) => pacer.take(wanted, closed.signal),
+    };
   }
 }

@@ -171,6 +171,8 @@ export interface StoredContent {
   /** Whether the content was split into blocks, and this host did not already have it. */
   readonly isNewHere: boolean;
   readonly outcome: WriteOutcome;
+  /** The rate of a transfer to a holder that failed because it was too slow. */
+  readonly bytesPerSecond?: number | undefined;
 }
 
 /** The result of a read. */
@@ -486,8 +488,9 @@ export class Resolver {
     const written = await this.#reader.write(contentLocation(root), list, unconditional);
     const reached = weakerOutcome(written, checked ?? offered);
     const why = `the complete content is stored on ${counted(reached.holders.length, 'host')}`;
-    const outcome = requireAck(`content ${root}`, reached, required, why);
-    return { target, pin: root, size, small: undefined, isNewHere, outcome };
+    const { bytesPerSecond } = offered;
+    const outcome = requireAck(`content ${root}`, reached, required, why, { bytesPerSecond });
+    return { target, pin: root, size, small: undefined, isNewHere, outcome, bytesPerSecond };
   }
 
   #requireBlocks(target: ConcreteAddress): BlockStorage {

@@ -340,7 +340,7 @@ describe('a member that claims to hold content', () => {
     let proof: Uint8Array = EMPTY;
     holder.serve = (peer, stream) => {
       const write = (frame: Uint8Array): Promise<void> => {
-        if (decodeBlockResponse(frame).t === 'proof') proof = frame;
+        if (decodeBlockResponse(frame).t === 'mac') proof = frame;
         return stream.write(frame);
       };
       return holder.blocks.accept(peer, { ...stream, write });

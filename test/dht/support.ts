@@ -11,7 +11,6 @@ import { type Libp2p, type PeerId as Libp2pPeerId, serviceCapabilities } from '@
 import { type KadDHT, type KadDHTInit, kadDHT, type QueryEvent } from '@libp2p/kad-dht';
 import { Libp2pRecord } from '@libp2p/record';
 import { tcp } from '@libp2p/tcp';
-import { yamux } from '@libp2p/yamux';
 import { LevelDatastore } from 'datastore-level';
 import type { Datastore } from 'interface-datastore';
 import { createLibp2p } from 'libp2p';
@@ -32,6 +31,7 @@ import {
   ValidatingDatastore,
 } from '../../src/dht/storage/validating-datastore.ts';
 import type { Namespace } from '../../src/dht/store.ts';
+import { muxer } from '../../src/net/wire/muxer.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
@@ -197,9 +197,7 @@ async function start(
     datastore,
     addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
     transports: [tcp()],
-    // Cap the window. On a busy machine it would grow to fit a whole response, which removes
-    // backpressure.
-    streamMuxers: [yamux({ streamOptions: { maxStreamWindowSize: 262_144 } })],
+    streamMuxers: [muxer],
     connectionEncrypters: [noise()],
     // Fifty hosts in one process would spend most of their time pinging each other.
     connectionMonitor: { enabled: false },

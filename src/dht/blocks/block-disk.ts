@@ -11,15 +11,22 @@
  *
  * A file is durable before any row names it, and is deleted after its rows. When some blocks of a
  * file are deleted, the rest move to a new file, so that deleted data takes no space.
+ *
+ * Every read is verified, but a process computes the SHA-256 hash of a block only once. It then keeps
+ * a *fingerprint* in memory: a much faster hash under a random key. Neither the key nor a fingerprint
+ * leaves the process, so even a deliberate change on the disk cannot match.
  * @module
  */
 
+import { randomBytes } from 'node:crypto';
 import { contentPin } from '../../base/codec.ts';
 import { type DiskReserve, throwIfRefused } from '../../base/disk-reserve.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { blockBuffer } from './block-buffers.ts';
+import { KEY_BYTES, universalHash } from './universal-hash.ts';
 
 /** A block whose bytes are known to match its CID. */
 export interface Block {
@@ -63,6 +70,8 @@ interface Location {
   /** Undefined for a block in the database. */
   readonly file: BlockFile | undefined;
   readonly at: number;
+  /** Set once this process has written or read the block. */
+  fingerprint?: string;
 }
 
 /** The lengths of an index row for a block in the database, and for a block in a file. */
@@ -171,13 +180,12 @@ export class BlockDisk {
 
   /**
    * Reads and verifies a block. A corrupt block is deleted and reported as missing.
-   * @param scratch a buffer that may be used for the result.
    * @throws DISK_FAILED, which deletes nothing.
    */
-  async read(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined> {
+  async read(cid: string): Promise<Uint8Array | undefined> {
     await this.#writing.get(cid);
     for (let location = this.#index.get(cid); location !== undefined; ) {
-      const bytes = await this.#load(cid, location, scratch);
+      const bytes = await this.#load(cid, location);
       if (bytes !== undefined) return bytes;
       if (location.file !== undefined) await this.#compact(location.file);
       // The block may have moved during the read.
@@ -306,23 +314,18 @@ export class BlockDisk {
   }
 
   /** Deletes the block's rows if it is corrupt and still has this location. */
-  async #load(
-    cid: string,
-    location: Location,
-    scratch?: Uint8Array,
-  ): Promise<Uint8Array | undefined> {
+  async #load(cid: string, location: Location): Promise<Uint8Array | undefined> {
     const { disk, files, log, onLost } = this.#deps;
     const { size, file, at } = location;
     let bytes: Uint8Array | undefined;
     if (file === undefined) bytes = await disk.get(`b/${cid}`);
     else {
-      const fits = scratch !== undefined && scratch.length >= size;
-      const into = fits ? scratch.subarray(0, size) : new Uint8Array(size);
+      const into = blockBuffer(size);
       const isRead = await files.read(file.id, at, into);
       if (isRead === undefined) this.#setAside([file]);
       if (isRead) bytes = into;
     }
-    if (bytes !== undefined && contentPin(bytes) === cid) return bytes;
+    if (bytes !== undefined && verify({ cid, bytes }, location)) return bytes;
     if (this.#index.get(cid) !== location) return undefined;
     log.warn({ cid, hint: CHECK_DISK }, 'found a corrupt block on disk; fetching it again');
     onLost(new Set([cid]));
@@ -409,6 +412,22 @@ export class BlockDisk {
   }
 }
 
+const fingerprintKey = randomBytes(KEY_BYTES);
+
+function fingerprintOf(bytes: Uint8Array): string {
+  const hash = universalHash(fingerprintKey);
+  hash.update(bytes);
+  return hash.digest().toString('latin1');
+}
+
+/** Checks the bytes that were read from a location, and records their fingerprint. */
+function verify({ cid, bytes }: Block, location: Location): boolean {
+  if (location.fingerprint !== undefined) return fingerprintOf(bytes) === location.fingerprint;
+  if (contentPin(bytes) !== cid) return false;
+  location.fingerprint = fingerprintOf(bytes);
+  return true;
+}
+
 interface Placed extends Block {
   readonly location: Location;
 }
@@ -420,7 +439,9 @@ function place(blocks: readonly Block[], file: BlockFile | undefined): readonly 
   let end = 0;
   return blocks.map(({ cid, bytes }) => {
     end += bytes.length;
-    return { cid, bytes, location: { size: bytes.length, file, at: end - bytes.length } };
+    const size = bytes.length;
+    const location = { size, file, at: end - size, fingerprint: fingerprintOf(bytes) };
+    return { cid, bytes, location };
   });
 }
 

@@ -3,7 +3,7 @@
  * fills, so at most two are in memory.
  * @module
  */
-import { free } from '../../base/free.ts';
+import { recycle } from './block-buffers.ts';
 import type { Block } from './block-disk.ts';
 
 /** A batch is written when it reaches this size. It becomes one block file. */
@@ -25,7 +25,7 @@ export class BlockWriter {
   }
 
   /**
-   * Takes ownership of the block's buffer, and frees it after the write.
+   * Takes ownership of the block's buffer, and recycles it after the write.
    * @throws the error of an earlier write.
    */
   async add(block: Block): Promise<void> {
@@ -51,7 +51,7 @@ export class BlockWriter {
     this.#batch = [];
     this.#bytes = 0;
     this.#running = this.#put(batch).then(() => {
-      for (const { bytes } of batch) free(bytes);
+      for (const { bytes } of batch) recycle(bytes);
     });
     // The next call reports the error. Until then, it must not count as unhandled.
     this.#running.catch(() => {});

@@ -55,6 +55,8 @@ export class ContentFetcher {
   readonly #slotsByPeer = new Map<`${Lane} ${PeerId}`, RequestLimiter>();
   /** Running transfers by root CID. */
   readonly #running = new Map<string, Promise<void>>();
+  /** For each running transfer, returns the number of bytes that have yet to arrive. */
+  readonly #remaining = new Map<string, () => number>();
 
   constructor(options: FetcherOptions, deps: FetcherDeps) {
     this.#options = options;
@@ -116,6 +118,15 @@ export class ContentFetcher {
     return pull;
   }
 
+  /** Returns the number of a content's blocks that are stored, and of its bytes that have arrived. */
+  progress(root: string): { readonly have: number; readonly bytes: number } {
+    const { store } = this.#deps;
+    const pin = store.pinned(root);
+    if (pin === undefined) return { have: 0, bytes: 0 };
+    const remaining = this.#remaining.get(root)?.() ?? store.missingBytes(pin);
+    return { have: pin.chunks.length - store.missing(pin).length, bytes: pin.size - remaining };
+  }
+
   /** Creates a transfer. The caller must call its `end`. */
   transfer(root: string, list: Uint8Array, signal: AbortSignal, first?: PeerId): Transfer {
     const { client, clock, random } = this.#deps;
@@ -133,12 +144,15 @@ export class ContentFetcher {
     if (missing.length === 0) return;
     const transfer = this.transfer(pin.root, pin.list, signal, first);
     const writer = new BlockWriter((blocks) => store.put(blocks, pin.size));
+    const wanted = store.missingBytes(pin);
+    this.#remaining.set(pin.root, () => Math.max(0, wanted - transfer.receivedBytes));
     try {
       let next = 0;
       for await (const bytes of transfer.fetch(missing, signal, REQUEST_BYTES)) {
         await writer.add({ cid: pin.chunks[missing[next++] ?? 0] ?? '', bytes });
       }
     } finally {
+      this.#remaining.delete(pin.root);
       await transfer.end();
       // After a failure too, so that the next attempt need not fetch these blocks again.
       await writer.flush();

@@ -7,15 +7,23 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
+import { MIN_BYTES_PER_SECOND } from '../../base/progress-deadline.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import type { Refusal } from '../refusal.ts';
-import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
+import {
+  type BlockClient,
+  type HoldResponse,
+  type HoldResult,
+  type PartialBlock,
+  partialBlock,
+} from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { type BlockList, blockOffset, chunkSize, decodeBlockList } from './list.ts';
-import { NONCE_BYTES, storageProof } from './storage-proof.ts';
+import { PeerDeadlines } from './peer-deadlines.ts';
+import { NONCE_BYTES, type Proof, storageProof } from './storage-proof.ts';
 
 export interface HoldersOptions {
   /** How long to wait for slow members after a quorum holds the content, in ms. */
@@ -55,8 +63,8 @@ export interface HolderSearch {
    * - `samples`: two whole random blocks, for when this node does not have the content.
    */
   readonly check: 'all' | 'ends' | 'samples';
-  /** Reads a block from this node's disk, into `scratch` if it can. */
-  readonly own: (cid: string, scratch?: Uint8Array) => Promise<Uint8Array | undefined>;
+  /** Reads a block from this node's disk. The caller owns the buffer. */
+  readonly own: (cid: string) => Promise<Uint8Array | undefined>;
   /** Called with the number of bytes that a quorum has so far. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
   readonly known?: Known | undefined;
@@ -68,6 +76,8 @@ export interface HoldersFound {
   /** Members that deleted the content on purpose. They do not count as missing holders. */
   readonly gone: readonly PeerId[];
   readonly refusals: readonly Refusal[];
+  /** Set if a member failed because it received the content at only this rate. */
+  readonly bytesPerSecond?: number | undefined;
 }
 
 /** Number of blocks to sample from a holder. */
@@ -77,15 +87,19 @@ const SAMPLES = 2;
  * with its own replica.
  */
 const TAIL_BYTES = 1_024;
-/** The slowest acceptable fetch rate of a holder, and the time that it gets to start. */
-const MIN_FETCH_BYTES_PER_MS = 1_024;
-const FETCH_START_MS = 15_000;
+/**
+ * How long a member may report no progress. This grows with the size, because the member may be busy
+ * with other hosts' content, and must read all blocks back for the proof.
+ */
+const idleMsFor = (bytes: number): number => 15_000 + bytes / 1_024;
+/** An attempt that ends sooner says nothing about the rate. */
+const MIN_RATE_SAMPLE_MS = 5_000;
 
 /** Verifies members' claims to hold the content. */
 interface HolderCheck {
   /** Set if each member must send a proof of storage. */
   readonly nonce: Uint8Array | undefined;
-  verify(peer: PeerId, proof: Uint8Array | undefined, signal: AbortSignal): Promise<boolean>;
+  verify(peer: PeerId, proof: Proof | undefined, signal: AbortSignal): Promise<boolean>;
 }
 
 /** A block to request from holders. With a `tail`, only that part is requested. */
@@ -98,66 +112,96 @@ const requestFor = ({ cid, size, tail }: Sample): PartialBlock => ({
   ...(tail && { tail, filled: size - tail.length }),
 });
 
-/** Turns the number of blocks that each member has into the bytes that a quorum has. */
-function progressReporter(
-  { quorum, onProgress }: HolderSearch,
-  blocks: BlockList,
-): (peer: PeerId, have: number) => void {
+/** Turns the bytes that each member has into the bytes that a quorum has. */
+function progressReporter({
+  quorum,
+  onProgress,
+}: HolderSearch): (peer: PeerId, bytes: number) => void {
   const counts = new Map<PeerId, number>();
   let reported = 0;
-  return (peer, have) => {
-    counts.set(peer, have);
+  return (peer, bytes) => {
+    counts.set(peer, bytes);
     const count = [...counts.values()].sort((a, b) => b - a)[Math.max(0, quorum - 1)] ?? 0;
     if (count <= reported) return;
     reported = count;
-    onProgress?.(blockOffset(blocks, count));
+    onProgress?.(count);
   };
 }
+
+const rateOf = (reason: unknown): number | undefined =>
+  reason instanceof BzzzError ? reason.details.bytesPerSecond : undefined;
 
 export class Holders {
   readonly #options: HoldersOptions;
   readonly #deps: HoldersDeps;
+  readonly #deadlines: PeerDeadlines;
 
   constructor(options: HoldersOptions, deps: HoldersDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#deadlines = new PeerDeadlines(deps.clock);
   }
 
   async find(search: HolderSearch): Promise<HoldersFound> {
     const { list, peers, wanted, quorum, signal, own, known } = search;
     if (wanted <= 0) return { held: [], gone: [], refusals: [] };
-    const { client, counters } = this.#deps;
+    const { client, counters, clock } = this.#deps;
     const blocks = decodeBlockList(list);
     const { size, chunks } = blocks;
     const { nonce, verify } = this.#createCheck(search, blocks);
     const isPushed = search.check === 'all' && size <= LIMITS.chunkBytes;
     const content = isPushed ? await own(chunks[0] ?? '') : undefined;
-    const report = progressReporter(search, blocks);
+    const report = progressReporter(search);
+    // Waiting behind this node's earlier requests must not use up the timeout.
+    const ahead = Math.max(0, ...peers.map((peer) => client.bytesAhead(peer, size)));
+    const idleMs = idleMsFor(ahead + size);
+    let bytesPerSecond: number | undefined;
+    const ask = async (peer: PeerId, until: AbortSignal): Promise<HoldResult> => {
+      const limit = this.#deadlines.start(peer, idleMs, until);
+      const startedAt = clock.now();
+      let received = 0;
+      // A member cannot gain time by reporting more than the whole content.
+      const advanceTo = (bytes: number): void => {
+        const more = Math.min(size, bytes) - received;
+        if (more <= 0) return;
+        received += more;
+        limit.advance(more);
+        report(peer, received);
+      };
+      try {
+        const result = await client.hold(peer, list, limit.signal, {
+          size,
+          nonce,
+          content,
+          onProgress: ({ have, bytes }) => advanceTo(bytes ?? blockOffset(blocks, have)),
+        });
+        if (result.response === 'held') advanceTo(size);
+        return result;
+      } catch (thrown) {
+        throw limit.signal.reason ?? thrown;
+      } finally {
+        limit.end();
+        const ms = clock.now() - startedAt;
+        const rate = rateOf(limit.signal.reason) ?? Math.floor((1_000 * received) / ms);
+        const isPartial = received > 0 && received < size && ms >= MIN_RATE_SAMPLE_MS;
+        if (isPartial && rate < MIN_BYTES_PER_SECOND) bytesPerSecond = rate;
+      }
+    };
     const recruit = async (peer: PeerId, until: AbortSignal): Promise<HoldResponse> => {
       if (known?.confirmed.has(peer)) return 'held';
       if (known?.stalled.has(peer)) return 'refused';
-      const onProgress = (have: number): void => report(peer, have);
-      const { response, proof } = await client.hold(peer, list, until, {
-        size,
-        nonce,
-        content,
-        onProgress,
-      });
-      if (response !== 'held') return response;
-      onProgress(chunks.length);
-      if (await verify(peer, proof, until)) return response;
+      const { response, proof } = await ask(peer, until);
+      if (response !== 'held' || (await verify(peer, proof, until))) return response;
       counters.add('falseHold');
       known?.onFalseClaim(peer);
       return 'refused';
     };
-    // Waiting behind this node's earlier requests must not use up the timeout.
-    const ahead = Math.max(0, ...peers.map((peer) => client.bytesAhead(peer, size)));
     const responses = await fanOut<HoldResponse>({
       peers,
       width: wanted,
-      timeoutMs: FETCH_START_MS + (ahead + size) / MIN_FETCH_BYTES_PER_MS,
+      timeoutMs: idleMs + (1_000 * (ahead + size)) / MIN_BYTES_PER_SECOND,
       graceMs: this.#options.graceMs,
-      clock: this.#deps.clock,
+      clock,
       signal,
       stragglers: 'finish',
       request: recruit,
@@ -177,21 +221,26 @@ export class Holders {
     const refusals = (['limit', 'disk'] as const).flatMap((reason) =>
       peersWith(reason).map((peerId) => ({ peerId, kind: 'large' as const, reason })),
     );
-    return { held: peersWith('held'), gone: peersWith('gone'), refusals };
+    return { held: peersWith('held'), gone: peersWith('gone'), refusals, bytesPerSecond };
   }
 
   #createCheck({ check, own }: HolderSearch, blocks: BlockList): HolderCheck {
     const { client, random } = this.#deps;
     const nonce = check === 'all' ? random.bytes(NONCE_BYTES) : undefined;
+    const prove = (scheme: Proof['scheme']) =>
+      nonce && storageProof(scheme, nonce, blocks, own).catch(() => undefined);
     // Computed while the members fetch. If this node cannot read its replica, it checks samples.
-    const expected = nonce && storageProof(nonce, blocks, own).catch(() => undefined);
+    const expected = prove('poly1305');
+    let expectedSha256: typeof expected;
     // All holders are asked for the same blocks, so that this node reads its own replica only once.
     let picked: Promise<readonly Sample[]> | undefined;
     const verify: HolderCheck['verify'] = async (peer, proof, signal) => {
-      const hash = await expected;
-      if (hash !== undefined) return proof !== undefined && equalBytes(proof, hash);
+      const isSha256 = proof?.scheme === 'sha256';
+      if (isSha256) expectedSha256 ??= prove('sha256');
+      const hash = await (isSha256 ? expectedSha256 : expected);
+      if (hash !== undefined) return proof !== undefined && equalBytes(proof.hash, hash);
       let received = 0;
-      const onBlock = async (): Promise<void> => void received++;
+      const onBlock = (): void => void received++;
       picked ??= this.#samples(blocks, check === 'ends' ? own : undefined);
       const samples = await picked;
       await client.fetchBlocks(peer, samples.map(requestFor), onBlock, signal);

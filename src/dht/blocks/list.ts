@@ -18,6 +18,7 @@ import { z } from 'zod';
 import { contentPin, decode, encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { blockBuffer, recycle } from './block-buffers.ts';
 
 /** The CIDs of the blocks in order, and the size of the content in bytes. */
 export interface BlockList {
@@ -138,7 +139,7 @@ export async function* splitIntoBlocks(
   capacity = blockCapacity,
 ): AsyncGenerator<Uint8Array> {
   let index = 0;
-  let chunk = new Uint8Array(capacity(index));
+  let chunk = blockBuffer(capacity(index));
   let filled = 0;
   for await (const part of source) {
     for (let at = 0; at < part.length; ) {
@@ -148,9 +149,10 @@ export async function* splitIntoBlocks(
       at += taken.length;
       if (filled < chunk.length) continue;
       yield chunk;
-      chunk = new Uint8Array(capacity(++index));
+      chunk = blockBuffer(capacity(++index));
       filled = 0;
     }
   }
   if (filled > 0) yield chunk.slice(0, filled);
+  recycle(chunk);
 }

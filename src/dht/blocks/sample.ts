@@ -38,6 +38,6 @@ export function blockSampler(
     const [high = 0, low = 0] = random.bytes(2);
     const picked = new Set([chunks.length - 1, (high * 256 + low) % chunks.length]);
     const blocks = [...picked].map((i) => partialBlock(chunks[i] ?? '', chunkSize(list, i)));
-    return client.fetchBlocks(peer, blocks, async () => {}, signal);
+    return client.fetchBlocks(peer, blocks, () => {}, signal);
   };
 }

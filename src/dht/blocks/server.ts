@@ -7,13 +7,15 @@
 import { setMaxListeners } from 'node:events';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
-import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
+import type { ProgressDeadline } from '../../base/progress-deadline.ts';
 import { every } from '../../base/task.ts';
+import { recycle } from './block-buffers.ts';
 import type { Block } from './block-disk.ts';
 import type { BlockCounters } from './counters.ts';
-import { type BlockList, decodeBlockList } from './list.ts';
+import { type BlockList, decodeBlockList, rootOf } from './list.ts';
+import { PeerDeadlines } from './peer-deadlines.ts';
 import { storageProof } from './storage-proof.ts';
 import {
   type BlockRequest,
@@ -30,7 +32,7 @@ export interface ServerOptions {
   /** Maximum numbers of concurrent requests per member and in total. */
   readonly perPeer: number;
   readonly total: number;
-  /** Timeout of a request for blocks, in ms. */
+  /** How long a request for blocks may go without progress, in ms. */
   readonly serveMs: number;
 }
 
@@ -38,8 +40,8 @@ export interface ServerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: BlockCounters;
-  /** Reads a block by its CID, into `scratch` if it can. */
-  load(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined>;
+  /** Reads a block by its CID. The caller owns the buffer. */
+  load(cid: string): Promise<Uint8Array | undefined>;
   /**
    * Reads a block of a large message that the cluster is signing. Such blocks are stored only
    * temporarily, and only certain members may read them.
@@ -58,8 +60,8 @@ export interface ServerDeps {
     blocks: readonly Block[],
     signal: AbortSignal,
   ): Promise<readonly Uint8Array[] | undefined>;
-  /** Counts the missing blocks of a content. */
-  countMissing(list: BlockList): number;
+  /** Returns the number of a content's blocks that are stored, and of its bytes that have arrived. */
+  progress(root: string): { readonly have: number; readonly bytes: number };
   /**
    * Handles a member's signed statement of whether it wants some content kept.
    * @returns whether this node still has the content.
@@ -79,12 +81,14 @@ export class BlockServer {
   readonly #options: ServerOptions;
   readonly #deps: ServerDeps;
   readonly #perPeer = new Map<PeerId, number>();
+  readonly #deadlines: PeerDeadlines;
   #total = 0;
   #stop = createStopController();
 
   constructor(options: ServerOptions, deps: ServerDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#deadlines = new PeerDeadlines(deps.clock);
   }
 
   start(): void {
@@ -108,7 +112,7 @@ export class BlockServer {
     this.#perPeer.set(peer, mine + 1);
     this.#total++;
     const abort = (): void => stream.abort(new BzzzError('TIMEOUT', 'block request timed out'));
-    const limit = deadline(this.#deps.clock, this.#options.serveMs, signal);
+    const limit = this.#deadlines.start(peer, this.#options.serveMs, signal);
     limit.signal.addEventListener('abort', abort, { once: true });
     try {
       if (!hasCapacity) await this.#respondBusy(stream);
@@ -144,12 +148,12 @@ export class BlockServer {
     return this.#hold(peer, { t: 'hold', ...fields }, { list, blocks: [{ cid, bytes }] }, signal);
   }
 
-  async #serve(peer: PeerId, stream: BlockStream, limit: { end(): void }): Promise<void> {
+  async #serve(peer: PeerId, stream: BlockStream, limit: ProgressDeadline): Promise<void> {
     const request = decodeBlockRequest(await stream.read());
     this.#deps.counters.add('served');
     switch (request.t) {
       case 'pull':
-        return this.#sendBlocks(peer, request, stream);
+        return this.#sendBlocks(peer, request, stream, limit);
       case 'wish': {
         const isHere = await this.#deps.onStatement(peer, request.word);
         return send(stream, isHere ? { t: 'held' } : { t: 'gone', words: [] });
@@ -169,7 +173,8 @@ export class BlockServer {
     list: BlockList,
     stream: BlockStream,
   ): Promise<BlockResponse> {
-    const { clock, countMissing } = this.#deps;
+    const { clock, progress } = this.#deps;
+    const root = rootOf(request.list);
     const stop = this.#stop.signal;
     // If the peer goes away, the content is still fetched, but nobody needs the proof.
     const waiting = new AbortController();
@@ -180,8 +185,7 @@ export class BlockServer {
     stop.addEventListener('abort', abort, { once: true });
     const endReports = every(clock, PROGRESS_MS, () => {
       if (waiting.signal.aborted) return;
-      const have = list.chunks.length - countMissing(list);
-      send(stream, { t: 'progress', have }).catch(() => waiting.abort());
+      send(stream, { t: 'progress', ...progress(root) }).catch(() => waiting.abort());
     });
     try {
       return await this.#hold(peer, request, { list, blocks: [] }, waiting.signal);
@@ -204,8 +208,7 @@ export class BlockServer {
       if (gone !== undefined) {
         return request.words ? { t: 'gone', words: gone } : { t: 'refused', code: 'NOT_FOUND' };
       }
-      if (request.nonce === undefined) return { t: 'held' };
-      return await this.#prove(request.nonce, list, signal);
+      return await this.#prove(request, list, signal);
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       counters.add('refused');
@@ -214,18 +217,24 @@ export class BlockServer {
     }
   }
 
-  async #prove(nonce: Uint8Array, list: BlockList, signal: AbortSignal): Promise<BlockResponse> {
-    const hash = await storageProof(nonce, list, (cid, scratch) => {
+  async #prove(
+    { nonce, mac }: HoldRequest,
+    list: BlockList,
+    signal: AbortSignal,
+  ): Promise<BlockResponse> {
+    if (nonce === undefined) return { t: 'held' };
+    const hash = await storageProof(mac ? 'poly1305' : 'sha256', nonce, list, (cid) => {
       signal.throwIfAborted();
-      return this.#deps.load(cid, scratch);
+      return this.#deps.load(cid);
     });
-    return hash === undefined ? { t: 'missing', i: 0 } : { t: 'proof', hash };
+    return hash === undefined ? { t: 'missing', i: 0 } : { t: mac ? 'mac' : 'proof', hash };
   }
 
   async #sendBlocks(
     peer: PeerId,
     { blocks }: Extract<BlockRequest, { t: 'pull' }>,
     stream: BlockStream,
+    limit: ProgressDeadline,
   ): Promise<void> {
     const { load, loadFor, counters } = this.#deps;
     await send(stream, { t: 'raw' });
@@ -238,11 +247,14 @@ export class BlockServer {
       const bytes = (await load(name)) ?? (await loadFor(peer, name));
       loaded += bytes?.length ?? 0;
       if (bytes === undefined || from >= bytes.length) return stream.write(new Uint8Array());
-      for (let at = from; at < bytes.length; at += DATA_BYTES) {
-        const part = bytes.subarray(at, at + DATA_BYTES);
-        await stream.write(part);
-        counters.add('sentBytes', part.length);
+      for (let at = from; at < bytes.length; ) {
+        const length = await stream.pace(Math.min(DATA_BYTES, bytes.length - at));
+        await stream.write(bytes.subarray(at, at + length));
+        at += length;
+        limit.advance(length);
+        counters.add('sentBytes', length);
       }
+      recycle(bytes);
     }
   }
 

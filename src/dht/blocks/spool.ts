@@ -11,10 +11,10 @@
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { limitText } from '../../base/size-text.ts';
+import { blockBuffer, recycle } from './block-buffers.ts';
 import { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { type BlockList, decodeMessageList, encodeBlockList, splitIntoBlocks } from './list.ts';
@@ -118,7 +118,7 @@ export class Spool {
         chunks.push(cid);
         await store(entry, cid, block, size - block.length);
         onBlock(block);
-        free(block);
+        recycle(block);
       }
       return { size, list: encodeBlockList({ size, chunks }) };
     });
@@ -145,7 +145,7 @@ export class Spool {
         const cid = blocks.chunks[index] ?? '';
         await store(entry, cid, block, index * LIMITS.chunkBytes);
         onBlock(block);
-        free(block);
+        recycle(block);
         index++;
       }
       return { size: blocks.size, list };
@@ -156,7 +156,8 @@ export class Spool {
   async load(peer: PeerId, cid: string): Promise<Uint8Array | undefined> {
     for (const { file, blocks, mayRead } of this.#entries) {
       const extent = blocks.get(cid);
-      if (extent !== undefined && mayRead(peer)) return file.read(extent.at, extent.length);
+      if (extent !== undefined && mayRead(peer))
+        return file.read(extent.at, extent.length, blockBuffer(extent.length));
     }
     return undefined;
   }

@@ -1,33 +1,52 @@
 /**
- * Challenge-response proof of storage: a hash over a fresh nonce and every byte of the content. A
- * member cannot compute the hash in advance, so it must read all of the content, but it sends only
- * 32 bytes.
+ * Challenge-response proof of storage: a hash of every byte of the content, keyed with a fresh nonce.
+ *
+ * The proof needs the whole content. Poly1305 takes the content as the coefficients of a polynomial,
+ * and evaluates it at a point that the nonce selects. The values at different points form a
+ * Reed-Solomon code, so anything that can answer most challenges also suffices to reconstruct the
+ * content. Block hashes and earlier proofs do not. The member knows the key and could construct other
+ * data with the same proof, but only if it knew the proof already.
+ *
+ * A proof shows that the content was available to the member after the challenge. It cannot show that
+ * the member will keep it, or that no other member helped. Repair passes sample the replicas later.
  * @module
  */
 import { createHash } from 'node:crypto';
-import { free } from '../../base/free.ts';
-import { type BlockList, chunkSize } from './list.ts';
+import { recycle } from './block-buffers.ts';
+import type { BlockList } from './list.ts';
+import { type Hasher, universalHash } from './universal-hash.ts';
 
 export const NONCE_BYTES = 16;
 
+/** Release 0.5 has only `sha256`, which can be removed in the release after 0.6. */
+export type ProofScheme = 'poly1305' | 'sha256';
+
+export interface Proof {
+  readonly scheme: ProofScheme;
+  readonly hash: Uint8Array;
+}
+
+function hasherFor(scheme: ProofScheme, nonce: Uint8Array): Hasher {
+  const seeded = createHash('sha256').update(nonce);
+  return scheme === 'sha256' ? seeded : universalHash(seeded.digest());
+}
+
 /**
- * @param load reads a block from disk by its CID, into `scratch` if it can.
- * @returns the SHA-256 hash of the nonce and the blocks in order, or undefined if a block is
- * missing.
+ * @param load reads a block from disk by its CID, into a buffer that the caller then owns.
+ * @returns undefined if a block is missing.
  */
 export async function storageProof(
+  scheme: ProofScheme,
   nonce: Uint8Array,
   list: BlockList,
-  load: (cid: string, scratch: Uint8Array) => Promise<Uint8Array | undefined>,
+  load: (cid: string) => Promise<Uint8Array | undefined>,
 ): Promise<Uint8Array | undefined> {
-  const hash = createHash('sha256').update(nonce);
-  let scratch = new Uint8Array();
-  for (const [i, cid] of list.chunks.entries()) {
-    if (scratch.length < chunkSize(list, i)) scratch = new Uint8Array(chunkSize(list, i));
-    const block = await load(cid, scratch);
+  const hash = hasherFor(scheme, nonce);
+  for (const cid of list.chunks) {
+    const block = await load(cid);
     if (block === undefined) return undefined;
     hash.update(block);
+    recycle(block);
   }
-  free(scratch);
   return new Uint8Array(hash.digest());
 }

@@ -232,7 +232,7 @@ export class BlockStore {
     const { reserve } = this.#deps.files;
     const known = this.#pins.get(root);
     if (known !== undefined) {
-      throwIfRefused(reserve.refusal('large', this.#missingBytes(known)));
+      throwIfRefused(reserve.refusal('large', this.missingBytes(known)));
       await Promise.all([this.#write(blocks, 'database', rows), this.#pinning.get(known)]);
       return known;
     }
@@ -240,7 +240,7 @@ export class BlockStore {
     this.#requireTrueSizes(pin);
     this.#requireCapacity(pin);
     // Refuse content that would fill the disk before any of it is fetched.
-    throwIfRefused(reserve.refusal('large', this.#missingBytes(pin) + list.length));
+    throwIfRefused(reserve.refusal('large', this.missingBytes(pin) + list.length));
     this.#adopt(pin);
     const commit = this.#write(blocks, 'database', [pinRow(list, owner), ...rows]);
     this.#pinning.set(pin, commit);
@@ -298,11 +298,11 @@ export class BlockStore {
 
   /**
    * Reads and verifies a block. A corrupt block is deleted and reported as missing.
-   * @param scratch a buffer that may be used for the result.
+   * @returns bytes that the caller may pass to `recycle`.
    * @throws DISK_FAILED.
    */
-  get(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#blocks.read(cid, scratch);
+  get(cid: string): Promise<Uint8Array | undefined> {
+    return this.#blocks.read(cid);
   }
 
   /**
@@ -344,7 +344,7 @@ export class BlockStore {
     throw new BzzzError('BAD_MESSAGE', `the block list of ${pin.root} states a false size`);
   }
 
-  #missingBytes(pin: Pin): number {
+  missingBytes(pin: Pin): number {
     return this.missing(pin).reduce((sum, i) => sum + chunkSize(pin, i), 0);
   }
 
@@ -353,7 +353,7 @@ export class BlockStore {
       throw full(`${this.#maxPins} items`);
     }
     let wantedBytes = 0;
-    for (const other of [pin, ...this.incomplete()]) wantedBytes += this.#missingBytes(other);
+    for (const other of [pin, ...this.incomplete()]) wantedBytes += this.missingBytes(other);
     if (this.usedBytes + wantedBytes > this.#maxBytes) throw full(sizeText(this.#maxBytes));
     if (this.#isRelayed(pin)) {
       if (this.#fits(this.#shares.relayed, pin.size)) return;

@@ -7,11 +7,12 @@
  * -> {t: "pull", blocks: [{cid, from}]}         requests up to 16 blocks, each from an offset
  * <- {t: "raw"} RAW...
  *
- * -> {t: "hold", list, words?, nonce?}          asks the receiver to fetch and pin content
- * <- {t: "progress", have}                      the number of blocks that it has so far
+ * -> {t: "hold", list, words?, nonce?, mac?}    asks the receiver to fetch and pin content
+ * <- {t: "progress", have, bytes?}              the blocks stored and the bytes received so far
  * <- {t: "held"}  or  {t: "refused", code}
  * <- {t: "proof", hash}                         in place of `held`, for a nonce (storage-proof.ts)
- * <- {t: "missing", i: 0}                       in place of `proof`, if a block cannot be read
+ * <- {t: "mac", hash}                           the faster proof, if `mac` was set
+ * <- {t: "missing", i: 0}                       in place of a proof, if a block cannot be read
  * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
  * -> {t: "wish", word}                          delivers one keep statement
@@ -21,9 +22,9 @@
  * ```
  *
  * RAW stands for the bytes of one block, in frames without any encoding. An empty frame ends the
- * response: the sender lacks the block.
+ * response: the sender lacks the block. Release 0.5 ignores `mac` and `bytes`.
  *
- * Content of a single block is *pushed* instead: one direct request carries the block along with
+ * Content of a single block may be *pushed* instead: one direct request carries the block along with
  * the fields of `hold`, and gets the same final response. That avoids opening any stream.
  *
  * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
@@ -36,13 +37,13 @@ import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
+import { TAG_BYTES } from './universal-hash.ts';
 
-/** Maximum block data per frame. */
+/** Maximum block data per frame. With its headers, a frame fits into one Noise message. */
 export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
 
 /** The most blocks in a `pull` request, and the most bytes that any request for blocks can read. */
@@ -66,6 +67,8 @@ const wanted = z.array(wireObject({ cid: blockLink, from: offset })).min(1);
 const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(statement).max(LIMITS.statementsPerContent);
 
+const mac = z.literal(true).exactOptional();
+
 const requestSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('pull'), blocks: wanted.max(PULL_BLOCKS) }),
   wireObject({
@@ -73,6 +76,7 @@ const requestSchema = z.discriminatedUnion('t', [
     list: field.bytesUpTo(LIMITS.contentBytes),
     words: words.exactOptional(),
     nonce: field.bytes(NONCE_BYTES).exactOptional(),
+    mac,
   }),
   wireObject({ t: z.literal('wish'), word: statement }),
 ]);
@@ -81,11 +85,12 @@ const responseSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('raw') }),
   // `i` is unused, but release 0.5 requires it.
   wireObject({ t: z.literal('missing'), i: field.uint }),
-  wireObject({ t: z.literal('progress'), have: z.int().min(0) }),
+  wireObject({ t: z.literal('progress'), have: field.uint, bytes: field.uint.exactOptional() }),
   wireObject({ t: z.literal('held') }),
   wireObject({ t: z.literal('refused'), code: field.text(64) }),
   wireObject({ t: z.literal('gone'), words }),
   wireObject({ t: z.literal('proof'), hash: field.bytes(32) }),
+  wireObject({ t: z.literal('mac'), hash: field.bytes(TAG_BYTES) }),
   wireObject({ t: z.literal('busy') }),
 ]);
 
@@ -100,17 +105,19 @@ export type BlockRequest =
       /** Keep statements. */
       readonly words?: readonly Uint8Array[];
       readonly nonce?: Uint8Array;
+      readonly mac?: true;
     }
   | { readonly t: 'wish'; readonly word: Uint8Array };
 
 export type BlockResponse =
   | { readonly t: 'raw' }
   | { readonly t: 'missing'; readonly i: number }
-  | { readonly t: 'progress'; readonly have: number }
+  | { readonly t: 'progress'; readonly have: number; readonly bytes?: number }
   | { readonly t: 'held' }
   | { readonly t: 'refused'; readonly code: string }
   | { readonly t: 'gone'; readonly words: readonly Uint8Array[] }
   | { readonly t: 'proof'; readonly hash: Uint8Array }
+  | { readonly t: 'mac'; readonly hash: Uint8Array }
   | { readonly t: 'busy' };
 
 /** Each statement costs the receiver a signature check. Content with more of them is not pushed. */
@@ -120,6 +127,7 @@ const pushSchema = wireObject({
   list: field.bytesUpTo(256),
   words: z.array(statement).max(PUSH_STATEMENTS),
   nonce: field.bytes(NONCE_BYTES),
+  mac,
   bytes: field.bytesUpTo(LIMITS.chunkBytes),
 });
 
@@ -127,6 +135,7 @@ export interface PushRequest {
   readonly list: Uint8Array;
   readonly words: readonly Uint8Array[];
   readonly nonce: Uint8Array;
+  readonly mac?: true;
   readonly bytes: Uint8Array;
 }
 
@@ -151,10 +160,16 @@ export interface BlockStream {
   /** @throws PEER_UNREACHABLE, TIMEOUT, TOO_LARGE. */
   read(): Promise<Uint8Array>;
   /**
-   * Resolves when the stream can accept more data.
+   * Resolves when the stream can accept more data, and no longer needs the frame's buffer.
    * @throws PEER_UNREACHABLE, TIMEOUT.
    */
   write(frame: Uint8Array): Promise<void>;
+  /**
+   * Waits until block data can be written without delaying the connection's other streams.
+   * @returns the number of bytes to write now, from 1 to `wanted`.
+   * @throws PEER_UNREACHABLE if the stream closes.
+   */
+  pace(wanted: number): Promise<number>;
   /** Resolves when the other side has closed too, or after a timeout. Never throws. */
   close(): Promise<void>;
   abort(reason: Error): void;
@@ -172,7 +187,6 @@ export async function readRaw(stream: BlockStream, block: Uint8Array, at: number
     throw new BzzzError('BAD_MESSAGE', 'received more data than the block contains');
   }
   block.set(frame, at);
-  free(frame);
   return length;
 }
 

@@ -131,7 +131,7 @@ export interface ClosableFrameStream extends FrameStream {
 /**
  * Wraps a stream in a promise-based frame reader and writer, for short exchanges. `read` throws
  * PEER_UNREACHABLE if the peer closed the stream. It throws TIMEOUT or TOO_LARGE, and resets the
- * stream, if the peer is too slow or sends too much. Do not modify a frame after writing it.
+ * stream, if the peer is too slow or sends too much. Do not modify a frame until `write` has succeeded.
  */
 export function frameStream(stream: Stream, options: FrameStreamOptions): ClosableFrameStream {
   const decoder = new FrameDecoder(options.maxBytes, BULK_BYTES);
@@ -201,7 +201,8 @@ export function frameStream(stream: Stream, options: FrameStreamOptions): Closab
       const isBulk = frame.length >= BULK_BYTES;
       if (isBulk) stream.send(headerOf(frame));
       if (stream.send(isBulk ? frame : encodeFrame(frame))) return;
-      await drained(stream, options.stepMs);
+      do await drained(stream, options.stepMs);
+      while (isBulk && stream.writeBufferLength > 0);
     },
     close: async () => {
       await stream

@@ -1,7 +1,6 @@
 /**
- * Configures yamux, and filters the frames that it sends to the connection. The filter uses only
- * libp2p's public interfaces and the frame format
- * (https://github.com/hashicorp/yamux/blob/master/spec.md). It works around two faults:
+ * Configures yamux, and filters the frames that it sends to the connection. See the frame format
+ * at https://github.com/hashicorp/yamux/blob/master/spec.md. This file works around these faults:
  *
  * - yamux sends control frames without checking that the connection is still writable: the SYN of a
  *   new stream, a window update in `resume`, and a GoAway in `abort`. The StreamStateError would be
@@ -9,9 +8,12 @@
  *   at the right moment. Such frames are dropped.
  * - yamux answers every data frame with a window update, which doubles the packets of small
  *   messages. Like the Go implementation, the filter waits until half of the window is used.
+ * - yamux grows a window only after a ping, which only its keep-alive would send.
+ * - A full connection queues frames by reference, and never tells a stream when its buffer is free
+ *   again. Such frames are copied.
  * @module
  */
-import type { MessageStream, Stream, StreamMuxer } from '@libp2p/interface';
+import type { Connection, MessageStream, Stream, StreamMuxer } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
 
 /** The window with which every stream starts, according to the specification. */
@@ -22,8 +24,24 @@ const MAX_WINDOW_BYTES = 1_048_576;
 const HEADER_BYTES = 12;
 /** The first four bytes of a header: version 0, type "window update", no flags. */
 const PLAIN_WINDOW_UPDATE = 0x00_01_00_00;
+/** Version 0, type "ping", flag ACK. */
+const PONG = 0x00_02_00_02;
 const STREAM_ID_OFFSET = 4;
 const DELTA_OFFSET = 8;
+
+/** The methods of yamux's muxer that its package does not declare. */
+interface YamuxMuxer extends StreamMuxer {
+  ping(): Promise<number>;
+  /** -1 while it is unknown. */
+  getRTT(): number;
+}
+
+/**
+ * Resolves when the peer has received everything that was sent on the connection so far. It has no
+ * timeout, because yamux would take the late pong for a protocol error.
+ */
+export const pingMuxer = (connection: Connection): Promise<number> =>
+  (connection as unknown as { muxer: YamuxMuxer }).muxer.ping();
 
 /** The muxer factory for `createLibp2p`. */
 export const muxer: ReturnType<typeof yamux> = (...args) => {
@@ -36,7 +54,9 @@ export const muxer: ReturnType<typeof yamux> = (...args) => {
   factory.createStreamMuxer = (connection) => {
     const created = create(connection);
     dropLateFrames(connection);
+    copyQueuedFrames(connection);
     mergeWindowUpdates(connection, created);
+    growWindows(connection, created as YamuxMuxer);
     return created;
   };
   return factory;
@@ -54,6 +74,29 @@ function dropLateFrames(connection: MessageStream): void {
       throw thrown;
     }
   };
+}
+
+/** Noise encrypts a frame into a new buffer at once, unless the connection is full. */
+function copyQueuedFrames(connection: MessageStream): void {
+  const send = connection.send.bind(connection);
+  connection.send = (frame) => send(connection.writableNeedsDrain ? frame.slice() : frame);
+}
+
+/**
+ * Release 0.5 does not pace its transfers (pacer.ts), so a larger window would only delay its
+ * heartbeats. It never pings either, so windows grow only after the peer's ping.
+ */
+function growWindows(connection: MessageStream, created: YamuxMuxer): void {
+  const send = connection.send.bind(connection);
+  const rtt = created.getRTT.bind(created);
+  let hasPeerPinged = false;
+  connection.send = (frame) => {
+    hasPeerPinged ||=
+      frame.byteLength === HEADER_BYTES && Buffer.from(frame.subarray()).readUInt32BE() === PONG;
+    return send(frame);
+  };
+  created.getRTT = () => (hasPeerPinged ? rtt() : -1);
+  created.ping().catch((error: Error) => connection.abort(error));
 }
 
 function mergeWindowUpdates(connection: MessageStream, created: StreamMuxer): void {

@@ -5,6 +5,7 @@ import { openStatement, signStatement } from '../../../src/dht/blocks/keep-state
 import { decodeBlockList, encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import {
   type BlockRequest,
+  type BlockResponse,
   contentPushRpc,
   decodeBlockRequest,
   decodeBlockResponse,
@@ -198,8 +199,19 @@ export const protocols: Record<string, Samples> = {
       { t: 'refused', code: 'BUSY' },
       { t: 'gone', words: [bytes(8)] },
       { t: 'proof', hash: bytes(32) },
+      { t: 'mac', hash: bytes(16) },
       { t: 'busy' },
     ]),
+    'hold with a MAC': sample<BlockRequest>(
+      { t: 'hold', list: bytes(9), nonce: bytes(16), mac: true },
+      encodeBlockFrame,
+      decodeBlockRequest,
+    ),
+    'progress in bytes': sample<BlockResponse>(
+      { t: 'progress', have: 2, bytes: 7 },
+      encodeBlockFrame,
+      decodeBlockResponse,
+    ),
   },
   // The frames are those of libp2p. These are the values of the records in them.
   kad: {
