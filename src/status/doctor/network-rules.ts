@@ -176,7 +176,7 @@ export const NETWORK_RULES: readonly Rule[] = [
       if (!needsDiscovery(facts) || anyPeerResponds(facts) || first === undefined) return NONE;
       const text = `no bootstrap host is responding: ${listOf(bad.map(({ address }) => address))}`;
       const remedy =
-        'set BZZZ_DHT_BOOTSTRAP_NODES to the address that `bzzz status` shows on the bootstrap host';
+        'set BZZZ_DHT_BOOTSTRAP_NODES to the address and port on which the bootstrap host listens';
       return advise(text, remedy);
     },
   },
