@@ -32,7 +32,9 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     idle: { summary: 'Checks that an idle cluster holds no election' },
     'idle-cost': { summary: 'Idle CPU time and memory, against etcd' },
     keys: { summary: 'Scaling with the number of keys' },
-    'large-files': { summary: 'CPU time and memory for storing files of up to 1 GiB' },
+    'large-files': {
+      summary: 'CPU time, latency and memory for large files, against kubo and 0.5',
+    },
     'large-messages': { summary: 'Time and memory for signing large files' },
     mdns: { summary: 'mDNS traffic after ten hosts start' },
     node: { summary: 'Join time, restart time and memory of a daemon' },
