@@ -72,13 +72,17 @@ export async function checkReadable(path: string): Promise<void> {
   }
 }
 
-/** Streams a backup file. Its mode and owner are not checked, because it is encrypted. */
+/**
+ * Streams a backup file. Its mode and owner are not checked, because it is encrypted. All parts
+ * share one buffer.
+ */
 export function fileSource(path: string): BackupSource {
   return async function* () {
     const file = await open(path, 'r');
     try {
+      const buffer = new Uint8Array(READ_BYTES);
       for (;;) {
-        const { buffer, bytesRead } = await file.read(new Uint8Array(READ_BYTES));
+        const { bytesRead } = await file.read(buffer);
         if (bytesRead === 0) return;
         yield buffer.subarray(0, bytesRead);
       }
@@ -94,8 +98,9 @@ export function heldFile(path: string): { readonly source: BackupSource } & Asyn
   return {
     async *source() {
       file ??= await open(path, 'r');
+      const buffer = new Uint8Array(READ_BYTES);
       for (let position = 0; ; ) {
-        const { buffer, bytesRead } = await file.read(new Uint8Array(READ_BYTES), { position });
+        const { bytesRead } = await file.read(buffer, { position });
         if (bytesRead === 0) return;
         position += bytesRead;
         yield buffer.subarray(0, bytesRead);

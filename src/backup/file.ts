@@ -98,7 +98,7 @@ export async function decryptBackup(
   const parts: Uint8Array[] = [];
   let length = 0;
   for await (const part of source()) {
-    parts.push(part);
+    parts.push(new Uint8Array(part));
     length += part.length;
     if (length > MAX_V1_FILE_BYTES) throw notABackup();
   }

@@ -61,7 +61,7 @@ const itemSchema = z.union([
   z.strictObject({ share: shareSchema }),
 ]);
 
-/** Streams a file. Each call starts from the beginning. */
+/** Streams a file. Each call starts from the beginning. The parts may share one buffer. */
 export type BackupSource = () => AsyncIterable<Uint8Array>;
 
 /** Encrypts a backup lazily, as the caller consumes the output. */

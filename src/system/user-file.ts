@@ -410,12 +410,14 @@ async function overwriteInPlace(file: FileHandle, source: Source): Promise<void>
   await file.sync();
 }
 
+const writeFrom = promisify(write);
+
 /** Writes at the descriptor's position, and waits while a non-blocking pipe is full. */
 async function pour(content: Content, fd: number): Promise<void> {
   const writePart: Write = async (part) => {
     for (let at = 0; at < part.length; ) {
       try {
-        at += (await promisify(write)(fd, part, at)).bytesWritten;
+        at += (await writeFrom(fd, part, at)).bytesWritten;
       } catch (thrown) {
         if (systemCode(thrown) !== 'EAGAIN') throw thrown;
         await sleep(5);

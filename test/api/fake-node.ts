@@ -360,7 +360,7 @@ export interface FakeNode extends AddressServices, FakeParty {
 async function readAll(source: Source): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const part of source instanceof Uint8Array ? streamOf(source) : source)
-    parts.push(part);
+    parts.push(new Uint8Array(part));
   return new Uint8Array(Buffer.concat(parts));
 }
 

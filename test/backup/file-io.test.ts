@@ -14,7 +14,7 @@ import {
   fileCalls,
   renameWithoutReplacing,
 } from '../../src/system/rename-without-replacing.ts';
-import { all, stream } from './contents.ts';
+import { stream } from './contents.ts';
 
 let dir: string;
 beforeEach(async () => {
@@ -109,7 +109,7 @@ describe('reading a backup', () => {
     await writeFile(path, Buffer.alloc(300_000, 7));
     await chmod(path, 0o755);
     await checkReadable(path);
-    const parts = await all(fileSource(path)());
+    const parts = await Array.fromAsync(fileSource(path)(), (part) => new Uint8Array(part));
     expect(Buffer.concat(parts).equals(Buffer.alloc(300_000, 7))).toBe(true);
   });
 

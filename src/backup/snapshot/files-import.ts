@@ -108,7 +108,7 @@ async function* importBlocks(
       yield items;
       continue;
     }
-    batch.push({ cid: contentPin(entry.bytes), bytes: entry.bytes });
+    batch.push({ cid: entry.cid ?? contentPin(entry.bytes), bytes: entry.bytes });
     size += entry.bytes.length;
     if (size < BATCH_BYTES) continue;
     await blocks.write(batch.splice(0), 'file');

@@ -22,6 +22,8 @@ import { byRank, openVersion, type Rank, type Version } from '../../ucxl/version
 export interface FileEntry {
   readonly name: string;
   readonly bytes: Uint8Array;
+  /** The CID of a block, if it has already been computed. */
+  readonly cid?: string | undefined;
 }
 
 const FILE_ENTRY_BYTES = 2 * 1_048_576;
@@ -69,6 +71,8 @@ export type FileItem =
 export const entryName = (n: number, kind: 'block' | 'pack'): string =>
   `files/${String(n).padStart(8, '0')}.${kind}`;
 
+export const isBlockName = (name: string): boolean => name.endsWith('.block');
+
 export const invalidFiles = (problem: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', `the stored files in the snapshot are invalid: ${problem}`, {
     hint: 'use another snapshot',
@@ -77,8 +81,7 @@ export const invalidFiles = (problem: string): BzzzError =>
 /** @throws BAD_MESSAGE. */
 export function itemsOf({ name, bytes }: FileEntry): readonly FileItem[] {
   if (name.endsWith('.pack')) return decode(name, packSchema, bytes, FILE_ENTRY_BYTES);
-  if (name.endsWith('.block') && bytes.length <= LIMITS.largeChunkBytes)
-    return [{ t: 'block', bytes }];
+  if (isBlockName(name) && bytes.length <= LIMITS.largeChunkBytes) return [{ t: 'block', bytes }];
   throw invalidFiles(`unexpected entry ${name}`);
 }
 
@@ -144,6 +147,8 @@ class LatestReaders {
 
 /** Verifies all signatures, and that every parent, content and block is accounted for. */
 export class FilesChecker {
+  /** The CIDs of the blocks, in the order of the archive. */
+  readonly blockCids: string[] = [];
   readonly #clusterId: ClusterId;
   readonly #counts = new FileCounts();
   readonly #versions = new DigestSet();
@@ -166,6 +171,7 @@ export class FilesChecker {
       else if (item.t === 'block' || item.t === 'small') {
         const pin = contentPin(item.bytes);
         (item.t === 'block' ? this.#blocks : this.#contents).add(pin);
+        if (item.t === 'block') this.blockCids.push(pin);
         this.#readers.addBytes(pin, item.bytes);
       } else if ('statements' in item) this.#addContent(item);
     }

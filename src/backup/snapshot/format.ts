@@ -20,7 +20,7 @@ import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { limitText } from '../../base/size-text.ts';
-import { filesSummarySchema } from './files.ts';
+import { filesSummarySchema, isBlockName } from './files.ts';
 
 /** Version 2 adds managed CAs. A snapshot without them has version 1. */
 const VERSION = 2;
@@ -110,6 +110,11 @@ export class ArchiveWriter {
 
   /** @throws TOO_LARGE if no reader would accept the archive. */
   add(entry: Entry): Uint8Array {
+    return Buffer.concat(this.addParts(entry));
+  }
+
+  /** Like `add`, but does not copy the entry's bytes. */
+  addParts(entry: Entry): readonly Uint8Array[] {
     const { name, bytes } = entry;
     assert(NAME.test(name) && name.length <= NAME_BYTES, `valid entry name ${name}`);
     assert(bytes.length <= ENTRY_BYTES, `entry ${name} is within the size limit`);
@@ -121,9 +126,9 @@ export class ArchiveWriter {
       });
     }
     const header = headerOf(name, bytes.length, Math.floor(this.#head.createdAtMs / 1_000));
-    const blocks = Buffer.concat([header, bytes, paddingOf(bytes.length)]);
-    this.#hash.update(blocks);
-    return blocks;
+    const parts = [header, bytes, paddingOf(bytes.length)].filter(({ length }) => length > 0);
+    for (const part of parts) this.#hash.update(part);
+    return parts;
   }
 
   finish(outcome: Outcome, signer: Signer): { bytes: Uint8Array; digest: string } {
@@ -147,6 +152,7 @@ export class ArchiveReader implements AsyncDisposable {
   readonly #input: ChunkReader;
   readonly #file: string;
   readonly #hash = createHash('sha256');
+  #blockBuffer = new Uint8Array();
   #offset = 0;
   #metadataBytes = 0;
   #seconds: number | undefined;
@@ -186,11 +192,14 @@ export class ArchiveReader implements AsyncDisposable {
     return this.#head;
   }
 
-  /** Yields the contents. They are authenticated only once the iteration has ended. */
-  async *entries(): AsyncGenerator<Entry> {
+  /**
+   * Yields the contents. They are authenticated only once the iteration has ended.
+   * @param lendsBlocks if true, the blocks of large content all share one buffer.
+   */
+  async *entries(lendsBlocks = false): AsyncGenerator<Entry> {
     const head = await this.head();
-    let entry = await this.#next();
-    for (; entry.name !== MANIFEST; entry = await this.#next()) yield entry;
+    let entry = await this.#next(lendsBlocks);
+    for (; entry.name !== MANIFEST; entry = await this.#next(lendsBlocks)) yield entry;
     const digest = new Uint8Array(this.#hash.copy().digest());
     if (!isSigned(await this.#next(), head, digest)) {
       throw damagedSnapshot(this.#file, 'the signature does not match the contents');
@@ -203,7 +212,7 @@ export class ArchiveReader implements AsyncDisposable {
 
   /** Reads any remaining entries, and returns the authenticated manifest. */
   async manifest(): Promise<Manifest> {
-    if (this.#manifest === undefined) for await (const _entry of this.entries());
+    if (this.#manifest === undefined) for await (const _entry of this.entries(true));
     assert(this.#manifest !== undefined, 'the last entries are the manifest');
     return this.#manifest;
   }
@@ -212,7 +221,7 @@ export class ArchiveReader implements AsyncDisposable {
     return this.#input.close();
   }
 
-  async #next(): Promise<Entry> {
+  async #next(lendsBlocks = false): Promise<Entry> {
     const invalid = `invalid tar entry at byte ${this.#offset}`;
     const header = await this.#take(BLOCK);
     const text = Buffer.from(header).toString('latin1');
@@ -223,7 +232,9 @@ export class ArchiveReader implements AsyncDisposable {
     if (!(isCanonical && NAME.test(name) && size <= ENTRY_BYTES)) {
       throw damagedSnapshot(this.#file, invalid);
     }
-    const entry = { name, bytes: await this.#take(size) };
+    const isLent = lendsBlocks && isBlockName(name);
+    if (isLent && this.#blockBuffer.length < size) this.#blockBuffer = new Uint8Array(size);
+    const entry = { name, bytes: await this.#take(size, isLent ? this.#blockBuffer : undefined) };
     const padding = paddingOf(size);
     if (!equalBytes(await this.#take(padding.length), padding)) {
       throw damagedSnapshot(this.#file, invalid);
@@ -235,8 +246,8 @@ export class ArchiveReader implements AsyncDisposable {
     return entry;
   }
 
-  async #take(size: number): Promise<Uint8Array> {
-    const bytes = await this.#input.take(size);
+  async #take(size: number, into: Uint8Array = new Uint8Array(size)): Promise<Uint8Array> {
+    const bytes = await this.#input.takeInto(into.subarray(0, size));
     this.#offset += bytes.length;
     if (bytes.length < size) {
       throw new BzzzError('BAD_MESSAGE', `snapshot ${this.#file} is truncated`, {

@@ -30,7 +30,7 @@ import {
   type SnapshotKey,
   sealEntries,
 } from './contents.ts';
-import { FilesChecker } from './files.ts';
+import { type FileEntry, FilesChecker, isBlockName } from './files.ts';
 import {
   ArchiveReader,
   damagedSnapshot,
@@ -64,10 +64,11 @@ export interface SnapshotContents {
 
 export interface Snapshot extends SnapshotContents {
   /**
-   * Reads the stored files again. If the file has changed, it throws before it ends.
+   * Reads the stored files again. If the file has changed, it throws before it ends. The caller must
+   * then discard all entries, because the CIDs of the blocks come from the first pass.
    * @param onCaEntry receives the CAs' entries in the same pass. Only their syntax has been checked.
    */
-  files(onCaEntry?: (entry: Entry) => Promise<void>): AsyncGenerator<Entry>;
+  files(onCaEntry?: (entry: Entry) => Promise<void>): AsyncGenerator<FileEntry>;
 }
 
 interface ReadOptions {
@@ -85,7 +86,7 @@ export async function openSnapshot(
   options: ReadOptions = {},
   source = fileSource(path),
 ): Promise<Snapshot> {
-  const contents = await readSnapshot(path, source(), options);
+  const { blockCids, ...contents } = await readSnapshot(path, source(), options);
   return {
     ...contents,
     async *files(onCaEntry) {
@@ -93,8 +94,10 @@ export async function openSnapshot(
         watched(path, source(), { ...options, onProgress() {} }),
         path,
       );
+      const cids = blockCids.values();
       for await (const entry of reader.entries()) {
-        if (isStoredFile(entry)) yield entry;
+        if (isStoredFile(entry))
+          yield isBlockName(entry.name) ? { ...entry, cid: cids.next().value } : entry;
         else if (isCaEntry(entry)) await onCaEntry?.(entry);
       }
       if ((await reader.manifest()).digest === contents.manifest.digest) return;
@@ -110,7 +113,7 @@ export async function readSnapshot(
   file: string,
   parts: AsyncIterable<Uint8Array>,
   options: ReadOptions = {},
-): Promise<SnapshotContents> {
+): Promise<SnapshotContents & { readonly blockCids: readonly string[] }> {
   const verifying = async <T>(check: () => T | Promise<T>): Promise<T> => {
     try {
       return await check();
@@ -122,7 +125,7 @@ export async function readSnapshot(
   await using reader = new ArchiveReader(watched(file, parts, options), file);
   const files = new FilesChecker(await reader.head());
   const entries = new BufferedEntries();
-  for await (const entry of reader.entries()) {
+  for await (const entry of reader.entries(true)) {
     if (isCaEntry(entry)) await verifying(() => caPart.decode(entry.bytes));
     else await verifying(() => (isStoredFile(entry) ? files : entries).add(entry));
   }
@@ -132,6 +135,7 @@ export async function readSnapshot(
   return {
     ...contents,
     file,
+    blockCids: files.blockCids,
     fileReaders: files.readers,
     manifest: { ...manifest, ...completeness.finish(manifest.files) },
   };
@@ -194,7 +198,7 @@ class BufferedEntries {
 
   add({ name, bytes }: Entry): void {
     ensure(!this.#entries.has(name), `duplicate entry ${name}`);
-    // Copy the bytes, because a view would keep a whole read buffer alive.
+    // Copy the bytes, because the reader may reuse its buffer.
     this.#entries.set(name, new Uint8Array(bytes));
   }
 

@@ -66,7 +66,7 @@ export class SnapshotMaker {
   }
 
   /**
-   * Streams a new snapshot.
+   * Streams a new snapshot. A part is valid only until the next one is requested.
    * @param reusesReceipts challenges the holders only for the keys whose receipts are outdated.
    * @throws CONFLICT before the first byte if this host has no recovery list.
    */
@@ -182,7 +182,7 @@ export class SnapshotMaker {
 
     await using _closed = files;
     let next = await files.next();
-    for (; !next.done; next = await files.next()) yield writer.add(next.value);
+    for (; !next.done; next = await files.next()) yield* writer.addParts(next.value);
     const outcome = completeness.finish(next.value);
     const { bytes, digest } = writer.finish(outcome, signer);
     if (outcome.problems.length === 0)

@@ -70,7 +70,7 @@ async function* download(
 
 async function copyToStdout({ out }: Io, parts: AsyncIterable<Uint8Array>): Promise<SavedSnapshot> {
   if (!(out instanceof Writable)) {
-    return copySnapshot(STDOUT, parts, async (part) => void out.write(part));
+    return copySnapshot(STDOUT, parts, async (part) => void out.write(Buffer.from(part)));
   }
   const fd = 'fd' in out ? Number(out.fd) : undefined;
   if (fd !== undefined && fstatSync(fd).isFile()) {

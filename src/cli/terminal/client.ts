@@ -366,6 +366,7 @@ export class ControlClient implements HostClient {
 
   /**
    * Calls a route and streams its response, with backpressure. The timeout applies to each chunk.
+   * A chunk is valid only until the next one is requested.
    * @throws the same errors as `call`; DAEMON_UNREACHABLE if the response is truncated;
    * UNSUPPORTED_MEDIA if an older daemon can only respond with JSON.
    */
@@ -382,6 +383,7 @@ export class ControlClient implements HostClient {
   }
 
   async *#octets(method: Method, path: string, call: ClientCall): AsyncGenerator<Uint8Array> {
+    const { receiveBody } = await import('./receive-body.ts');
     const limitMs = this.#limitMs(call);
     const silence = new AbortController();
     const since = performance.now();
@@ -410,7 +412,7 @@ export class ControlClient implements HostClient {
         );
       }
       call.onHeaders?.(response.headers);
-      for await (const part of response) {
+      for await (const part of receiveBody(response)) {
         clearTimeout(timer);
         bytes += part.length;
         yield part;

@@ -85,7 +85,7 @@ export async function readMessage(
 }
 
 /**
- * Streams a message of any size to `onChunk`, which may keep the chunks.
+ * Streams a message of any size to `onChunk`, which must copy any chunk that it keeps.
  * @throws BAD_USAGE unless exactly one source is given, NOT_FOUND or DISK_FAILED.
  */
 export async function forEachChunk(
@@ -96,7 +96,7 @@ export async function forEachChunk(
 ): Promise<void> {
   const source = await sourceOf(options, dash, stdin);
   const read = async (stream: AsyncIterable<Uint8Array>): Promise<void> => {
-    for await (const chunk of stream) onChunk(Buffer.from(chunk));
+    for await (const chunk of stream) onChunk(chunk);
   };
   if (source === undefined) return read(stableStdin(stdin));
   if (typeof source !== 'string') return onChunk(source);
@@ -133,7 +133,7 @@ export async function readInput(
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> {
   return withFile(path, max, tooLarge, (file) =>
-    collect(stableParts(file), max, () => tooLarge(path)),
+    collect(stableParts(file), max, () => tooLarge(path), file.info.size),
   );
 }
 
@@ -190,14 +190,24 @@ export async function readLine(stdin: AsyncIterable<string | Buffer>): Promise<s
   return text.split('\n', 1)[0]?.slice(0, LINE_BYTES).trim() ?? '';
 }
 
+/** @param expectedBytes a stream of up to this size is copied only once. */
 async function collect(
   stream: AsyncIterable<Uint8Array>,
   max: number,
   tooLarge: () => BzzzError,
+  expectedBytes = 0,
 ): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of limited(stream, max, tooLarge)) chunks.push(Buffer.from(chunk));
-  const { buffer, byteOffset, length } = Buffer.concat(chunks);
+  const head = new Uint8Array(expectedBytes);
+  const rest: Uint8Array[] = [];
+  let filled = 0;
+  for await (const chunk of limited(stream, max, tooLarge)) {
+    const fitting = chunk.subarray(0, head.length - filled);
+    head.set(fitting, filled);
+    filled += fitting.length;
+    if (fitting.length < chunk.length) rest.push(Buffer.from(chunk.subarray(fitting.length)));
+  }
+  if (rest.length === 0) return head.subarray(0, filled);
+  const { buffer, byteOffset, length } = Buffer.concat([head, ...rest]);
   return new Uint8Array(buffer, byteOffset, length);
 }
 

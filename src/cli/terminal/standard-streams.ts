@@ -4,9 +4,10 @@
  */
 import { once } from 'node:events';
 import { fstatSync, type Stats, writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { BzzzError } from '../../base/errors.ts';
-import { interrupted } from '../../client/signals.ts';
+import { interrupted, onAbort } from '../../client/signals.ts';
 import type { Context } from './context.ts';
 
 export type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];
@@ -32,7 +33,8 @@ export async function writeStdout({ io: { out }, signal }: Context, parts: Parts
   for await (const part of parts) {
     if (signal.aborted) throw interrupted();
     if (fd !== undefined) writeAll(fd, part);
-    // The stream may queue the part, and the producer may reuse its buffer.
+    else if (out instanceof Socket) await flush(out, part, signal);
+    // Any other stream may keep the part, and the producer may reuse its buffer.
     else if (out.write(Buffer.from(part)) === false && out instanceof Writable) {
       await once(out, 'drain', { signal }).catch((thrown: unknown) => {
         throw signal.aborted ? interrupted() : thrown;
@@ -40,6 +42,17 @@ export async function writeStdout({ io: { out }, signal }: Context, parts: Parts
     }
   }
 }
+
+/** Resolves when a pipe or terminal no longer needs `part`. */
+const flush = (out: Socket, part: Uint8Array, signal: AbortSignal): Promise<void> =>
+  new Promise((done, fail) => {
+    const stopListening = onAbort(() => fail(interrupted()), signal);
+    out.write(part, (error) => {
+      stopListening();
+      if (error) fail(error);
+      else done();
+    });
+  });
 
 function writeAll(fd: number, part: Uint8Array): void {
   try {

@@ -8,6 +8,7 @@ import type { IncomingMessage } from 'node:http';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
+import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { limitText } from '../../base/size-text.ts';
 
@@ -117,7 +118,7 @@ export function contentBody(incoming: IncomingMessage) {
 }
 
 /**
- * Streams a body of up to `maxBytes`, with backpressure.
+ * Streams a body of up to `maxBytes`, with backpressure. A part is freed when the next is requested.
  * @throws TOO_LARGE, INTERRUPTED while the stream is read.
  */
 async function* streamBody(
@@ -135,6 +136,7 @@ async function* streamBody(
       length += chunk.length;
       if (length > maxBytes) throw tooLong();
       yield chunk;
+      free(chunk);
     }
   } catch (thrown) {
     if (thrown instanceof BzzzError) throw thrown;

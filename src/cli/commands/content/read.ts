@@ -94,6 +94,7 @@ interface OpenContent {
   readonly isEncrypted: boolean;
   /** The number of conflicting versions, if there are any. */
   readonly conflicts: number | undefined;
+  /** A part is valid only until the next one is requested. */
   readonly parts: AsyncIterable<Uint8Array>;
   /** Call it unless `parts` is read. */
   close(): Promise<void>;
@@ -197,7 +198,7 @@ export async function readVersion(
 /** Collects a stream in memory. */
 export async function collectChunks(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
   const chunks: Uint8Array[] = [];
-  for await (const one of parts) chunks.push(one);
+  for await (const one of parts) chunks.push(Buffer.from(one));
   return chunks;
 }
 

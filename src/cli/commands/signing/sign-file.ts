@@ -264,7 +264,7 @@ async function contentOf(
   await forEachChunk(options, dash, io.stdin, (chunk) => {
     hash.update(chunk);
     size += chunk.length;
-    if (size <= maxBytes) chunks.push(chunk);
+    if (size <= maxBytes) chunks.push(Buffer.from(chunk));
     else {
       chunks = [];
       const refusal = writer.tooLarge?.(options);
