@@ -16,18 +16,21 @@ import { quietLogger } from '../support/world.ts';
 const chunks = Array.from({ length: 128 }, (_, n) => String(n));
 
 async function request(method: string, unreadable?: string) {
-  const seen = { buffers: new Set<unknown>(), reads: 0, isClosed: false };
-  const get = async (cid: string, scratch?: Uint8Array) => {
+  const seen = { reads: 0, isClosed: false };
+  const get = async (cid: string) => {
     if (cid === unreadable) throw new Error('unreadable');
     seen.reads++;
-    seen.buffers.add(scratch);
-    return scratch?.fill(Number(cid));
+    return new Uint8Array(LIMITS.chunkBytes).fill(Number(cid));
   };
   async function* blocks(): AsyncGenerator<Uint8Array> {
     const size = chunks.length * LIMITS.chunkBytes;
     const local = new ReadAhead({ get, has: () => true }, { chunks, size });
     try {
-      for (const at of chunks.keys()) yield (await local.get(at)) as Uint8Array;
+      for (const at of chunks.keys()) {
+        const block = (await local.get(at)) as Uint8Array;
+        yield block;
+        block.fill(255);
+      }
     } finally {
       seen.isClosed = true;
     }
@@ -42,12 +45,12 @@ async function request(method: string, unreadable?: string) {
   return { seen, response: await fetch(`http://127.0.0.1:${port}/`, { method }) };
 }
 
-it('sends intact blocks to a slow client from two buffers, and reads each block once', async () => {
+it('sends intact blocks to a slow client, and reads each block once', async () => {
   const { seen, response } = await request('GET');
   await sleep(100);
   const expected = Buffer.concat(chunks.map((_, n) => Buffer.alloc(LIMITS.chunkBytes, n)));
   expect(expected.equals(Buffer.from(await response.arrayBuffer()))).toBe(true);
-  expect([seen.buffers.size, seen.reads]).toEqual([2, chunks.length]);
+  expect(seen.reads).toBe(chunks.length);
 });
 
 it.each(['GET', 'HEAD'])('closes the source of a %s whose body is not read', async (method) => {
