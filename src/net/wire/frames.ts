@@ -11,7 +11,7 @@ import type { FrameStream } from '../../roster/types.ts';
 const HEADER_BYTES = 4;
 /** The stream is reset if more than this many frames are waiting to be read. */
 const WAITING_FRAMES = 64;
-/** `frameStream` does not copy payloads of this size, for which a buffer is costly to allocate. */
+/** `frameStream` avoids new buffers for payloads of this size, which are costly to allocate. */
 const BULK_BYTES = 32_768;
 
 /** Prefixes each payload with its length, and joins the frames. */
@@ -28,12 +28,6 @@ export function encodeFrames(payloads: readonly Uint8Array[]): Uint8Array {
 }
 
 export const encodeFrame = (payload: Uint8Array): Uint8Array => encodeFrames([payload]);
-
-function headerOf({ length }: Uint8Array): Uint8Array {
-  const header = new Uint8Array(HEADER_BYTES);
-  new DataView(header.buffer).setUint32(0, length);
-  return header;
-}
 
 /** Initial buffer size for a frame that arrives in chunks. The buffer doubles as needed. */
 const FIRST_BYTES = 1_024;
@@ -131,12 +125,13 @@ export interface ClosableFrameStream extends FrameStream {
 /**
  * Wraps a stream in a promise-based frame reader and writer, for short exchanges. `read` throws
  * PEER_UNREACHABLE if the peer closed the stream. It throws TIMEOUT or TOO_LARGE, and resets the
- * stream, if the peer is too slow or sends too much. Do not modify a frame until `write` has succeeded.
+ * stream, if the peer is too slow or sends too much.
  */
 export function frameStream(stream: Stream, options: FrameStreamOptions): ClosableFrameStream {
   const decoder = new FrameDecoder(options.maxBytes, BULK_BYTES);
   const waiting: Uint8Array[] = [];
   let failure: BzzzError | undefined;
+  let spare: Buffer | undefined;
   let wake: (() => void) | undefined;
 
   const fail = (error: BzzzError): void => {
@@ -198,11 +193,17 @@ export function frameStream(stream: Stream, options: FrameStreamOptions): Closab
     read,
     async write(frame) {
       if (failure !== undefined && stream.status !== 'open') throw failure;
-      const isBulk = frame.length >= BULK_BYTES;
-      if (isBulk) stream.send(headerOf(frame));
-      if (stream.send(isBulk ? frame : encodeFrame(frame))) return;
-      do await drained(stream, options.stepMs);
-      while (isBulk && stream.writeBufferLength > 0);
+      if (frame.length < BULK_BYTES) {
+        if (!stream.send(encodeFrame(frame))) await drained(stream, options.stepMs);
+        return;
+      }
+      const size = HEADER_BYTES + frame.length;
+      const buffer = spare !== undefined && spare.length >= size ? spare : Buffer.alloc(size);
+      spare = undefined;
+      buffer.set(frame, buffer.writeUInt32BE(frame.length));
+      if (!stream.send(buffer.subarray(0, size))) await drained(stream, options.stepMs);
+      // Nothing below the stream keeps a reference; see `copyQueuedFrames` in muxer.ts.
+      if (stream.writeBufferLength === 0) spare = buffer;
     },
     close: async () => {
       await stream

@@ -79,7 +79,8 @@ function dropLateFrames(connection: MessageStream): void {
 /** Noise encrypts a frame into a new buffer at once, unless the connection is full. */
 function copyQueuedFrames(connection: MessageStream): void {
   const send = connection.send.bind(connection);
-  connection.send = (frame) => send(connection.writableNeedsDrain ? frame.slice() : frame);
+  // A data frame is a list of two buffers, so `subarray` copies it.
+  connection.send = (frame) => send(connection.writableNeedsDrain ? frame.subarray() : frame);
 }
 
 /**

@@ -7,6 +7,7 @@
 import type { ICryptoInterface } from '@chainsafe/libp2p-noise';
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto';
 import { nativeSodium } from '../../base/native-sodium.ts';
+import { noteDeadBuffer } from '../../system/dead-buffers.ts';
 
 const TAG_BYTES = 16;
 
@@ -30,12 +31,14 @@ export function noiseCrypto(): ICryptoInterface {
   return {
     ...defaultCrypto,
     chaCha20Poly1305Encrypt(data, nonce, associated, key) {
+      noteDeadBuffer(data.byteLength);
       const output = Buffer.allocUnsafe(data.byteLength + TAG_BYTES);
       const input = gather(data, output.subarray(0, data.byteLength));
       addon.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
       return output;
     },
     chaCha20Poly1305Decrypt(data, nonce, associated, key, into) {
+      noteDeadBuffer(data.byteLength);
       const length = data.byteLength - TAG_BYTES;
       const text = gather(data, into ?? Buffer.alloc(length));
       const tag = data.subarray(length);

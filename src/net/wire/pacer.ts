@@ -14,7 +14,7 @@ import type { Clock } from '../../base/ports.ts';
 
 /** The sizes of a round. */
 const MIN_BYTES = 2_048;
-const INITIAL_BYTES = 16_384;
+const INITIAL_BYTES = 8_192;
 const MAX_BYTES = 2 * 1_048_576;
 
 /** The intended duration of a round. */
