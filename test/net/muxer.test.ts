@@ -9,7 +9,7 @@ import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { muxer } from '../../src/net/wire/muxer.ts';
+import { muxer, pingMuxer } from '../../src/net/wire/muxer.ts';
 import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 import { until } from './support.ts';
 
@@ -44,8 +44,8 @@ async function host(variant: Variant) {
 }
 
 /** Opens a stream to a host that only counts the bytes. */
-async function pair(variant: Variant) {
-  const [sender, receiver] = await Promise.all([host(variant), host(variant)]);
+async function pair(variant: Variant, receiving = variant) {
+  const [sender, receiver] = await Promise.all([host(variant), host(receiving)]);
   const accepted = Promise.withResolvers<Stream>();
   await receiver.node.handle(PROTOCOL, accepted.resolve);
   const outbound = await sender.node.dialProtocol(receiver.node.getMultiaddrs(), PROTOCOL);
@@ -62,7 +62,7 @@ async function pair(variant: Variant) {
     while (received < sent) await new Promise<void>((resolve) => (wake = resolve));
   };
   receiver.seen.frames = 0;
-  return { receiver, inbound, transfer };
+  return { sender, receiver, outbound, inbound, transfer };
 }
 
 describe('window updates', () => {
@@ -70,7 +70,7 @@ describe('window updates', () => {
     ['stock', 50],
     ['ours', 0],
   ] as const)('%s: 50 small messages cause %i', async (variant, updates) => {
-    const { receiver, transfer } = await pair(variant);
+    const { receiver, transfer } = await pair('stock', variant);
     for (let n = 0; n < 50; n++) await transfer(100);
     expect(receiver.seen.frames).toBe(updates);
   });
@@ -82,7 +82,7 @@ describe('window updates', () => {
   });
 
   it('ours: a paused stream gets none, and continues when it is resumed', async () => {
-    const { receiver, inbound, transfer } = await pair('ours');
+    const { receiver, inbound, transfer } = await pair('stock', 'ours');
     const withheld = 100_000;
     await transfer(withheld);
     inbound.pause();
@@ -97,6 +97,45 @@ describe('window updates', () => {
     await done;
   });
 });
+
+it.each([
+  ['stock', 'stock', WINDOW_BYTES],
+  ['stock', 'ours', WINDOW_BYTES],
+  ['ours', 'ours', 4 * WINDOW_BYTES],
+] as const)('from %s to %s, the window reaches %i bytes', async (from, to, bytes) => {
+  const { inbound, transfer } = await pair(from, to);
+  // A window grows if frames arrive within four round-trip times, which are 0 ms on loopback.
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+  onTestFinished(() => now.mockRestore());
+  await transfer(8 * WINDOW_BYTES);
+  expect(inbound).toHaveProperty('recvWindow', bytes);
+});
+
+it('answers a ping only after the data ahead of it', async () => {
+  const { sender, outbound, inbound } = await pair('ours');
+  inbound.pause();
+  outbound.send(new Uint8Array(200_000));
+  await pingMuxer(sender.node.getConnections()[0]!);
+  expect(inbound.readBufferLength).toBe(200_000);
+});
+
+it.each([
+  ['stock', 2],
+  ['ours', 1],
+] as const)(
+  '%s: a buffer that is reused on a full connection arrives as %i',
+  async (variant, byte) => {
+    const { sender, outbound, inbound } = await pair(variant);
+    const connection = Object.assign(sender.seen.connection!, { writableNeedsDrain: true });
+    const buffer = Uint8Array.of(1);
+    outbound.send(buffer);
+    expect(outbound.writeBufferLength).toBe(0);
+    buffer[0] = 2;
+    connection.dispatchEvent(new Event('drain'));
+    const { value } = await inbound[Symbol.asyncIterator]().next();
+    expect(value.subarray()[0]).toBe(byte);
+  },
+);
 
 describe.each(['stock', 'ours'] as const)('%s: after the connection began to close', (variant) => {
   function check(act: () => void): void {

@@ -1,0 +1,143 @@
+/** Deadlines of the block protocol on slow links, in virtual time. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { contentPin } from '../../src/base/codec.ts';
+import { LIMITS } from '../../src/base/limits.ts';
+import { BlockClient } from '../../src/dht/blocks/client.ts';
+import { BlockCounters } from '../../src/dht/blocks/counters.ts';
+import { Holders } from '../../src/dht/blocks/holders.ts';
+import { encodeBlockList } from '../../src/dht/blocks/list.ts';
+import { PushWindow } from '../../src/dht/blocks/push-window.ts';
+import { blockFetcher } from '../../src/dht/blocks/spool.ts';
+import { storageProof } from '../../src/dht/blocks/storage-proof.ts';
+import {
+  type BlockNet,
+  type BlockRequest,
+  decodeBlockRequest,
+  encodeBlockFrame,
+} from '../../src/dht/blocks/wire.ts';
+import { requireAck } from '../../src/dht/quorum.ts';
+import { systemRandom } from '../../src/system/system.ts';
+import { testClock } from '../support/world.ts';
+
+const peer = 'holder' as PeerId;
+const block = new Uint8Array(LIMITS.chunkBytes);
+const list = { size: 8 * block.length, chunks: new Array<string>(8).fill(contentPin(block)) };
+const own = async () => block;
+const { signal } = new AbortController();
+
+/** A member that sends one frame per second. */
+function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
+  const clock = testClock();
+  const net: BlockNet = {
+    async open() {
+      let frames: AsyncGenerator<Uint8Array>;
+      let failure: Error | undefined;
+      return {
+        write: async (frame) => void (frames = respond(decodeBlockRequest(frame))),
+        async read() {
+          await new Promise<void>((done) => void clock.after(1_000, done));
+          if (failure) throw failure;
+          return (await frames.next()).value;
+        },
+        pace: async (wanted) => wanted,
+        close: async () => {},
+        abort: (reason) => void (failure = reason),
+      };
+    },
+  };
+  async function finish<T>(work: Promise<T>): Promise<T> {
+    const settled = Promise.allSettled([work]);
+    while (!(await Promise.race([settled, new Promise<void>((done) => setImmediate(done))])))
+      clock.advance(1_000);
+    return work;
+  }
+  return { clock, net, finish, random: systemRandom, counters: new BlockCounters() };
+}
+
+describe('a holder', () => {
+  function recruit(bytesPerSecond: number, { writes = 1, endsAt = list.size } = {}) {
+    const deps = world(async function* (request) {
+      if (request.t !== 'hold') throw new Error('expected a request to hold');
+      for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond)
+        yield encodeBlockFrame({ t: 'progress', have: 0, bytes });
+      const hash = await storageProof('poly1305', request.nonce!, list, own);
+      yield encodeBlockFrame({ t: 'mac', hash: hash! });
+    });
+    const client = new BlockClient(
+      { requestMs: 30_000, parallel: 1, holds: 1, waiting: 8 },
+      { ...deps, direct: null, statementsFor: () => undefined, onStatements: async () => {} },
+    );
+    const holders = new Holders({ graceMs: 0 }, { ...deps, client });
+    const search = {
+      list: encodeBlockList(list),
+      peers: [peer],
+      wanted: 1,
+      quorum: 1,
+      signal,
+      own,
+    };
+    const all = Array.from({ length: writes }, () => holders.find({ ...search, check: 'all' }));
+    return { clock: deps.clock, found: deps.finish(Promise.all(all)) };
+  }
+
+  it('counts after minutes of progress, also for the writes that waited meanwhile', async () => {
+    const { clock, found } = recruit(16_384, { writes: 3 });
+    expect((await found).map(({ held }) => held)).toEqual([[peer], [peer], [peer]]);
+    expect(clock.now()).toBeGreaterThan(360_000);
+  });
+
+  it('below the minimum rate causes an error that states the rate', async () => {
+    const { held, bytesPerSecond } = (await recruit(2_048).found)[0]!;
+    expect(held).toEqual([]);
+    const outcome = { ack: 'local', holders: [], pending: 2 } as const;
+    expect(() => requireAck('content', outcome, 'quorum', '', { bytesPerSecond })).toThrow(
+      expect.objectContaining({
+        code: 'NO_QUORUM',
+        why: expect.stringMatching(/too slow: (1\.9|2) KiB\/s/),
+      }),
+    );
+  });
+
+  it('gains no time by reporting more than the content', async () => {
+    const { clock, found } = recruit(list.size, { endsAt: Number.POSITIVE_INFINITY });
+    expect((await found)[0]?.held).toEqual([]);
+    expect(clock.now()).toBeLessThan(30_000);
+  });
+});
+
+describe('a provider', () => {
+  function fetchAt(bytesPerSecond: number) {
+    const deps = world(async function* () {
+      yield encodeBlockFrame({ t: 'raw' });
+      for (;;) yield new Uint8Array(bytesPerSecond);
+    });
+    const blocks = deps.finish(Array.fromAsync(blockFetcher(deps)(list, [peer], signal)));
+    return { counters: deps.counters, blocks };
+  }
+
+  it('at the minimum rate never times out', async () => {
+    const { counters, blocks } = fetchAt(8_192);
+    expect(await blocks).toHaveLength(8);
+    expect(counters.get('silent')).toBe(0);
+  });
+
+  it('below it causes an error that states the rate', async () => {
+    await expect(fetchAt(512).blocks).rejects.toMatchObject({
+      why: expect.stringMatching(/too slow: [45]\d\d B\/s/),
+    });
+  });
+});
+
+it('pushes a whole block only while the link is known to be fast', async () => {
+  const clock = testClock();
+  const window = new PushWindow(clock);
+  const pushed: boolean[] = [];
+  for (const ms of [20, 20, 2_000, 2_000, 20, 20]) {
+    await window.run(block.length, async (mayPush) => {
+      pushed.push(mayPush);
+      clock.advance(ms);
+    });
+  }
+  expect(pushed).toEqual([false, true, true, false, false, true]);
+});
