@@ -112,6 +112,13 @@ describe('direct messages', () => {
     });
   });
 
+  it('arrive in parts, so that a slow link does not look silent', async () => {
+    const [ada, ben] = await pair();
+    ben.network.direct.handle(ECHO, async () => new Uint8Array(40_000));
+    await ada.network.direct.request(ben.peerId, ECHO, text('page'));
+    expect(ada.network.direct.lastProgressAt(ben.peerId)).toBeGreaterThan(0);
+  });
+
   it('on other topics are not blocked by a handler that never returns', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(OTHER, () => new Promise(() => undefined));

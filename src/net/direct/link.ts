@@ -16,6 +16,7 @@ import {
 import { Timer } from '../../base/task.ts';
 import type { NetEnv } from '../common/env.ts';
 import { encodeFrames, FrameDecoder } from '../wire/frames.ts';
+import { useSmallFrames } from '../wire/muxer.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 
 export interface LinkOptions {
@@ -79,6 +80,7 @@ export class DirectLink {
    */
   start(): void {
     const stream = this.#stream;
+    useSmallFrames(stream);
     const { helloMs } = this.#options;
     this.#helloTimeout.set(helloMs, () => {
       const message = `timed out after ${helloMs} ms waiting for the hello frame`;

@@ -43,6 +43,22 @@ interface YamuxMuxer extends StreamMuxer {
 export const pingMuxer = (connection: Connection): Promise<number> =>
   (connection as unknown as { muxer: YamuxMuxer }).muxer.ping();
 
+const SMALL_FRAME_BYTES = 16_000;
+
+/**
+ * Splits a stream's writes into small frames. yamux delivers only whole frames, and resets their
+ * maximum size to the send window at every update. On a slow link, such a frame looks like silence.
+ */
+export function useSmallFrames(stream: Stream): void {
+  let size = SMALL_FRAME_BYTES;
+  Object.defineProperty(stream, 'maxMessageSize', {
+    get: () => size,
+    set(window: number) {
+      size = Math.min(window, SMALL_FRAME_BYTES);
+    },
+  });
+}
+
 /** The muxer factory for `createLibp2p`. */
 export const muxer: ReturnType<typeof yamux> = (...args) => {
   const factory = yamux({
