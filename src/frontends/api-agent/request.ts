@@ -4,8 +4,8 @@
  * and the evidence.
  * @module
  */
-import { createWriteStream, openAsBlob } from 'node:fs';
-import { pipeline } from 'node:stream/promises';
+import { openAsBlob } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -53,7 +53,8 @@ async function spool(stream: AsyncIterable<Uint8Array>, newFile: () => string): 
   if (start.length <= MEMORY_BYTES) return blobOf(start);
   const file = newFile();
   try {
-    await pipeline(chunks.rest(), createWriteStream(file, { flags: 'wx', mode: 0o600 }));
+    // A write stream would still queue or write a part after it has been freed.
+    await writeFile(file, chunks.rest(), { flag: 'wx', mode: 0o600 });
     return await openAsBlob(file);
   } catch (cause) {
     if (cause instanceof BzzzError) throw cause;

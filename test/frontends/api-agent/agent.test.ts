@@ -167,6 +167,24 @@ it('repeats a large upload on the next host with the same idempotency key, and s
   await until('the upload is deleted', () => readdirSync(spoolDir).length === 0, 5_000);
 });
 
+it('relays every byte of a large upload that arrives in small parts', async () => {
+  const content = randomBytes(2_000_000);
+  const { url } = await start(async (_, { body }) => {
+    const bytes = await (body as Blob).bytes();
+    return json({ size: bytes.length, isSame: content.equals(bytes) });
+  });
+  const headers = { authorization: 'Bearer secret', ...BINARY };
+  const upload = request(url, { method: 'POST', path: '/v1/records/put', headers, agent: false });
+  const replied = once(upload, 'response');
+  for (let at = 0; at < content.length; at += 10_000) {
+    upload.write(content.subarray(at, at + 10_000));
+    await sleep(0);
+  }
+  upload.end();
+  const [reply] = await replied;
+  expect(JSON.parse(await text(reply))).toEqual({ size: content.length, isSame: true });
+});
+
 it.each([
   ['POST /v1/channels/publish', '{}', 1],
   ['POST /v1/sign?fresh=1', '{"key":"k","message":"","fresh":false}', 1],
