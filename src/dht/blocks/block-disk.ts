@@ -25,8 +25,8 @@ import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { KEY_BYTES, universalHash } from '../../base/universal-hash.ts';
 import { blockBuffer } from './block-buffers.ts';
-import { KEY_BYTES, universalHash } from './universal-hash.ts';
 
 /** A block whose bytes are known to match its CID. */
 export interface Block {

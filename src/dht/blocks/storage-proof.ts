@@ -12,9 +12,9 @@
  * @module
  */
 import { createHash } from 'node:crypto';
+import { type Hasher, universalHash } from '../../base/universal-hash.ts';
 import { recycle } from './block-buffers.ts';
 import type { BlockList } from './list.ts';
-import { type Hasher, universalHash } from './universal-hash.ts';
 
 export const NONCE_BYTES = 16;
 

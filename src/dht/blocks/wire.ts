@@ -39,9 +39,9 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
+import { TAG_BYTES } from '../../base/universal-hash.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
-import { TAG_BYTES } from './universal-hash.ts';
 
 /** Maximum block data per frame. With its headers, a frame fits into one Noise message. */
 export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
