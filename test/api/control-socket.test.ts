@@ -168,6 +168,15 @@ describe('misbehaving clients do not affect others', () => {
     expect(h.logged.some(({ message }) => /invalid HTTP request/.test(message))).toBe(true);
   });
 
+  it('does not warn about a client that leaves its response unread', async () => {
+    const h = await start();
+    const client = await h.raw();
+    client.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
+    client.destroy();
+    for (let i = 0; i < 3; i++) expect((await h.get('/livez')).status).toBe(200);
+    expect(h.logged.filter(({ message }) => /invalid HTTP request/.test(message))).toEqual([]);
+  });
+
   it('disconnects a client that sends its body too slowly, without running the operation', async () => {
     const h = await start({ headerMs: 200, bodyMs: 400 });
     const slow = await h.raw();

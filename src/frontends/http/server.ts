@@ -273,6 +273,11 @@ function refuseConnection(
 ): void {
   // The parser reports its error again for each discarded chunk.
   if (isLingering(socket)) return;
+  // The client has disconnected, as in `bzzz get ADDRESS | head`.
+  if (error.code === 'ECONNRESET' || error.code === 'EPIPE') {
+    socket.destroy();
+    return;
+  }
   log[level](
     { code: error.code ?? error.name },
     'received an invalid HTTP request on the control socket',
@@ -283,7 +288,7 @@ function refuseConnection(
       : error.code === 'HPE_HEADER_OVERFLOW'
         ? '431 Request Header Fields Too Large'
         : '400 Bad Request';
-  if (error.code === 'ECONNRESET' || !socket.writable) {
+  if (!socket.writable) {
     socket.destroy();
     return;
   }
