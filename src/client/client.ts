@@ -82,7 +82,7 @@ export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'upd
   readonly closed?: AbortController;
 }
 
-const TIMEOUT_MS = 5_000;
+export const DEFAULT_TIMEOUT_MS = 5_000;
 /**
  * The default timeout of routes that change something. It is longer, because most of them wait for
  * other hosts.
@@ -107,7 +107,7 @@ export class Client implements Connector {
   readonly #reconnectMs: number;
 
   constructor(options: ConnectorOptions, platform: Platform) {
-    const { backend = 'hybrid', timeoutMs = TIMEOUT_MS, retryAttempts = RETRIES } = options;
+    const { backend = 'hybrid', timeoutMs = DEFAULT_TIMEOUT_MS, retryAttempts = RETRIES } = options;
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();

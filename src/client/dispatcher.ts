@@ -8,6 +8,7 @@ import { backoff } from '../base/backoff.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
+import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import {
   callFinished,
@@ -404,18 +405,15 @@ export class Dispatcher {
       abort.abort(abortError);
     };
     const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
-    const wait = (ms: number) => clock.after(ms, () => end(timeoutError(host.name, ms)));
-    let timer = 'attempt' in call ? undefined : wait(limitMs);
-    let isOver = false;
-    const progress = (): void => {
-      if (isOver || 'attempt' in call || call.idleMs === undefined) return;
-      timer?.();
-      // A read keeps at least its own share of the timeout.
-      const leftMs = call.kind === 'read' ? since + limitMs - clock.now() : 0;
-      timer = wait(Math.max(call.idleMs, leftMs));
-    };
-    const stopWatching = isWatched ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
+    const timeout = attemptTimeout(
+      clock,
+      host.name,
+      call,
+      'attempt' in call ? undefined : limitMs,
+      end,
+    );
+    const stopWatching = isWatched ? this.#watchLiveness(host, end, timeout) : undefined;
     this.#set(index, callStarted);
     let outcome: 'responded' | 'failed' | 'cancelled' = 'responded';
     const left = new Promise<never>((_, fail) => {
@@ -428,7 +426,7 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, abort, progress);
+          : this.#send(call, host, abort, timeout);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       return { value };
@@ -443,8 +441,7 @@ export class Dispatcher {
             : outcome;
       return { error };
     } finally {
-      isOver = true;
-      timer?.();
+      timeout.end();
       stopWatching?.();
       stopListening();
       const now = clock.now();
@@ -456,7 +453,7 @@ export class Dispatcher {
     call: Call<T>,
     host: Host,
     abort: AbortController,
-    progress: () => void,
+    timeout: AttemptTimeout,
   ): Promise<T> {
     const { method, path, body, headers, kind, isLong, read } = call;
     const response = await host.send({
@@ -466,15 +463,15 @@ export class Dispatcher {
       signal: abort.signal,
       isRepeatable: kind !== 'other',
       onSent: (bytes) => {
-        progress();
+        timeout.onSent(bytes);
         call.onSent?.(bytes);
       },
       ...(isLong === undefined ? {} : { isLong }),
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(body === undefined ? {} : { body }),
     });
-    const chunks = call.idleMs ? withProgress(response.chunks, progress) : response.chunks;
-    return read({ ...response, chunks }, host, () => abort.abort(), progress);
+    const chunks = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
+    return read({ ...response, chunks }, host, () => abort.abort(), timeout.extend);
   }
 
   /**
@@ -482,7 +479,7 @@ export class Dispatcher {
    * responding. A host that hangs or loses power does not close its connections.
    * @returns a function that stops the polling.
    */
-  #watchLiveness(host: Host, end: (error: BzzzError) => void): () => void {
+  #watchLiveness(host: Host, end: (error: BzzzError) => void, attempt: AttemptTimeout): () => void {
     const { clock } = this.#deps;
     const stopped = new AbortController();
     const check = async (): Promise<void> => {
@@ -494,7 +491,8 @@ export class Dispatcher {
         const { chunks } = await host.send({ ...request, isRepeatable: true });
         for await (const _ of chunks);
         timer();
-        schedule();
+        attempt.onAlive();
+        schedule(LIVENESS.intervalMs);
       } catch {
         // Treat any failed poll as a timeout. If the connection broke, the call fails by itself
         // anyway.
@@ -505,10 +503,10 @@ export class Dispatcher {
       }
     };
     let cancel = (): void => undefined;
-    const schedule = (): void => {
-      if (!stopped.signal.aborted) cancel = clock.after(LIVENESS.intervalMs, () => void check());
+    const schedule = (ms: number): void => {
+      if (!stopped.signal.aborted) cancel = clock.after(ms, () => void check());
     };
-    schedule();
+    schedule(Math.min(LIVENESS.intervalMs, attempt.firstCheckMs));
     return () => {
       stopped.abort();
       cancel();
@@ -519,27 +517,6 @@ export class Dispatcher {
     this.#loads[index] = change(this.#loads[index] ?? UNKNOWN_LOAD);
   }
 }
-
-/** The part of a response that counts as progress. An occasional byte is not enough. */
-const PROGRESS_BYTES = 16_384;
-
-async function* withProgress(chunks: AsyncIterable<Uint8Array>, progress: () => void) {
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    bytes += chunk.length;
-    if (bytes >= PROGRESS_BYTES) progress();
-    bytes %= PROGRESS_BYTES;
-    yield chunk;
-  }
-}
-
-/** `details.silent` marks an error that the client raised itself because no host responded. */
-const timeoutError = (who: string, ms: number): BzzzError =>
-  new BzzzError('TIMEOUT', `${who} did not respond within ${Math.round(ms)} ms`, {
-    why: 'the request may still complete',
-    hint: 'try again, or increase the `timeoutMs` option',
-    details: { silent: true, sent: true },
-  });
 
 const silentHostError = (name: string): BzzzError =>
   new BzzzError('TIMEOUT', `${name} has stopped responding`, {

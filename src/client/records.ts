@@ -94,6 +94,8 @@ const CACHE_ENTRIES = 1_000;
 const CACHE_ENTRY_BYTES = 65_536;
 /** Timeouts grow by 1 ms for this many bytes of content. */
 const BYTES_PER_MS = 1_000;
+/** The slowest supported link. */
+const MIN_BYTES_PER_MS = 8;
 /** The default time that a transfer may take without progress. */
 const IDLE_MS = 30_000;
 /** Larger content is replicated in blocks, with progress reports. */
@@ -400,12 +402,13 @@ export class Records {
   ): Call<Written> {
     const { action, address, request, ifVersion } = write;
     const isBlob = 'size' in content;
-    const isLong = !isBlob && content.length > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
+    const size = isBlob ? content.size : content.length;
+    const isLong = !isBlob && size > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
     const {
       signal,
       ack,
       onProgress,
-      timeoutMs = isBlob || isLong ? IDLE_MS : this.#deps.timeoutMs,
+      timeoutMs = isBlob ? IDLE_MS : this.#deps.timeoutMs,
     } = options;
     const canonical = canonicalAddress(address) ?? address;
     // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
@@ -420,8 +423,10 @@ export class Records {
       signal,
       path: `/v1/records${isPut ? '/put' : ''}${queryText(query)}`,
       ...(isPut ? { body: content, headers: () => PUT_HEADERS } : {}),
-      timeoutMs: timeoutMs + (isBlob ? content.size : content.length) / BYTES_PER_MS,
-      ...(isBlob || isLong ? { idleMs: timeoutMs, isLong } : {}),
+      timeoutMs: timeoutMs + size / BYTES_PER_MS,
+      ...(isBlob && { idleMs: timeoutMs }),
+      // The socket's buffer can hide the progress of the whole body.
+      ...(isLong && { isLong, idleMs: Math.min(IDLE_MS, size / MIN_BYTES_PER_MS) }),
       onSent: (bytes) => onProgress?.('uploading', bytes),
       isEligible: ({ id }) => writer === '' || (this.#agents.get(id) ?? writer) === writer,
       preferred: this.#writers.get(canonical),

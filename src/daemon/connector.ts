@@ -7,6 +7,7 @@ import { readSavedLogin } from '../auth/credentials/saved-login.ts';
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
 import { hasSavedLogin, temporaryCluster } from '../base/home-shell.ts';
+import { DEFAULT_TIMEOUT_MS } from '../client/client.ts';
 import {
   type ConnectOptions,
   type Connector,
@@ -91,7 +92,8 @@ export async function fromSettings(settings?: Settings): Promise<ConnectOptions>
   return {
     backend,
     endpoints: endpoints.length > 0 ? endpoints : config.connectorEndpoints,
-    timeoutMs: config.connectorTimeout,
+    // Progress extends the timeout only if the option is unset.
+    ...(config.connectorTimeout !== DEFAULT_TIMEOUT_MS && { timeoutMs: config.connectorTimeout }),
     retryAttempts: config.connectorRetryAttempts,
     tokens: await tokensFromEnv(env, config.connectorTokenFile),
   };

@@ -28,6 +28,10 @@ it.each([
   expect((await options(env)).backend).toBe(backend);
 });
 
+it('leaves the default timeout unset, so that progress extends it', async () => {
+  expect(await options({})).not.toHaveProperty('timeoutMs');
+});
+
 it('reads endpoints, timeouts and tokens as documented', async () => {
   const file = join(home, 'tokens');
   const token = `bzzz-token1.${'0'.repeat(16)}.${'a'.repeat(43)}.${'b'.repeat(43)}=.127.0.0.1:1`;

@@ -14,8 +14,10 @@ import type { Dispatcher } from '../../src/client/dispatcher.ts';
 import { download } from '../../src/client/download.ts';
 import { readBytes } from '../../src/client/responses.ts';
 import type { ConnectorOptions } from '../../src/client/types.ts';
+import { timeoutOf, type Upstream } from '../../src/frontends/api-agent/relay.ts';
+import type { AgentRequest } from '../../src/frontends/api-agent/request.ts';
 import { testClock } from '../support/world.ts';
-import { clientFixture } from './support.ts';
+import { clientFixture, type Mode } from './support.ts';
 
 const ADDRESS = 'ucxl://shared:files@lab:a/film';
 const CONTENT = new Uint8Array(1_200_000);
@@ -64,13 +66,54 @@ describe('the library at 256 kbit/s', () => {
       for await (const _ of download({ dispatcher, clock }, '/', 30_000, undefined, isDefault));
     };
     await read(true);
-    await expect(read(false)).rejects.toThrow('no progress');
+    await expect(read(false)).rejects.toMatchObject({
+      why: expect.stringMatching(/30\.\d KiB\/s/),
+    });
   });
 
   it("keeps a program's total timeout", async () => {
     const { bzzz, during } = slowClient({ timeoutMs: 5_000 });
-    await expect(during(bzzz.put(ADDRESS, CONTENT))).rejects.toMatchObject({ code: 'TIMEOUT' });
+    await expect(during(bzzz.put(ADDRESS, CONTENT))).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      why: expect.stringMatching(/too slow.*KiB\/s/),
+    });
   });
+});
+
+describe("a put that fits into the socket's buffer", () => {
+  async function put(mode: Mode) {
+    const { bzzz, hosts, clock, during } = clientFixture(3, { backend: 'hybrid' });
+    onTestFinished(() => bzzz.close());
+    for (const host of hosts) {
+      const send = host.send.bind(host);
+      host.mode = mode;
+      host.send = async (request) => {
+        if (request.body instanceof Uint8Array) {
+          request.onSent?.(request.body.length);
+          await pause(clock, 10_000, request.signal);
+        }
+        return send(request);
+      };
+    }
+    const since = clock.now();
+    const { queued } = await during(bzzz.put(ADDRESS, CONTENT.subarray(0, 200_000)));
+    return { queued, seconds: Math.round((clock.now() - since) / 1_000) };
+  }
+
+  it('is queued after the default timeout if all hosts hang', async () => {
+    expect(await put('unresponsive')).toEqual({ queued: true, seconds: 5 });
+  });
+
+  it('waits for a live host to receive it', async () => {
+    expect(await put('up')).toEqual({ queued: false, seconds: 10 });
+  });
+});
+
+it('the API agent allows an upload the time that it takes at 8 KiB/s, except with --timeout', () => {
+  const upstream = { client: { dispatcher: { hosts: [{}] } } } as unknown as Upstream;
+  const request = { query: {}, binary: new Blob([CONTENT]) } as unknown as AgentRequest;
+  expect(timeoutOf(upstream, request, 'write')).toBeGreaterThan(CONTENT.length / 8);
+  expect(timeoutOf({ ...upstream, timeoutMs: 5_000 }, request, 'write')).toBe(5_000);
 });
 
 describe('the CLI', () => {

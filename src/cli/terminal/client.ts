@@ -19,7 +19,6 @@ import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { subscription } from '../../client/channels.ts';
 import { isChecked, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
-import { blockWaitMs } from '../../client/download.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
 import { hostClock, idleClock } from '../../client/host-clock.ts';
@@ -384,18 +383,15 @@ export class ControlClient implements HostClient {
 
   async *#octets(method: Method, path: string, call: ClientCall): AsyncGenerator<Uint8Array> {
     const { receiveBody } = await import('./receive-body.ts');
+    const { downloadTimeout } = await import('../../client/download-timeout.ts');
     const limitMs = this.#limitMs(call);
     const silence = new AbortController();
-    const since = performance.now();
-    let bytes = 0;
-    const wait = (): NodeJS.Timeout => {
-      const extraMs = this.#options.isIdleTimeout
-        ? blockWaitMs(bytes, performance.now() - since)
-        : 0;
-      return setTimeout(() => silence.abort(), limitMs + extraMs);
-    };
+    const { isIdleTimeout = false } = this.#options;
+    const wait = downloadTimeout(hostClock, limitMs, isIdleTimeout, (error) =>
+      silence.abort(error),
+    );
     const signal = AbortSignal.any([silence.signal, ...this.#signals()]);
-    let timer = wait();
+    let cancel = wait(0);
     try {
       const response = await this.#open(method, path, call, { accept: OCTETS }, signal);
       const status = response.statusCode ?? 0;
@@ -413,16 +409,15 @@ export class ControlClient implements HostClient {
       }
       call.onHeaders?.(response.headers);
       for await (const part of receiveBody(response)) {
-        clearTimeout(timer);
-        bytes += part.length;
+        cancel();
         yield part;
-        timer = wait();
+        cancel = wait(part.length);
       }
       if (!response.complete) throw new Error('the response was truncated');
     } catch (thrown) {
       throw this.#explain(thrown, silence.signal, `${method} ${path}`, limitMs);
     } finally {
-      clearTimeout(timer);
+      cancel();
     }
   }
 
