@@ -78,7 +78,7 @@ async function fetchPages(bytesPerSecond: number, topics: readonly string[]) {
 }
 
 it('delivers pages at 256 kbit/s, including one that waits behind another', async () => {
-  expect(await fetchPages(32_000, ['versions/get', 'mpc/certs'])).toEqual({
+  expect(await fetchPages(32_000, ['versions/get', 'jobs/chunk'])).toEqual({
     results: [PAGE.length, PAGE.length],
     faults: [],
   });

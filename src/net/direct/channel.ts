@@ -98,11 +98,14 @@ const WRITE_BYTES = 32_768;
 const BULK_TOPICS: ReadonlySet<string> = new Set<Topic>([
   'access/sync',
   'ca/sync',
+  'jobs/chunk',
+  'jobs/store',
   'mpc/certs',
   'mpc/host-seal',
   'mpc/seal-sets',
   'versions/follow',
   'versions/get',
+  'versions/ids',
 ]);
 /** Limits the extension, because unrelated frames could otherwise renew it forever. */
 const BULK_MS = slowestMs(2 * LIMITS.directFrameBytes);

@@ -2,17 +2,19 @@
  * Pushes this host's new versions to the other members. Versions that were committed together are
  * sent in one message, so that the replicas also commit them together.
  *
- * Pushes are pipelined: none waits for the response to an earlier one. A peer that misses a push
+ * Pushes are pipelined, within the window of push-queue.ts. A peer that misses a push
  * pulls the version later.
  * @module
  */
 
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Direct, Logger } from '../../base/ports.ts';
+import type { Clock, Direct, Logger } from '../../base/ports.ts';
 import { slowestMs } from '../../base/progress-deadline.ts';
 import type { Refusal } from '../../dht/refusal.ts';
+import { PushQueue } from './push-queue.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { decodePushResponse, encodePush, type PushStatus, TOPICS } from './wire.ts';
@@ -21,6 +23,8 @@ export interface PusherDeps {
   readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly store: Pick<VersionStore, 'incarnation' | 'end'>;
   readonly log: Logger;
+  readonly clock: Clock;
+  readonly roundTrip: (peer: PeerId) => number | null;
   readonly timeoutMs: (peer: PeerId) => number;
 }
 
@@ -37,6 +41,7 @@ export type AckListener = (peer: PeerId, ack: PushAck) => void;
 interface Item {
   readonly version: Version;
   readonly content: Uint8Array | undefined;
+  readonly bytes: number;
   readonly onAck: AckListener;
   readonly onRefusal: ((refusal: Refusal) => void) | undefined;
 }
@@ -59,6 +64,7 @@ export class Pusher {
   #open: Message | undefined;
   /** For each peer, resolves when all pushes so far have been answered or have failed. */
   readonly #answered = new Map<PeerId, Promise<unknown>>();
+  readonly #queues = new BoundedMap<PeerId, PushQueue<Item>>(LIMITS.rosterMembers);
 
   constructor(deps: PusherDeps) {
     this.#deps = deps;
@@ -77,8 +83,9 @@ export class Pusher {
     onRefusal?: Item['onRefusal'],
   ): Promise<void> {
     const message = this.#open ?? this.#begin();
-    message.items.push({ version, content, onAck, onRefusal });
-    message.bytes += version.envelope.length + (content?.length ?? 0);
+    const bytes = version.envelope.length + (content?.length ?? 0);
+    message.items.push({ version, content, bytes, onAck, onRefusal });
+    message.bytes += bytes;
     const isFull = message.items.length === MAX_PUSH_VERSIONS || message.bytes >= MAX_PUSH_BYTES;
     this.#open = isFull ? undefined : message;
     await message.sent;
@@ -91,9 +98,22 @@ export class Pusher {
       if (this.#open?.items === items) this.#open = undefined;
       const body = encodeItems(items, this.#deps);
       const peers = this.#deps.direct.connected();
-      return Promise.all(peers.map((peer) => this.#deliver(peer, items, body)));
+      return Promise.all(peers.map((peer) => this.#enqueue(peer, items, body)));
     });
     return { items, bytes: 0, sent };
+  }
+
+  #enqueue(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<void> {
+    const { clock, roundTrip } = this.#deps;
+    const queue = this.#queues.get(peer) ?? new PushQueue<Item>(clock, () => roundTrip(peer));
+    this.#queues.set(peer, queue);
+    return queue.add(items, (part) =>
+      this.#deliver(
+        peer,
+        part,
+        part.length === items.length ? body : encodeItems(part, this.#deps),
+      ),
+    );
   }
 
   async #deliver(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<void> {
@@ -120,7 +140,9 @@ export class Pusher {
       statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, limitMs));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
-      if (toBzzzError(thrown).code === 'DISK_FAILED')
+      const { code } = toBzzzError(thrown);
+      if (code === 'TIMEOUT' || code === 'PEER_UNREACHABLE') this.#queues.get(peer)?.clear();
+      if (code === 'DISK_FAILED')
         for (const { onRefusal } of items)
           onRefusal?.({ peerId: peer, kind: 'records', reason: 'disk' });
       return [];

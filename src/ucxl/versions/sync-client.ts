@@ -42,6 +42,10 @@ export interface SyncDeps extends Pick<Env, 'clock' | 'log'> {
 /** The transport extends it while a page of the feed or of contents is arriving. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 
+/** The items in the first request, and the lowest limit for later ones. */
+const INITIAL_WANTS = 128;
+const MIN_WANTS = 16;
+
 /** The error for requests while replication is turned off. */
 export const syncDisabled = (): BzzzError =>
   new BzzzError('BUSY', 'version sync is disabled on this host');
@@ -56,6 +60,8 @@ export class VersionSyncClient {
   #hasStarted = false;
   #isRolledBack = false;
   #incarnation = '';
+  /** Follows the size of the peer's pages, because items that do not fit are requested again. */
+  #maxWants = INITIAL_WANTS;
 
   constructor(deps: SyncDeps, peer: PeerId, signal: AbortSignal) {
     this.#deps = deps;
@@ -127,8 +133,16 @@ export class VersionSyncClient {
     throw this.#badResponse('the IDs are not sorted');
   }
 
-  /** Fetches versions and contents. Rejects a response with more items than it claims to cover. */
-  async get(request: GetRequest): Promise<GetResponse> {
+  /**
+   * Fetches the first `done` of the wanted versions and contents. Rejects a response with more items
+   * than it claims to cover.
+   */
+  async get(wanted: GetRequest): Promise<GetResponse> {
+    const request = {
+      ...wanted,
+      ids: wanted.ids.slice(0, this.#maxWants),
+      pins: wanted.pins.slice(0, Math.max(0, this.#maxWants - wanted.ids.length)),
+    };
     const response = decodeGetResponse(await this.#request(TOPICS.get, encodeGetRequest(request)));
     const { done, versions, contents } = response;
     if (done === 0) throw this.#badResponse('none of the requested items were processed');
@@ -137,6 +151,8 @@ export class VersionSyncClient {
     const hasExtraVersions = request.past !== true && versions.length > ids;
     if (hasExtraVersions || contents.length > pins)
       throw this.#badResponse('it contains more items than requested');
+    const isCutOff = done < request.ids.length + request.pins.length;
+    this.#maxWants = Math.max(isCutOff ? MIN_WANTS : this.#maxWants, 2 * done);
     return response;
   }
 

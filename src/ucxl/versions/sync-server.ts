@@ -10,6 +10,7 @@ import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
 import type { ContentStore } from './content-store.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
+import type { PageSizes } from './page-sizes.ts';
 import { isCorruption } from './rows.ts';
 import type { VersionStore } from './store.ts';
 import { syncDisabled } from './sync-client.ts';
@@ -61,10 +62,14 @@ export interface SyncServerDeps {
   /** Votes on the version that such a writer then proposes. */
   readonly accept: (from: PeerId, request: AcceptRequest) => Promise<AcceptAnswer>;
   readonly log: Logger;
+  readonly pages: PageSizes;
   readonly checkpoints: FeedCheckpoints;
   /** Called when a peer proves that this host's disk was rolled back. */
   readonly onRollback: () => void;
 }
+
+/** The encoded size of a version id. */
+const ID_BYTES = 34;
 
 /** Registers the handlers. Call it once, before the first connection. */
 export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: SyncServerDeps): void {
@@ -76,14 +81,22 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
   handle(TOPICS.push, async (from, body) =>
     encodePushResponse(await ingest(from, decodePush(body))),
   );
-  handle(TOPICS.feed, async (by, body) =>
-    encodeFeedPage(await handleFeed(deps, by, decodeFeedRequest(body))),
+  handle(TOPICS.feed, (by, body) =>
+    deps.pages.next(by, async (maxBytes) =>
+      encodeFeedPage(await handleFeed(deps, by, decodeFeedRequest(body), maxBytes)),
+    ),
   );
   handle(TOPICS.ids, async (_, body) =>
     encodeListResponse(await handleList(deps, decodeListRequest(body))),
   );
-  handle(TOPICS.get, async (_, body) =>
-    encodeGetResponse(await handleGet(deps, decodeGetRequest(body))),
+  handle(TOPICS.get, (by, body) =>
+    deps.pages.next(by, async (pageBytes) => {
+      const request = decodeGetRequest(body);
+      // A client is waiting for ancestors, so they take as few round trips as possible. Release 0.5
+      // repeats a long request for each page, which must not cost more than the page.
+      const maxBytes = request.past ? MAX_RESPONSE_BYTES : Math.max(pageBytes, body.length);
+      return encodeGetResponse(await handleGet(deps, request, maxBytes));
+    }),
   );
   handle(TOPICS.reserve, async (by, body) =>
     encodeReserveResponse(await vote(by, decodeReserveRequest(body))),
@@ -107,6 +120,7 @@ async function handleFeed(
   deps: HandlerDeps,
   peer: PeerId,
   request: FeedRequest,
+  maxBytes: number,
 ): Promise<FeedPage> {
   const { store, checkpoints } = deps;
   const { life, from, hash } = request;
@@ -116,7 +130,7 @@ async function handleFeed(
   const signed = request.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
   const own = { life: end.life, from: begin, end: end.n, hash: store.hash, ...signed };
   if (equalBytes(hash, own.hash)) return { ...own, ids: [] };
-  return { ...own, ids: await store.ids(begin, MAX_IDS) };
+  return { ...own, ids: await store.ids(begin, Math.min(MAX_IDS, Math.ceil(maxBytes / ID_BYTES))) };
 }
 
 /**
@@ -165,6 +179,7 @@ async function handleList(
 async function handleGet(
   deps: HandlerDeps,
   { ids, pins, past = false }: GetRequest,
+  maxBytes: number,
 ): Promise<GetResponse> {
   const { contents } = deps;
   const response = { done: 0, versions: [] as Uint8Array[], contents: [] as Uint8Array[] };
@@ -174,7 +189,7 @@ async function handleGet(
   ];
   let size = 0;
   for (const [i, load] of loaders.entries()) {
-    if (size > MAX_RESPONSE_BYTES) break;
+    if (size > maxBytes) break;
     const bytes = await load();
     response.done++;
     if (bytes === undefined) continue;
@@ -188,7 +203,7 @@ async function handleGet(
   const queue = await Promise.all(ids.map(versionOf));
   for (const version of queue) {
     for (const id of version?.parents ?? []) {
-      if (response.versions.length === MAX_WANTS || size > MAX_RESPONSE_BYTES) return response;
+      if (response.versions.length === MAX_WANTS || size > maxBytes) return response;
       if (seen.has(id)) continue;
       seen.add(id);
       const parent = await versionOf(id);
