@@ -4,7 +4,15 @@
  */
 import { execFileSync } from 'node:child_process';
 import { verify } from 'node:crypto';
-import { cpSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  linkSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -13,26 +21,30 @@ import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { bech32 } from '@scure/base';
 import { Encrypter } from 'age-encryption';
 import { unpackTar } from 'modern-tar';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { decodeHostState } from '../../../src/backup/host-state.ts';
 import { hostEntries } from '../../../src/backup/snapshot/contents.ts';
+import { entryName } from '../../../src/backup/snapshot/files.ts';
 import { ArchiveReader, ArchiveWriter, type Entry } from '../../../src/backup/snapshot/format.ts';
 import { openSnapshot, readRestorable } from '../../../src/backup/snapshot/read.ts';
 import { lostByReplacing } from '../../../src/backup/snapshot/restorable.ts';
 import { storeSnapshot } from '../../../src/backup/snapshot/save.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
+import { contentPin } from '../../../src/base/codec.ts';
 import { createSigner } from '../../../src/base/envelope.ts';
 import { assert } from '../../../src/base/errors.ts';
 import { run } from '../../../src/cli/run.ts';
+import { BlockDisk } from '../../../src/dht/blocks/block-disk.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { x25519Suite } from '../../../src/threshold/suites/decryption.ts';
 import { inProcess, type Ran } from '../../cli/harness.ts';
 import { lacks } from '../../support/programs.ts';
-import { testSigner } from '../../support/world.ts';
+import { quietLogger as log, testSigner } from '../../support/world.ts';
 import { all } from '../contents.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'bzzz-snapshot-'));
@@ -60,10 +72,10 @@ const { identity } = decodeHostState(
 const saver = createSigner(privateKeyFromProtobuf(identity) as Ed25519PrivateKey);
 
 /** Signs other entries as a complete snapshot, as a faulty host could. */
-function signed(contents: readonly Entry[], signer = saver): Buffer {
+function signed(contents: readonly Entry[], signer = saver, files = outcome.files): Buffer {
   const writer = new ArchiveWriter({ ...head, savedBy: signer.peerId });
   const parts = [writer.start(), ...contents.map((entry) => writer.add(entry))];
-  return Buffer.concat([...parts, writer.finish(outcome, signer).bytes]);
+  return Buffer.concat([...parts, writer.finish({ ...outcome, files }, signer).bytes]);
 }
 const without = (pattern: RegExp): Entry[] => entries.filter(({ name }) => !pattern.test(name));
 
@@ -170,6 +182,59 @@ describe('snapshot restore', () => {
   ])('refuses %s with an empty list', async (options, message) => {
     const ran = await bzzz(`snapshot restore @lab.snap --data-dir @new ${options}`, '# none\n');
     expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
+  });
+});
+
+describe('the blocks of a restore', () => {
+  const SIZE = 1_048_576;
+  const blocks = [1, 2, 3, 4, 5].map((n) => new Uint8Array(SIZE).fill(n));
+  const withBlocks = (all: readonly Uint8Array[]): Buffer =>
+    signed(
+      [...entries, ...all.map((bytes, n) => ({ name: entryName(n + 1, 'block'), bytes }))],
+      saver,
+      { ...outcome.files, bytes: outcome.files.bytes + all.length * SIZE },
+    );
+  const verified = withBlocks(blocks);
+
+  /** Overwrites the file with `later` when the plan is shown, which is between the two passes. */
+  async function restore(dir: string, later: Uint8Array) {
+    writeFileSync(at('blocks.snap'), verified);
+    let text = '';
+    const write = (part: string | Uint8Array): void => {
+      if (String(part).includes('age1')) writeFileSync(at('blocks.snap'), later);
+      text += part;
+    };
+    const line = `snapshot restore ${at('blocks.snap')} --data-dir ${at(dir)} -i - --hosts n1,n2 --yes ${head.clusterName}`;
+    const { code } = await run(line.split(' '), {
+      out: { write },
+      err: { write },
+      stdin: Readable.from([readFileSync(at('n1.key'))]),
+      env: { HOME: home, BZZZ_GROUP_SOCKET: 'off' },
+    });
+    return { code, text };
+  }
+
+  it('are stored under their own CIDs', async () => {
+    const { code, text } = await restore('unchanged', verified);
+    expect(code, text).toBe(0);
+    const store = await openStore(at('unchanged/db'), 'existing');
+    onTestFinished(() => store.close());
+    const deps = { disk: store.root.sub('blocks'), files: store.blockFiles, log, onLost() {} };
+    const disk = new BlockDisk(true, deps);
+    await disk.open(() => true);
+    for (const bytes of blocks) expect((await disk.read(contentPin(bytes)))?.[0]).toBe(bytes[0]);
+  });
+
+  it.each([
+    ['replaced', withBlocks(blocks.toReversed())],
+    ['modified', verified.with(2 * SIZE, 0)],
+    ['truncated', withBlocks(blocks.toReversed()).subarray(0, 5 * SIZE)],
+  ])('are discarded if the file is %s after its verification', async (change, later) => {
+    const dir = `changed-${change[0]}`;
+    const { code, text } = await restore(dir, later);
+    expect(code).not.toBe(0);
+    expect(text).toMatch(new RegExp(`(is|was) ${change}`));
+    expect(readdirSync(at(dir))).toEqual([]);
   });
 });
 
