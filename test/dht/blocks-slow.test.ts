@@ -1,15 +1,19 @@
 /** Deadlines of the block protocol on slow links, in virtual time. */
+import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import { BlockClient } from '../../src/dht/blocks/client.ts';
+import { BlockClient, partialBlock } from '../../src/dht/blocks/client.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
 import { Holders } from '../../src/dht/blocks/holders.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { PushWindow } from '../../src/dht/blocks/push-window.ts';
+import { ContentRepair, type RepairDeps } from '../../src/dht/blocks/repair.ts';
 import { blockFetcher } from '../../src/dht/blocks/spool.ts';
 import { storageProof } from '../../src/dht/blocks/storage-proof.ts';
+import type { Pin } from '../../src/dht/blocks/store.ts';
+import { Transfer } from '../../src/dht/blocks/transfer.ts';
 import {
   type BlockNet,
   type BlockRequest,
@@ -18,7 +22,7 @@ import {
 } from '../../src/dht/blocks/wire.ts';
 import { requireAck } from '../../src/dht/quorum.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { testClock } from '../support/world.ts';
+import { quietLogger, testClock } from '../support/world.ts';
 
 const peer = 'holder' as PeerId;
 const block = new Uint8Array(LIMITS.chunkBytes);
@@ -56,7 +60,10 @@ function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
 }
 
 describe('a holder', () => {
-  function recruit(bytesPerSecond: number, { writes = 1, endsAt = list.size } = {}) {
+  function recruit(
+    bytesPerSecond: number,
+    { writes = 1, endsAt = list.size, isRepair = false } = {},
+  ) {
     const deps = world(async function* (request) {
       if (request.t !== 'hold') throw new Error('expected a request to hold');
       for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond)
@@ -76,6 +83,9 @@ describe('a holder', () => {
       quorum: 1,
       signal,
       own,
+      known: isRepair
+        ? { confirmed: new Set<PeerId>(), stalled: new Set<PeerId>(), onFalseClaim() {} }
+        : undefined,
     };
     const all = Array.from({ length: writes }, () => holders.find({ ...search, check: 'all' }));
     return { clock: deps.clock, found: deps.finish(Promise.all(all)) };
@@ -97,6 +107,12 @@ describe('a holder', () => {
         why: expect.stringMatching(/too slow: (1\.9|2) KiB\/s/),
       }),
     );
+  });
+
+  it('cannot delay a repair by reporting slow progress', async () => {
+    const { clock, found } = recruit(8_192, { isRepair: true });
+    await found;
+    expect(clock.now()).toBeLessThan(30_000);
   });
 
   it('gains no time by reporting more than the content', async () => {
@@ -122,11 +138,87 @@ describe('a provider', () => {
     expect(counters.get('silent')).toBe(0);
   });
 
+  it('cannot stall one request by serving another', async () => {
+    const rates = [1, 8_192];
+    const deps = world(async function* () {
+      const rate = rates.shift()!;
+      yield encodeBlockFrame({ t: 'raw' });
+      for (;;) yield new Uint8Array(rate);
+    });
+    const client = new BlockClient(
+      { requestMs: 30_000, parallel: 2, holds: 1, waiting: 8 },
+      { ...deps, direct: null, statementsFor: () => undefined, onStatements: async () => {} },
+    );
+    const fetch = () => {
+      const blocks = list.chunks.map((cid) => partialBlock(cid, block.length));
+      return client.fetchBlocks(peer, blocks, () => {}, signal);
+    };
+    const [stalled, served] = [fetch(), fetch()];
+    expect(await deps.finish(stalled)).toBe('silent');
+    expect(deps.clock.now()).toBeLessThan(40_000);
+    expect(await deps.finish(served)).toBe('done');
+  });
+
+  it('cannot take turns with another at sending parts of a corrupt block', async () => {
+    let requests = 0;
+    const deps = world(async function* () {
+      yield encodeBlockFrame({ t: 'raw' });
+      if (++requests < 100) yield new Uint8Array(LIMITS.largeChunkBytes / 2);
+      throw new Error('reset');
+    });
+    const client = new BlockClient(
+      { requestMs: 30_000, parallel: 2, holds: 1, waiting: 8 },
+      { ...deps, direct: null, statementsFor: () => undefined, onStatements: async () => {} },
+    );
+    const large = {
+      size: LIMITS.smallChunksBytes + LIMITS.largeChunkBytes,
+      chunks: new Array<string>(LIMITS.smallChunksBytes / block.length + 1).fill(contentPin(block)),
+    };
+    const transfer = new Transfer(large, Readable.from([peer, 'other']), { ...deps, client });
+    const last = transfer.fetch([large.chunks.length - 1], signal).next();
+    await expect(deps.finish(last)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(requests).toBeLessThan(20);
+  });
+
   it('below it causes an error that states the rate', async () => {
     await expect(fetchAt(512).blocks).rejects.toMatchObject({
       why: expect.stringMatching(/too slow: [45]\d\d B\/s/),
     });
   });
+});
+
+it('repairs other content during a slow transfer, and does not drop the waiting ones', async () => {
+  const clock = testClock();
+  const pins = ['slow', 'waiting', 'whole'].map((root) => ({ root, owner: peer }));
+  const calls: string[] = [];
+  const deps = {
+    ...{ clock, random: systemRandom, log: quietLogger, members: () => [], online: () => [] },
+    store: {
+      pins: () => pins,
+      pinned: (root: string) => pins.find((pin) => pin.root === root),
+      complete: (root: string) => root === 'whole',
+      missing: () => [0],
+    },
+    retention: { heldFor: () => [peer] },
+    ledger: new Map(),
+    survey: { ask: async () => ({ answers: new Map(), stalled: new Set() }) },
+    fetchMissing: ({ root }: Pin) => new Promise(() => calls.push(`fetch ${root}`)),
+    async replicate({ root }: Pin) {
+      calls.push(`replicate ${root}`);
+      return { pending: 0, holders: [] };
+    },
+    drop: async (root: string) => calls.push(`drop ${root}`),
+  } as unknown as RepairDeps;
+  const options = { replication: 3, intervalMs: 30_000, soonMs: 1_000, retryMs: 5_000 };
+  const repair = new ContentRepair(options, deps);
+  repair.start();
+  for (let seconds = 0; seconds < 300; seconds++) {
+    await new Promise((done) => setImmediate(done));
+    clock.advance(1_000);
+  }
+  expect(calls.slice(0, 3)).toEqual(['fetch slow', 'replicate whole', 'replicate whole']);
+  expect(new Set(calls).size).toBe(2);
+  await repair.stop();
 });
 
 it('pushes a whole block only while the link is known to be fast', async () => {

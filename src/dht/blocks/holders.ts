@@ -10,7 +10,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { MIN_BYTES_PER_SECOND } from '../../base/progress-deadline.ts';
+import { MIN_BYTES_PER_SECOND, slowestMs } from '../../base/progress-deadline.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import type { Refusal } from '../refusal.ts';
 import {
@@ -199,7 +199,8 @@ export class Holders {
     const responses = await fanOut<HoldResponse>({
       peers,
       width: wanted,
-      timeoutMs: idleMs + (1_000 * (ahead + size)) / MIN_BYTES_PER_SECOND,
+      // A repair must get on to other contents. A slow member keeps fetching, and a retry finds it.
+      timeoutMs: idleMs + (known === undefined ? slowestMs(ahead + size) : 0),
       graceMs: this.#options.graceMs,
       clock,
       signal,

@@ -41,6 +41,8 @@ export interface RepairDeps extends Env {
   readonly retention: Pick<Retention, 'heldFor'>;
   readonly ledger: ReplicaLedger;
   readonly survey: Survey;
+  /** Fetches the blocks that this node lacks, or joins the running transfer. Never rejects. */
+  readonly fetchMissing: (pin: Pin) => Promise<void>;
   /** Checks one content, recruits its missing holders, and records the result in the ledger. */
   readonly replicate: (pin: Pin, known: Known, signal: AbortSignal) => Promise<PutOutcome>;
   /** Deletes content from this node. */
@@ -62,6 +64,8 @@ const CONTENTS_PER_BATCH = 256;
 export const SPOT_CHECKS = 16;
 /** A check reads and hashes blocks on every holder, so a routine pass mostly pauses. */
 const PAUSE_RATIO = 4;
+/** A transfer at the minimum rate can take a day, so a longer one continues in the background. */
+const FETCH_WAIT_MS = 60_000;
 
 export class ContentRepair {
   /** The counters of `#replicator`: `replicated`, `replicateFailed` and `replicateDropped`. */
@@ -72,6 +76,8 @@ export class ContentRepair {
   readonly #republisher: Republisher;
   /** The number of missing blocks of each incomplete pin at the last pass. */
   readonly #incomplete = new Map<string, number>();
+  /** The owners of the contents in background transfers. Their other incomplete contents wait. */
+  readonly #slowOwners = new Set<PeerId>();
   /** The members that failed a spot check in the latest pass. Their answers are not trusted. */
   readonly #suspects = new Set<PeerId>();
   /**
@@ -225,6 +231,8 @@ export class ContentRepair {
     // Read before the check, because its result says nothing about a later change or a later put.
     const verified = this.#verified;
     const queued = this.#replicator.backlog.get(root);
+    if (!store.complete(root) && !(await this.#fetchMissing(pin))) return false;
+    if (store.pinned(root) === undefined) return true;
     const known = {
       confirmed: new Set(isSpotCheck ? [] : this.#claimants(root, findings)),
       stalled: findings.stalled,
@@ -240,6 +248,24 @@ export class ContentRepair {
     return online().every((peer) => holders.includes(peer));
   }
 
+  /** @returns false if the transfer is still running, or has to wait for another. */
+  #fetchMissing(pin: Pin): Promise<boolean> {
+    const { clock, fetchMissing } = this.#deps;
+    return new Promise((resolve) => {
+      if (this.#slowOwners.has(pin.owner)) return resolve(false);
+      const transfer = fetchMissing(pin);
+      const cancel = clock.after(FETCH_WAIT_MS, () => {
+        this.#slowOwners.add(pin.owner);
+        void transfer.then(() => this.#slowOwners.delete(pin.owner));
+        resolve(false);
+      });
+      void transfer.then(() => {
+        cancel();
+        resolve(true);
+      });
+    });
+  }
+
   /**
    * Drops incomplete content if no block has arrived since the previous pass. Content that this
    * node itself wants is never dropped.
@@ -247,6 +273,7 @@ export class ContentRepair {
   async #dropIfAbandoned(root: string): Promise<void> {
     const { self, store, retention, log, drop } = this.#deps;
     const pin = store.pinned(root);
+    if (pin !== undefined && this.#slowOwners.has(pin.owner)) return;
     const missing = pin === undefined || store.complete(root) ? 0 : store.missing(pin).length;
     const isStuck = missing > 0 && this.#incomplete.get(root) === missing;
     if (missing === 0) this.#incomplete.delete(root);
