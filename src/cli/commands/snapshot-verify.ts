@@ -235,12 +235,16 @@ export async function verifySnapshot(
   const link = matchLogin ? await linkOfLogin(context) : undefined;
   using cleanup = new DisposableStack();
   const identities = await readIdentities(context, keyFiles, cleanup);
-  const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) => {
-    const options = { signal: context.signal, onProgress };
-    return path === '-'
-      ? readSnapshot('stdin', stdinOf(context), options)
-      : openSnapshot(path, options);
-  });
+  const snapshot = await withByteProgress<SnapshotContents>(
+    context,
+    'verifying snapshot',
+    (onProgress) => {
+      const options = { signal: context.signal, onProgress };
+      return path === '-'
+        ? readSnapshot('stdin', stdinOf(context), options)
+        : openSnapshot(path, options);
+    },
+  );
   if (link !== undefined) checkAgainst(link, snapshot);
   const opened: OpenedSeals[] = [];
   for (const identity of identities) opened.push(await tryRecoveryKey(snapshot, identity));

@@ -53,7 +53,6 @@ async function spool(stream: AsyncIterable<Uint8Array>, newFile: () => string): 
   if (start.length <= MEMORY_BYTES) return blobOf(start);
   const file = newFile();
   try {
-    // A write stream would still queue or write a part after it has been freed.
     await writeFile(file, chunks.rest(), { flag: 'wx', mode: 0o600 });
     return await openAsBlob(file);
   } catch (cause) {

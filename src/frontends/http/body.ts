@@ -8,9 +8,9 @@ import type { IncomingMessage } from 'node:http';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
-import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { limitText } from '../../base/size-text.ts';
+import { noteDeadBuffer } from '../../system/dead-buffers.ts';
 
 /**
  * The response header for the media type of stored content. `Content-Type` itself is always
@@ -118,7 +118,7 @@ export function contentBody(incoming: IncomingMessage) {
 }
 
 /**
- * Streams a body of up to `maxBytes`, with backpressure. A part is freed when the next is requested.
+ * Streams a body of up to `maxBytes`, with backpressure.
  * @throws TOO_LARGE, INTERRUPTED while the stream is read.
  */
 async function* streamBody(
@@ -136,7 +136,7 @@ async function* streamBody(
       length += chunk.length;
       if (length > maxBytes) throw tooLong();
       yield chunk;
-      free(chunk);
+      noteDeadBuffer(chunk.length);
     }
   } catch (thrown) {
     if (thrown instanceof BzzzError) throw thrown;
