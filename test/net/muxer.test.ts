@@ -10,6 +10,7 @@ import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { muxer, pingMuxer } from '../../src/net/wire/muxer.ts';
+import { noiseCrypto } from '../../src/net/wire/noise-crypto.ts';
 import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 import { until } from './support.ts';
 
@@ -36,7 +37,9 @@ async function host(variant: Variant) {
     addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
     transports: [tcp()],
     streamMuxers: [() => factory],
-    connectionEncrypters: [isStock ? noise() : withWriteCoalescing(noise())],
+    connectionEncrypters: [
+      isStock ? noise() : withWriteCoalescing(noise({ crypto: noiseCrypto() })),
+    ],
     connectionMonitor: { enabled: false },
   });
   onTestFinished(() => node.stop());
@@ -173,5 +176,24 @@ it.each([
   onTestFinished(() => write.mockRestore());
   const done = transfer(100);
   expect(write).toHaveBeenCalledTimes(count);
+  await done;
+});
+
+it.each([
+  { isSocketFull: false, buffers: 1 },
+  { isSocketFull: true, buffers: 2 },
+])('two large messages take $buffers buffers (socket full: $isSocketFull)', async (row) => {
+  const { transfer } = await pair('ours');
+  const write = vi.spyOn(Socket.prototype, 'write');
+  onTestFinished(() => write.mockRestore());
+  await transfer(1);
+  const socket = write.mock.contexts[0] as Socket;
+  if (row.isSocketFull) socket.cork();
+  write.mockClear();
+  void transfer(20_000);
+  const done = transfer(20_000);
+  const large = write.mock.calls.map(([part]) => part as Buffer).filter(({ length }) => length > 2);
+  expect(new Set(large.map(({ buffer }) => buffer)).size).toBe(row.buffers);
+  socket.uncork();
   await done;
 });

@@ -8,6 +8,7 @@ import type { ICryptoInterface } from '@chainsafe/libp2p-noise';
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto';
 import { nativeSodium } from '../../base/native-sodium.ts';
 import { noteDeadBuffer } from '../../system/dead-buffers.ts';
+import { ciphertextBuffer } from './write-coalescing.ts';
 
 const TAG_BYTES = 16;
 
@@ -31,8 +32,7 @@ export function noiseCrypto(): ICryptoInterface {
   return {
     ...defaultCrypto,
     chaCha20Poly1305Encrypt(data, nonce, associated, key) {
-      noteDeadBuffer(data.byteLength);
-      const output = Buffer.allocUnsafe(data.byteLength + TAG_BYTES);
+      const output = ciphertextBuffer(data.byteLength + TAG_BYTES);
       const input = gather(data, output.subarray(0, data.byteLength));
       addon.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
       return output;

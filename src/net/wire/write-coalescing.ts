@@ -1,16 +1,34 @@
 /**
- * Write coalescing: sends a small Noise message with one system call. It is installed by wrapping
- * the Noise encrypter, and uses only libp2p's public interfaces.
+ * Write coalescing: sends a Noise message with one system call. It is installed by wrapping
+ * the Noise encrypter.
  *
  * js-libp2p writes the length prefix of each encrypted message separately, and every yamux frame is
  * such a message. With Nagle's algorithm off, each write is its own packet and may wake the peer
  * for two bytes. The system call is most of the cost of a small message.
+ *
+ * For a large message, mapping a new buffer costs as much as the cipher. Its buffer is therefore
+ * reused if the kernel takes the whole message at once.
  * @module
  */
+import { Socket } from 'node:net';
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
+import { noteDeadBuffer } from '../../system/dead-buffers.ts';
 
 /** Copying a larger message costs about as much as the second write. */
 const MAX_COPY_BYTES = 16_384;
+const MAX_NOISE_MESSAGE_BYTES = 65_535;
+
+/** The buffer of the latest large message. */
+let latest: { readonly buffer: ArrayBufferLike; isSent: boolean } | undefined;
+
+/** Returns an uninitialized buffer for a message that Noise is about to send. */
+export function ciphertextBuffer(size: number): Buffer {
+  if (size <= MAX_COPY_BYTES) return Buffer.allocUnsafe(size);
+  if (!latest?.isSent) noteDeadBuffer(MAX_NOISE_MESSAGE_BYTES);
+  const { buffer } = latest?.isSent ? latest : Buffer.allocUnsafeSlow(MAX_NOISE_MESSAGE_BYTES);
+  latest = { buffer, isSent: false };
+  return Buffer.from(buffer, 0, size);
+}
 
 type Factory<C> = (components: C) => ConnectionEncrypter;
 
@@ -31,6 +49,19 @@ export function withWriteCoalescing<C>(factory: Factory<C>): Factory<C> {
 
 function coalesceWrites(connection: MessageStream): void {
   const send = connection.send.bind(connection);
-  // `subarray` joins the parts of a list.
-  connection.send = (data) => send(data.byteLength <= MAX_COPY_BYTES ? data.subarray() : data);
+  // A relayed connection has none.
+  const socket: unknown = Reflect.get(connection, 'socket');
+  connection.send = (data) => {
+    // `subarray` joins the parts of a list.
+    if (data.byteLength <= MAX_COPY_BYTES) return send(data.subarray());
+    if (!(socket instanceof Socket) || data instanceof Uint8Array) return send(data);
+    socket.cork();
+    try {
+      return send(data);
+    } finally {
+      socket.uncork();
+      const isSent = socket.writableLength + connection.writeBufferLength === 0;
+      for (const { buffer } of data) if (buffer === latest?.buffer) latest.isSent = isSent;
+    }
+  };
 }
