@@ -84,11 +84,13 @@ describe("a put that fits into the socket's buffer", () => {
   async function put(mode: Mode) {
     const { bzzz, hosts, clock, during } = clientFixture(3, { backend: 'hybrid' });
     onTestFinished(() => bzzz.close());
+    const tried = new Set<string>();
     for (const host of hosts) {
       const send = host.send.bind(host);
       host.mode = mode;
       host.send = async (request) => {
         if (request.body instanceof Uint8Array) {
+          tried.add(host.id);
           request.onSent?.(request.body.length);
           await pause(clock, 10_000, request.signal);
         }
@@ -97,15 +99,15 @@ describe("a put that fits into the socket's buffer", () => {
     }
     const since = clock.now();
     const { queued } = await during(bzzz.put(ADDRESS, CONTENT.subarray(0, 200_000)));
-    return { queued, seconds: Math.round((clock.now() - since) / 1_000) };
+    return { queued, tried: tried.size, seconds: Math.round((clock.now() - since) / 1_000) };
   }
 
   it('is queued after the default timeout if all hosts hang', async () => {
-    expect(await put('unresponsive')).toEqual({ queued: true, seconds: 5 });
+    expect(await put('unresponsive')).toEqual({ queued: true, tried: 3, seconds: 5 });
   });
 
   it('waits for a live host to receive it', async () => {
-    expect(await put('up')).toEqual({ queued: false, seconds: 10 });
+    expect(await put('up')).toEqual({ queued: false, tried: 1, seconds: 10 });
   });
 });
 
