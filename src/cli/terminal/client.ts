@@ -16,7 +16,6 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
-import { subscription } from '../../client/channels.ts';
 import { isChecked, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
@@ -34,7 +33,6 @@ import {
   queryText,
   readAfterProgress,
 } from '../../client/responses.ts';
-import { checkRecipient, checkRemoteBody } from '../../client/secrets.ts';
 import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import type { RouteInput, Routes } from '../../client/types.ts';
@@ -479,8 +477,9 @@ export class ControlClient implements HostClient {
    * Streams a channel's events, and reconnects like `events`.
    * @throws the same errors as `events`, or BAD_REQUEST.
    */
-  subscribe(channel: string): AsyncGenerator<ChannelEvent, void, undefined> {
-    return subscription(channel, (path) => this.#stream(path, undefined, true, false));
+  async *subscribe(channel: string): AsyncGenerator<ChannelEvent, void, undefined> {
+    const { subscription } = await import('../../client/channels.ts');
+    yield* subscription(channel, (path) => this.#stream(path, undefined, true, false));
   }
 
   async *#stream(
@@ -577,6 +576,7 @@ export class ControlClient implements HostClient {
     const outgoing = encodeRequest(method, path, call, headers, signal);
     const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {
+      const { checkRecipient, checkRemoteBody } = await import('../../client/secrets.ts');
       // A forgotten BZZZ_TOKEN also redirects the commands that are meant for the local daemon.
       if (endpoint.targets.some(({ kind }) => kind === 'tcp'))
         checkRemoteBody(`${method} ${path}`, call.json);
