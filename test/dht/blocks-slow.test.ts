@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentPin } from '../../src/base/codec.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { BlockClient, partialBlock } from '../../src/dht/blocks/client.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
@@ -62,12 +63,15 @@ function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
 describe('a holder', () => {
   function recruit(
     bytesPerSecond: number,
-    { writes = 1, endsAt = list.size, isRepair = false } = {},
+    { writes = 1, endsAt = list.size, isRepair = false, resets = 0 } = {},
   ) {
+    let reports = 0;
     const deps = world(async function* (request) {
       if (request.t !== 'hold') throw new Error('expected a request to hold');
-      for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond)
+      for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond) {
         yield encodeBlockFrame({ t: 'progress', have: 0, bytes });
+        if (reports++ < resets) throw new BzzzError('PEER_UNREACHABLE', 'reset');
+      }
       const hash = await storageProof('poly1305', request.nonce!, list, own);
       yield encodeBlockFrame({ t: 'mac', hash: hash! });
     });
@@ -107,6 +111,15 @@ describe('a holder', () => {
         why: expect.stringMatching(/too slow: (1\.9|2) KiB\/s/),
       }),
     );
+  });
+
+  it('is asked again if the connection drops, but only a few times without progress', async () => {
+    expect((await recruit(block.length, { resets: 2 }).found)[0]?.held).toEqual([peer]);
+    expect((await recruit(block.length, { resets: 6 }).found)[0]?.held).toEqual([]);
+  });
+
+  it('that responds but receives nothing has a rate of 0', async () => {
+    expect((await recruit(0).found)[0]?.bytesPerSecond).toBe(0);
   });
 
   it('cannot delay a repair by reporting slow progress', async () => {

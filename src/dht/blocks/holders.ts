@@ -9,12 +9,14 @@ import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { pause } from '../../base/pause.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { MIN_BYTES_PER_SECOND, slowestMs } from '../../base/progress-deadline.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import type { Refusal } from '../refusal.ts';
 import {
   type BlockClient,
+  type HoldOptions,
   type HoldResponse,
   type HoldResult,
   type PartialBlock,
@@ -94,6 +96,15 @@ const TAIL_BYTES = 1_024;
 const idleMsFor = (bytes: number): number => 15_000 + bytes / 1_024;
 /** An attempt that ends sooner says nothing about the rate. */
 const MIN_RATE_SAMPLE_MS = 5_000;
+/**
+ * When a link suddenly slows down, pings wait behind the data in flight, and the connection is
+ * dropped and redialed. A write therefore retries a request that the member was working on. Only
+ * progress renews the retries, so a member that has crashed is soon replaced.
+ */
+const RETRIES = 5;
+const RETRY_MS = 1_000;
+const isInterruption = (thrown: unknown): boolean =>
+  ['PEER_UNREACHABLE', 'TIMEOUT'].includes(toBzzzError(thrown).code);
 
 /** Verifies members' claims to hold the content. */
 interface HolderCheck {
@@ -160,21 +171,34 @@ export class Holders {
       const limit = this.#deadlines.start(peer, idleMs, until);
       const startedAt = clock.now();
       let received = 0;
+      let hasReported = false;
+      let retries = 0;
       // A member cannot gain time by reporting more than the whole content.
       const advanceTo = (bytes: number): void => {
         const more = Math.min(size, bytes) - received;
         if (more <= 0) return;
         received += more;
+        retries = 0;
         limit.advance(more);
         report(peer, received);
       };
+      const onProgress: HoldOptions['onProgress'] = ({ have, bytes }) => {
+        hasReported = true;
+        advanceTo(bytes ?? blockOffset(blocks, have));
+      };
+      const hold = async (): Promise<HoldResult> => {
+        try {
+          return await client.hold(peer, list, limit.signal, { size, nonce, content, onProgress });
+        } catch (thrown) {
+          const mayRetry = known === undefined && hasReported && isInterruption(thrown);
+          if (!mayRetry || ++retries > RETRIES) throw thrown;
+          await pause(clock, RETRY_MS, limit.signal);
+          limit.signal.throwIfAborted();
+          return hold();
+        }
+      };
       try {
-        const result = await client.hold(peer, list, limit.signal, {
-          size,
-          nonce,
-          content,
-          onProgress: ({ have, bytes }) => advanceTo(bytes ?? blockOffset(blocks, have)),
-        });
+        const result = await hold();
         if (result.response === 'held') advanceTo(size);
         return result;
       } catch (thrown) {
@@ -183,7 +207,7 @@ export class Holders {
         limit.end();
         const ms = clock.now() - startedAt;
         const rate = rateOf(limit.signal.reason) ?? Math.floor((1_000 * received) / ms);
-        const isPartial = received > 0 && received < size && ms >= MIN_RATE_SAMPLE_MS;
+        const isPartial = hasReported && received < size && ms >= MIN_RATE_SAMPLE_MS;
         if (isPartial && rate < MIN_BYTES_PER_SECOND) bytesPerSecond = rate;
       }
     };
