@@ -56,13 +56,18 @@ const sized = (bytes: Uint8Array): SizedContent =>
     ? { form: 'large', parts: streamOf(bytes) }
     : { form: 'small', bytes };
 
-/** Combines the replication outcomes of a block list and its blocks into the weaker of the two. */
-export function weakerOutcome(list: WriteOutcome, blocks: WriteOutcome): WriteOutcome {
+/**
+ * Combines the replication outcomes of blocks and of a record that refers to them. Their quorums can
+ * consist of different hosts, so an intersection would understate the number of replicas. Every
+ * returned holder has the blocks, and the record has at least as many replicas.
+ */
+export function weakerOutcome(record: WriteOutcome, blocks: WriteOutcome): WriteOutcome {
+  const withBoth = record.holders.filter((peer) => blocks.holders.includes(peer));
   return {
-    ack: meets(list.ack, blocks.ack) ? blocks.ack : list.ack,
-    holders: list.holders.filter((peer) => blocks.holders.includes(peer)),
-    pending: Math.max(list.pending, blocks.pending),
-    ...refusalsField([...(list.refusals ?? []), ...(blocks.refusals ?? [])]),
+    ack: meets(record.ack, blocks.ack) ? blocks.ack : record.ack,
+    holders: [...new Set([...withBoth, ...blocks.holders])].slice(0, record.holders.length),
+    pending: Math.max(record.pending, blocks.pending),
+    ...refusalsField([...(record.refusals ?? []), ...(blocks.refusals ?? [])]),
   };
 }
 

@@ -7,7 +7,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
-import type { PutOutcome } from '../../../src/dht/store.ts';
+import type { WriteOutcome } from '../../../src/dht/refusal.ts';
 import { type BlockStorage, readAll } from '../../../src/ucxl/content.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
@@ -129,7 +129,7 @@ describe('a small content', () => {
 describe('a large content', () => {
   const large = (i: number) => new Uint8Array(40 * KIB).fill(i);
 
-  async function writer({ ack = 'quorum' }: Partial<PutOutcome> = {}) {
+  async function writer(outcome: Partial<WriteOutcome> = {}) {
     const pins = new Set<string>();
     const blocks: BlockStorage = {
       async add(source, accept) {
@@ -140,7 +140,7 @@ describe('a large content', () => {
         pins.add(root);
         return { root, list, size: bytes.length };
       },
-      ensure: async () => ({ ack, holders: [AUTHOR], pending: 0 }),
+      ensure: async () => ({ ack: 'quorum', holders: [AUTHOR], pending: 0, ...outcome }),
       has: (pin) => pins.has(pin),
       async *read() {},
     };
@@ -149,7 +149,7 @@ describe('a large content', () => {
     const { versions, resolver } = resolverOf(lan, host, blocks);
     const put = (bytes: Uint8Array, options: VersionPutOptions = {}) =>
       lan.runUntilSettled(versions.put(resolver, PAGE, bytes, options));
-    return { host, pins, versions, resolver, put };
+    return { lan, host, pins, versions, resolver, put };
   }
 
   it('may be pruned with its versions only if this host did not already have it', async () => {
@@ -161,6 +161,23 @@ describe('a large content', () => {
     expect(await host.contents.isForVersions(pin)).toBe(true);
     await versions.keepForever(pin);
     expect(await host.contents.isForVersions(pin)).toBe(false);
+  });
+
+  it('is reported on the hosts that have its blocks', async () => {
+    const { put } = await writer();
+    expect((await put(large(1))).holders).toEqual([AUTHOR]);
+  });
+
+  it('states the rate of a slow transfer if its version misses the quorum too', async () => {
+    const { lan, put } = await writer({ ack: 'local', bytesPerSecond: 2 * KIB });
+    await lan.add('b');
+    lan.cut = (_from, _to, topic) => topic === TOPICS.push;
+    await expect(put(large(1), { require: 'quorum' })).rejects.toMatchObject({
+      code: 'NO_QUORUM',
+      message: expect.stringContaining('version 1 was stored'),
+      why: expect.stringContaining('2 KiB/s'),
+      details: { version: 1, bytesPerSecond: 2 * KIB },
+    });
   });
 
   it('gets its version even if its blocks miss the quorum', async () => {
