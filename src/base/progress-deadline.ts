@@ -65,10 +65,16 @@ export function progressDeadline(
 const SLOW_HINT = 'check the network link and the disks at both ends, and try again';
 
 /** The `why` and the `hint` of another error that a slow transfer has caused. */
-export const slowTransfer = (bytesPerSecond: number): { why: string; hint: string } => ({
-  why: `the transfer is too slow: ${sizeText(bytesPerSecond)}/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
-  hint: SLOW_HINT,
-});
+export const slowTransfer = (bytesPerSecond: number): { why: string; hint: string } =>
+  bytesPerSecond === 0
+    ? {
+        why: `the transfer is too slow or the other host is not responding: 0 B/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
+        hint: 'check `bzzz peers` and the network link, and try again',
+      }
+    : {
+        why: `the transfer is too slow: ${sizeText(bytesPerSecond)}/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
+        hint: SLOW_HINT,
+      };
 
 export function tooSlow(bytes: number, ms: number): BzzzError {
   const bytesPerSecond = Math.floor((1_000 * bytes) / ms);

@@ -63,11 +63,15 @@ function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
 describe('a holder', () => {
   function recruit(
     bytesPerSecond: number,
-    { writes = 1, endsAt = list.size, isRepair = false, resets = 0 } = {},
+    { writes = 1, endsAt = list.size, isRepair = false, resets = 0, dropsAfterMs = 0 } = {},
   ) {
     let reports = 0;
-    const deps = world(async function* (request) {
+    const deps = world(async function* (request): AsyncGenerator<Uint8Array> {
       if (request.t !== 'hold') throw new Error('expected a request to hold');
+      if (dropsAfterMs > 0) {
+        deps.clock.advance(dropsAfterMs);
+        throw new BzzzError('PEER_UNREACHABLE', 'reset');
+      }
       for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond) {
         yield encodeBlockFrame({ t: 'progress', have: 0, bytes });
         if (reports++ < resets) throw new BzzzError('PEER_UNREACHABLE', 'reset');
@@ -120,6 +124,11 @@ describe('a holder', () => {
 
   it('that responds but receives nothing has a rate of 0', async () => {
     expect((await recruit(0).found)[0]?.bytesPerSecond).toBe(0);
+  });
+
+  it('that disconnects before its first report has a rate of 0, unless it does so at once', async () => {
+    expect((await recruit(0, { dropsAfterMs: 5_000 }).found)[0]?.bytesPerSecond).toBe(0);
+    expect((await recruit(0, { dropsAfterMs: 1 }).found)[0]?.bytesPerSecond).toBeUndefined();
   });
 
   it('cannot delay a repair by reporting slow progress', async () => {
@@ -232,6 +241,16 @@ it('repairs other content during a slow transfer, and does not drop the waiting 
   expect(calls.slice(0, 3)).toEqual(['fetch slow', 'replicate whole', 'replicate whole']);
   expect(new Set(calls).size).toBe(2);
   await repair.stop();
+});
+
+it('pushes only one block of a burst after a pause', async () => {
+  const clock = testClock();
+  const window = new PushWindow(clock);
+  const push = () => window.run(block.length, async (mayPush) => mayPush);
+  await push();
+  expect(await Promise.all([push(), push()])).toEqual([true, true]);
+  clock.advance(2_000);
+  expect(await Promise.all([push(), push()])).toEqual([true, false]);
 });
 
 it('pushes a whole block only while the link is known to be fast', async () => {

@@ -202,6 +202,9 @@ export class Holders {
         if (result.response === 'held') advanceTo(size);
         return result;
       } catch (thrown) {
+        // A slow link can lose its connection before the first report. A closed port fails at once.
+        const hasWaited = clock.now() - startedAt >= MIN_RATE_SAMPLE_MS;
+        if (!hasReported && hasWaited && isInterruption(thrown)) bytesPerSecond ??= 0;
         throw limit.signal.reason ?? thrown;
       } finally {
         limit.end();
