@@ -26,6 +26,8 @@ export interface BlockStreamsOptions {
 export interface BlockStreamsDeps {
   readonly host: ProtocolHost;
   readonly gate: Pick<MemberGate, 'guard' | 'isCleared'>;
+  /** Called whenever data arrives, even part of a frame. */
+  onBlockData?(peer: PeerId): void;
 }
 
 /**
@@ -85,6 +87,8 @@ export class BlockStreams implements BlockNet {
       closed.abort(new BzzzError('PEER_UNREACHABLE', 'the stream was closed'));
     if (stream.status === 'open') stream.addEventListener('close', onClose, { once: true });
     else onClose();
+    const peer = idOf(connection.remotePeer);
+    stream.addEventListener('message', () => this.#deps.onBlockData?.(peer));
     return {
       ...frameStream(stream, { maxBytes: LIMITS.blockFrameBytes, stepMs: this.#options.stepMs }),
       pace: (wanted) => pacer.take(wanted, closed.signal),

@@ -15,6 +15,7 @@
  * | has not | every `everyMs` | ping |
  * | has an outdated payload, and got no ping or pong in two rounds | every `everyMs` | ping |
  * | is silent, and has ignored two pings | after `deadMs` | disconnect |
+ * | the same, but still sends block data | after `STUCK_STREAM_MS` | disconnect |
  * | is connected without a direct stream | after `noStreamMs` | disconnect |
  *
  * If this process itself was paused, the timeouts start over. While it is overloaded, they are
@@ -64,6 +65,8 @@ export interface ConnectionMonitorDeps extends NetEnv {
 interface PeerState {
   /** When the stream opened or this process resumed. Silence counts from then at the earliest. */
   watchedSince: number;
+  /** When data last arrived on a block stream. */
+  blockDataAt?: number;
   /** When the last two pings were sent, newest first. */
   pingedAt: readonly number[];
   /** The send time of each unanswered ping, by sequence number. A slow link may have several. */
@@ -80,6 +83,8 @@ const TOPIC = 'pulse';
 const PING = 0;
 const PONG = 1;
 const HEADER_BYTES = 5;
+/** Block data excuses a silent direct stream for this long. Only reconnecting repairs a stuck one. */
+const STUCK_STREAM_MS = 60_000;
 const RTT_SAMPLES = 5;
 /** A round-trip time this far above the minimum is measured again, in case the path has changed. */
 const RTT_JUMP_MS = 100;
@@ -148,6 +153,12 @@ export class ConnectionMonitor {
       : Math.max(0, this.#deps.clock.now() - this.#lastSeenAt(peer, state));
   }
 
+  /** Counts data on a block stream as a sign of life, because pongs can wait behind it. */
+  onBlockData(peer: PeerId): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined) state.blockDataAt = this.#deps.clock.now();
+  }
+
   /** Runs one round: sends the pings that are due and disconnects silent peers. */
   tick(): void {
     const { direct, clock, connectedMembers } = this.#deps;
@@ -199,6 +210,8 @@ export class ConnectionMonitor {
     );
     const [, secondLastPingAt = Number.NEGATIVE_INFINITY] = state.pingedAt;
     const deadMs = this.#options.deadMs + graceMs(this.#deps.clock);
+    const isSending = state.blockDataAt !== undefined && now - state.blockDataAt <= deadMs;
+    if (isSending && now - lastSeenAt <= STUCK_STREAM_MS) return false;
     return now - lastSeenAt > deadMs && secondLastPingAt >= lastSeenAt;
   }
 

@@ -74,6 +74,20 @@ describe('ConnectionMonitor', () => {
     expect(sent.length).toBeGreaterThan(30);
   });
 
+  it.each([
+    [20, 25],
+    [600, 61],
+  ])('disconnects a peer that sends only block data for %i s after %i s', (sending, expected) => {
+    const { clock, state, cuts, a } = pair();
+    state.cut = true;
+    let seconds = 0;
+    for (; !cuts.some((cut) => cut.startsWith('a cuts')); seconds++) {
+      if (seconds < sending) a.onBlockData(B);
+      clock.advance(1_000);
+    }
+    expect(Math.abs(seconds - expected)).toBeLessThanOrEqual(1);
+  });
+
   it('reports how long a peer has been silent before it disconnects it', () => {
     const { clock, state, cuts, a } = pair();
     clock.advance(60_000);
