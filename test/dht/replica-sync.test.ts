@@ -9,6 +9,7 @@ import { TOPIC_BUDGETS, type Topic } from '../../src/base/budgets.ts';
 import { sha256, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock, DirectHandler } from '../../src/base/ports.ts';
+import { slowestMs } from '../../src/base/progress-deadline.ts';
 import { repairRank } from '../../src/dht/anti-entropy/repair-core.ts';
 import { ReplicaSync } from '../../src/dht/anti-entropy/replica-sync.ts';
 import {
@@ -60,10 +61,10 @@ const rules = createRules([
   UNION,
 ]);
 
-function recordsOf(count: number, seed = 'records') {
+function recordsOf(count: number, seed = 'records', bytes = VALUE_BYTES) {
   const random = testRandom(seed);
   return Array.from({ length: count }, () => {
-    const value = new Uint8Array(VALUE_BYTES);
+    const value = new Uint8Array(bytes);
     value.set(random.bytes(32));
     return { key: rules.key('c', contentKey(value)), value };
   });
@@ -316,9 +317,24 @@ describe('a pass', () => {
     expect(await world.missing(records)).toBe(records.length);
   });
 
+  it.each([
+    ['keeps sending to a host at the minimum rate', 120, false],
+    ['leaves such a host to the next pass after about 20 minutes', 400, true],
+  ])('%s', async (_name, count, needsRetry) => {
+    const { a, b } = await filled(2, 0);
+    for (const { key, value } of recordsOf(count, 'large', 32_000))
+      await a.datastore.store(key, value);
+    const handler = world.handlers.get(`${b.id} records/push`)!;
+    world.handlers.set(`${b.id} records/push`, (from, body) => {
+      world.time.advance(slowestMs(body.length));
+      return handler(from, body);
+    });
+    expect(await a.sync.republish(signal)).toMatchObject({ needsRetry });
+  });
+
   it('gives up on a host that delays every response, and continues in the next pass', async () => {
     const { a, b } = await filled(2, 0);
-    const records = recordsOf(13 * PUSH_RECORDS);
+    const records = recordsOf(15 * PUSH_RECORDS);
     for (const { key, value } of records) await a.datastore.store(key, value);
     const handler = world.handlers.get(`${b.id} records/push`)!;
     world.handlers.set(`${b.id} records/push`, (from, body) => {

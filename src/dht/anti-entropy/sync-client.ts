@@ -17,6 +17,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause, unlessAborted } from '../../base/pause.ts';
 import type { Direct, Env } from '../../base/ports.ts';
+import { slowestMs } from '../../base/progress-deadline.ts';
 import { differingRanges, digestsFromWire, RANGES, rangeName } from '../../base/reconciliation.ts';
 import type { Rpc } from '../../base/rpc.ts';
 import type { OutgoingRecord } from '../kad/peer-requests.ts';
@@ -63,14 +64,17 @@ interface Exchange extends SyncPass {
   declinedCount: number;
   /** How much longer the pass may wait for this peer. */
   allowanceMs: number;
+  /** How much more allowance the peer can earn by receiving records. */
+  creditLeftMs: number;
 }
 
 const RESPONSE_TIMEOUT_MS = 30_000;
 /**
  * The total time that a pass waits for one peer. Passes run one at a time, so a peer that responded
- * just before every timeout could otherwise hold up the repairs for all others for days.
+ * just before every timeout could otherwise hold up the repairs for all others for days. A push
+ * adds the time that its bytes take at the minimum rate, up to `forBytes` in a pass.
  */
-const ALLOWANCE_MS = { initial: 300_000, perRequest: 2_000 } as const;
+const ALLOWANCE_MS = { initial: 300_000, perRequest: 2_000, forBytes: 900_000 } as const;
 /** The pause after each offer, which keeps the requests within their budget. */
 const OFFER_PAUSE_MS = 20;
 /** A record that the peer has evicted or has no space for is not sent again for this long. */
@@ -109,6 +113,7 @@ export class SyncClient {
       confirming: new Map(),
       declinedCount: 0,
       allowanceMs: ALLOWANCE_MS.initial,
+      creditLeftMs: ALLOWANCE_MS.forBytes,
     };
     const index = await datastore.index();
     const shared = await digests.with(this.#peer);
@@ -186,12 +191,13 @@ export class SyncClient {
 
   async #push(batch: ReadonlyMap<IndexEntry, OutgoingRecord>, exchange: Exchange): Promise<void> {
     const { clock, replicas } = this.#deps;
-    const { outcomes } = await this.#call(
-      pushRpc,
-      { v: 1, records: [...batch.values()] },
-      exchange,
-    );
+    const records = [...batch.values()];
+    const { outcomes } = await this.#call(pushRpc, { v: 1, records }, exchange);
     this.#requireCount(outcomes.length, batch.size);
+    const bytes = records.reduce((sum, { value }) => sum + value.length, 0);
+    const creditMs = Math.min(slowestMs(bytes), exchange.creditLeftMs);
+    exchange.creditLeftMs -= creditMs;
+    exchange.allowanceMs += creditMs;
     for (const [i, [entry, { key }]] of [...batch].entries()) {
       const outcome = outcomes[i];
       if (outcome instanceof Uint8Array) await replicas.storeOwn(key, outcome);
