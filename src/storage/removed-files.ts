@@ -108,8 +108,11 @@ export class RemovedFilesGuard {
     else if (before !== undefined) throw this.#error(before);
     await this.#original.batch(changes, options);
     // The acknowledgment depends on the log, so do not rely on a timestamp for it.
-    if (this.#open !== undefined && this.#stateOf(this.#open.log) !== 'same')
-      this.#intact = undefined;
+    const log = this.#open?.log;
+    const sizeBefore = log?.size;
+    if (log !== undefined && this.#stateOf(log) !== 'same') this.#intact = undefined;
+    // The write is in the known log. Any other removal is like one just after the acknowledgment.
+    else if (log?.size !== sizeBefore) return;
     const after = this.#check();
     if (after?.recovery === 'flush') await this.#flush();
     else if (after !== undefined) throw this.#error(after);
@@ -244,7 +247,7 @@ export class RemovedFilesGuard {
   }
 
   #stat(name: string) {
-    return statSync(join(this.#path, name), { bigint: true, throwIfNoEntry: false });
+    return statSync(`${this.#path}/${name}`, { bigint: true, throwIfNoEntry: false });
   }
 
   #error({ name, recovery }: Removal): BzzzError {
