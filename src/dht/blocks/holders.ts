@@ -7,23 +7,16 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { pause } from '../../base/pause.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { MIN_BYTES_PER_SECOND, slowestMs } from '../../base/progress-deadline.ts';
+import { slowestMs } from '../../base/progress-deadline.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import type { Refusal } from '../refusal.ts';
-import {
-  type BlockClient,
-  type HoldOptions,
-  type HoldResponse,
-  type HoldResult,
-  type PartialBlock,
-  partialBlock,
-} from './client.ts';
+import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
-import { type BlockList, blockOffset, chunkSize, decodeBlockList } from './list.ts';
+import { followHold } from './follow-hold.ts';
+import { type BlockList, chunkSize, decodeBlockList } from './list.ts';
 import { PeerDeadlines } from './peer-deadlines.ts';
 import { NONCE_BYTES, type Proof, storageProof } from './storage-proof.ts';
 
@@ -94,17 +87,6 @@ const TAIL_BYTES = 1_024;
  * with other hosts' content, and must read all blocks back for the proof.
  */
 const idleMsFor = (bytes: number): number => 15_000 + bytes / 1_024;
-/** An attempt that ends sooner says nothing about the rate. */
-const MIN_RATE_SAMPLE_MS = 5_000;
-/**
- * When a link suddenly slows down, pings wait behind the data in flight, and the connection is
- * dropped and redialed. A write therefore retries a request that the member was working on. Only
- * progress renews the retries, so a member that has crashed is soon replaced.
- */
-const RETRIES = 5;
-const RETRY_MS = 1_000;
-const isInterruption = (thrown: unknown): boolean =>
-  ['PEER_UNREACHABLE', 'TIMEOUT'].includes(toBzzzError(thrown).code);
 
 /** Verifies members' claims to hold the content. */
 interface HolderCheck {
@@ -139,9 +121,6 @@ function progressReporter({
   };
 }
 
-const rateOf = (reason: unknown): number | undefined =>
-  reason instanceof BzzzError ? reason.details.bytesPerSecond : undefined;
-
 export class Holders {
   readonly #options: HoldersOptions;
   readonly #deps: HoldersDeps;
@@ -167,57 +146,23 @@ export class Holders {
     const ahead = Math.max(0, ...peers.map((peer) => client.bytesAhead(peer, size)));
     const idleMs = idleMsFor(ahead + size);
     let bytesPerSecond: number | undefined;
-    const ask = async (peer: PeerId, until: AbortSignal): Promise<HoldResult> => {
-      const limit = this.#deadlines.start(peer, idleMs, until);
-      const startedAt = clock.now();
-      let received = 0;
-      let hasReported = false;
-      let retries = 0;
-      // A member cannot gain time by reporting more than the whole content.
-      const advanceTo = (bytes: number): void => {
-        const more = Math.min(size, bytes) - received;
-        if (more <= 0) return;
-        received += more;
-        retries = 0;
-        limit.advance(more);
-        report(peer, received);
-      };
-      const onProgress: HoldOptions['onProgress'] = ({ have, bytes }) => {
-        hasReported = true;
-        advanceTo(bytes ?? blockOffset(blocks, have));
-      };
-      const hold = async (): Promise<HoldResult> => {
-        try {
-          return await client.hold(peer, list, limit.signal, { size, nonce, content, onProgress });
-        } catch (thrown) {
-          const mayRetry = known === undefined && hasReported && isInterruption(thrown);
-          if (!mayRetry || ++retries > RETRIES) throw thrown;
-          await pause(clock, RETRY_MS, limit.signal);
-          limit.signal.throwIfAborted();
-          return hold();
-        }
-      };
-      try {
-        const result = await hold();
-        if (result.response === 'held') advanceTo(size);
-        return result;
-      } catch (thrown) {
-        // A slow link can lose its connection before the first report. A closed port fails at once.
-        const hasWaited = clock.now() - startedAt >= MIN_RATE_SAMPLE_MS;
-        if (!hasReported && hasWaited && isInterruption(thrown)) bytesPerSecond ??= 0;
-        throw limit.signal.reason ?? thrown;
-      } finally {
-        limit.end();
-        const ms = clock.now() - startedAt;
-        const rate = rateOf(limit.signal.reason) ?? Math.floor((1_000 * received) / ms);
-        const isPartial = hasReported && received < size && ms >= MIN_RATE_SAMPLE_MS;
-        if (isPartial && rate < MIN_BYTES_PER_SECOND) bytesPerSecond = rate;
-      }
-    };
     const recruit = async (peer: PeerId, until: AbortSignal): Promise<HoldResponse> => {
       if (known?.confirmed.has(peer)) return 'held';
       if (known?.stalled.has(peer)) return 'refused';
-      const { response, proof } = await ask(peer, until);
+      const { response, proof } = await followHold(
+        clock,
+        this.#deadlines.start(peer, idleMs, until),
+        {
+          blocks,
+          isWrite: known === undefined,
+          send: (signal, onProgress) =>
+            client.hold(peer, list, signal, { size, nonce, content, onProgress }),
+          onBytes: (bytes) => report(peer, bytes),
+          onSlow(rate) {
+            bytesPerSecond = Math.max(bytesPerSecond ?? 0, rate);
+          },
+        },
+      );
       if (response !== 'held' || (await verify(peer, proof, until))) return response;
       counters.add('falseHold');
       known?.onFalseClaim(peer);
