@@ -13,7 +13,6 @@ for (const [program = '', ...options] of [
   ['sessions.ts', '--shapes', '2/3', '--seconds', '6'],
   ['decrypt.ts'],
   ['agent.ts'],
-  ['large-files.ts', 'memory'],
   ['idle-cost.ts', '--settle', '60', '--seconds', '120'],
   ['scale.ts', '--sizes', '3,5,10,25'],
 ]) {

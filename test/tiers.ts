@@ -160,6 +160,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/shortages',
   'lan/versions',
   'mpc/service/long-history',
+  'mpc/service/pairs',
   'node/failed-writes/services.long',
   'node/long-roster',
   'node/records/capacity.long',

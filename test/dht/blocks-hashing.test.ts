@@ -86,7 +86,9 @@ it.each([false, true])('notices and repairs a flipped bit (restarted: %s)', asyn
 it('accepts the SHA-256 proof of a holder that ignores the request for a MAC', async () => {
   const node = nodes[1]!;
   const { serve } = node;
-  onTestFinished(() => void (node.serve = serve));
+  onTestFinished(() => {
+    node.serve = serve;
+  });
   node.serve = (peer, stream) => {
     const read = async () => {
       const request = decodeBlockRequest(await stream.read());

@@ -39,7 +39,9 @@ function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
       let frames: AsyncGenerator<Uint8Array>;
       let failure: Error | undefined;
       return {
-        write: async (frame) => void (frames = respond(decodeBlockRequest(frame))),
+        write: async (frame) => {
+          frames = respond(decodeBlockRequest(frame));
+        },
         async read() {
           await new Promise<void>((done) => void clock.after(1_000, done));
           if (failure) throw failure;
@@ -47,7 +49,9 @@ function world(respond: (request: BlockRequest) => AsyncGenerator<Uint8Array>) {
         },
         pace: async (wanted) => wanted,
         close: async () => {},
-        abort: (reason) => void (failure = reason),
+        abort: (reason) => {
+          failure = reason;
+        },
       };
     },
   };
