@@ -197,3 +197,15 @@ it.each([
   socket.uncork();
   await done;
 });
+
+it.each([
+  ['stock', true],
+  ['ours', false],
+] as const)('%s: a read creates an error: %s', async (variant, isCreated) => {
+  const { transfer } = await pair(variant);
+  const created = vi.fn();
+  vi.stubGlobal('RangeError', new Proxy(RangeError, { apply: (target) => created() ?? target() }));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await transfer(100);
+  expect(created.mock.calls.length > 0).toBe(isCreated);
+});

@@ -13,10 +13,10 @@
 import { Socket } from 'node:net';
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
 import { noteDeadBuffer } from '../../system/dead-buffers.ts';
+import { MAX_NOISE_MESSAGE_BYTES, readWithoutErrors } from './noise-reads.ts';
 
 /** Copying a larger message costs about as much as the second write. */
 const MAX_COPY_BYTES = 16_384;
-const MAX_NOISE_MESSAGE_BYTES = 65_535;
 
 /** The buffer of the latest large message. */
 let latest: { readonly buffer: ArrayBufferLike; isSent: boolean } | undefined;
@@ -32,15 +32,17 @@ export function ciphertextBuffer(size: number): Buffer {
 
 type Factory<C> = (components: C) => ConnectionEncrypter;
 
-/** Wraps an encrypter factory so that its connections coalesce their writes. */
+/** Wraps an encrypter factory so that its connections coalesce their writes and read cheaply. */
 export function withWriteCoalescing<C>(factory: Factory<C>): Factory<C> {
   return (components) => {
     const encrypter = factory(components);
     for (const side of ['secureInbound', 'secureOutbound'] as const) {
       const secure = encrypter[side].bind(encrypter);
-      encrypter[side] = (connection, options) => {
+      encrypter[side] = async (connection, options) => {
         coalesceWrites(connection);
-        return secure(connection, options);
+        const secured = await secure(connection, options);
+        readWithoutErrors(secured.connection);
+        return secured;
       };
     }
     return encrypter;
