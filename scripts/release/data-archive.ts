@@ -1,5 +1,5 @@
 /**
- * Makes a release's data archive. Three real daemons store one of everything, and `expected.json`
+ * Makes a release's data archive. Four real daemons store one of everything, and `expected.json`
  * says what later versions must do with it. When bzzz stores a new kind of data, create it in
  * `SETUP` or `HARDENED_SETUP`, and read it back in `STABLE_OUTPUTS`, `COMMANDS` or `SCRIPTS`.
  * @module
@@ -7,7 +7,11 @@
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
+import { dataDirPaths } from '../../src/storage/datadir-paths.ts';
+import { formatFile, readFormat } from '../../src/storage/format.ts';
+import { openStore } from '../../src/storage/store.ts';
 import { DECRYPTION_SUITES, isDecryptionSuite, SUITES } from '../../src/threshold/suite-names.ts';
+import { withApprovals } from '../../test/support/approvals.ts';
 import {
   ArchivedCluster,
   type Expected,
@@ -16,8 +20,16 @@ import {
 } from '../../test/support/archived-cluster.ts';
 import { until } from '../../test/support/cluster.ts';
 import { progress } from '../program.ts';
+import { storeUndecidedWrite } from './undecided-write.ts';
 
 export const RECORDING_PROGRAMS: readonly string[] = [...SCRIPT_PROGRAMS, 'ssh-keygen'];
+
+const LAYOUT = { http: true, hasDelegate: true } as const;
+/** The index of the delegate, which follows the three voters. */
+const DELEGATE = 3;
+
+/** The address of a conditional write that the voters have accepted, but no host has stored. */
+const UNDECIDED = 'ucxl://shared:notes@recorded:locks/undecided';
 
 /** The keys with signing rules, and their options for `bzzz key create`. */
 const RULED_KEYS: Readonly<Record<string, string>> = {
@@ -46,6 +58,9 @@ const SETUP: readonly string[] = [
     ([name, options]) => `bzzz key create ${name} --threshold 2 --parties 3 ${options}`,
   ),
   'bzzz key refresh ed25519',
+  'bzzz key refresh compacted',
+  'bzzz key create delegated --suite ecdsa-secp256k1 --threshold 2 --role persistent=3 --role delegate=1',
+  'echo first | bzzz put locks/decided - --if-version 0',
   "echo one | bzzz put 'notes/Küche 1.md' - --ack quorum",
   "echo two | bzzz put 'notes/Küche 1.md' - --ack quorum",
   "printf '%600000s' end | bzzz put files/large.txt - --ack quorum",
@@ -60,23 +75,33 @@ const SETUP: readonly string[] = [
   'bzzz cert revoke --ca tls --crl tls.crl --create revoked.crt',
   "bzzz cert init confined --names '*.lab' --max 3000d --name-constraints",
   'bzzz cert issue --ca confined --csr wiki.csr --days 3000 --out listed.crt',
+  'bzzz cert init addressed --names 10.0.0.7 --name-constraints',
+  'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ip.key -subj /CN=10.0.0.7 -out ip.csr; rm ip.key',
   "mkdir -p ada/.ssh; ssh-keygen -q -t ed25519 -N '' -C ada -f ada/.ssh/id_ed25519",
 ];
 
 /** Commands that follow `SETUP`, and the hosts that run each. */
-const HARDENING: readonly { readonly hosts: readonly number[]; readonly script: string }[] = [
-  { hosts: [0, 1, 2], script: 'bzzz access init ada --ssh-key ada/.ssh/id_ed25519.pub' },
+const HOST_SETUP: readonly { readonly hosts: readonly number[]; readonly script: string }[] = [
+  { hosts: [DELEGATE], script: 'bzzz key share delegated --out delegated.share' },
+  { hosts: [0, 1, 2, DELEGATE], script: 'bzzz access init ada --ssh-key ada/.ssh/id_ed25519.pub' },
   { hosts: [0, 1], script: 'bzzz harden --yes recorded' },
 ];
+
+/** Runs `bzzz` as the administrator, without the environment of a host. */
+const AS_ADA = 'env -i PATH="$PATH" HOME="$PWD/ada" bzzz';
+/** Runs `bzzz` as a program that owns keys. */
+const AS_SHOP = 'env -i PATH="$PATH" HOME="$PWD/shop" bzzz --token-file shop.login';
 
 /** Commands for the first host, once the cluster is hardened. */
 const HARDENED_SETUP: readonly string[] = [
   'bzzz key create guarded',
   'bzzz access link --json | jq -er .link > link',
+  `${AS_ADA} login "$(cat link)"; ${AS_ADA} user add shop --may keys:customer- --out shop.login`,
+  // A saved login depends on the path of the SSH key, so the tests log in again.
+  'find ada -mindepth 1 -maxdepth 1 ! -name .ssh -exec rm -r {} +',
+  `mkdir shop; ${AS_SHOP} key create customer-1 --json | jq -er .keyId > customer-1.id`,
+  `${AS_SHOP} sign customer-1 --message kept --json | jq -er .signature > customer-1.sig`,
 ];
-
-/** Runs `bzzz` as the administrator, without the environment of a host. */
-const AS_ADA = 'env -i PATH="$PATH" HOME="$PWD/ada" bzzz';
 
 /** Commands whose output must stay the same, byte for byte. */
 const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
@@ -94,6 +119,7 @@ const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
 const COMMANDS: readonly ExpectedCommand[] = [
   { host: 2, args: ['get', 'db/password'], code: 7 },
   { host: 1, args: ['sign', 'guarded', '--message', 'unauthorized'], code: 7 },
+  { host: 1, args: ['sign', 'customer-1', '--message', 'unauthorized'], code: 7 },
   { host: 0, args: ['audit', 'verify'] },
   { host: 0, args: ['audit', '--action', 'token.', '--json'], contains: ['app'] },
   { host: 2, args: ['key', 'show', 'ssh', '--json'], contains: ['principal=deploy'] },
@@ -129,23 +155,67 @@ const SCRIPTS: NonNullable<Expected['scripts']> = [
     host: 0,
     script: `${AS_ADA} login "$(cat link)"; ${AS_ADA} user edit ada --add sign:guarded; ${AS_ADA} sign guarded --message today`,
   },
+  {
+    host: 0,
+    script: `${AS_SHOP} key create customer-1 --json | jq -r .keyId | cmp - customer-1.id; ${AS_SHOP} verify customer-1 --message kept --signature "$(cat customer-1.sig)"; ${AS_SHOP} sign customer-1 --message today; ${AS_SHOP} key create customer-2`,
+  },
+  {
+    host: DELEGATE,
+    script: 'bzzz sign delegated --message offline --share delegated.share',
+  },
+  {
+    host: 2,
+    script:
+      'bzzz cert issue --ca addressed --csr ip.csr --days 30 --out ip.crt; openssl verify -CAfile addressed.crt -verify_ip 10.0.0.7 ip.crt',
+  },
+  { host: 2, script: 'echo second | bzzz put locks/decided - --if-version 1' },
+  {
+    host: 2,
+    script: `if echo rival | bzzz put ${UNDECIDED} - --if-version 0; then exit 1; fi; test "$(bzzz get ${UNDECIDED} --consistent)" = accepted`,
+  },
+  { host: 0, script: 'bzzz snapshot verify recorded.snap -i keys/attic.key' },
 ];
 
-/** Creates a cluster of three voters. */
+/** Creates a cluster of three voters and a delegate. */
 async function createCluster(cluster: ArchivedCluster): Promise<void> {
   writeFileSync(cluster.passphraseFile, 'a public passphrase for test data\n', { mode: 0o600 });
   const founder = cluster.node(0);
   await founder.json(['init', '--cluster', 'recorded']);
-  await founder.start();
+  // An automatic snapshot would leave a path of this machine in the database.
+  const env = { BZZZ_SNAPSHOT_DIR: 'off' };
+  await founder.start(env);
   for (const node of cluster.nodes.slice(1)) {
-    const { invitation } = await founder.json<{ invitation: string }>(['invite']);
+    const role = node === cluster.node(DELEGATE) ? 'delegate' : 'persistent';
+    const { invitation } = await founder.json<{ invitation: string }>(['invite', '--role', role]);
     await node.json(['join', invitation]);
   }
-  await cluster.start();
+  await cluster.start(env);
+  for (const node of cluster.nodes)
+    node.peerId = (await node.get<{ peerId: string }>('/v1/status')).peerId;
   await until('three voters', async () => {
     const roster = await founder.get<{ members: { voter: boolean }[] }>('/v1/roster');
     return roster.members.filter(({ voter }) => voter).length === 3;
   });
+}
+
+/**
+ * Reshares a new key until its certificate is compacted. Only the data format shows that, so this
+ * must precede all other data of format 5.
+ */
+async function createCompactedKey(cluster: ArchivedCluster): Promise<void> {
+  const founder = cluster.node(0);
+  const holders = cluster.nodes.slice(0, DELEGATE);
+  const participants = holders.map(({ peerId }) => peerId);
+  const isCompacted = async (): Promise<boolean> =>
+    (await readFormat(formatFile(dataDirPaths(founder.dataDir).db))) >= 5;
+  if (await isCompacted()) throw new Error('the data format no longer shows a compaction');
+  await cluster.shell(0, 'bzzz key create compacted --threshold 2 --parties 3');
+  while (!(await isCompacted())) {
+    for (const threshold of [3, 2]) {
+      const reshare = founder.post('/v1/keys/compacted/reshare', { threshold, participants });
+      await withApprovals(holders, 'compacted', reshare);
+    }
+  }
 }
 
 /** Runs the setup commands, and returns the resulting roster. */
@@ -154,8 +224,10 @@ async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']
     progress(script);
     return cluster.shell(host, script);
   };
+  await shell(0, 'bzzz recovery keygen kitchen cellar attic --out-dir keys > hosts.txt');
+  for (const host of cluster.nodes.keys()) await shell(host, 'bzzz recovery set hosts.txt');
   for (const script of SETUP) await shell(0, script);
-  for (const { hosts, script } of HARDENING) for (const host of hosts) await shell(host, script);
+  for (const { hosts, script } of HOST_SETUP) for (const host of hosts) await shell(host, script);
   await cluster.untilHardened();
   for (const script of HARDENED_SETUP) await shell(0, script);
   return cluster.node(0).get('/v1/roster');
@@ -163,7 +235,7 @@ async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']
 
 async function describeKeys(cluster: ArchivedCluster): Promise<Expected['keys']> {
   const keys: Record<string, Record<string, unknown>> = {};
-  for (const name of Object.keys(KEYS)) {
+  for (const name of [...Object.keys(KEYS), 'compacted', 'delegated']) {
     const key = await cluster.node(0).get<Record<string, unknown>>(`/v1/keys/${name}`);
     keys[name] = Object.fromEntries(KEY_FIELDS.map((field) => [field, key[field]]));
   }
@@ -192,18 +264,26 @@ async function hashOutputs(cluster: ArchivedCluster): Promise<readonly ExpectedC
   return commands;
 }
 
+/** Deletes 2 MB of overwritten key certificates from the database of the stopped delegate. */
+async function sweepDelegate(cluster: ArchivedCluster): Promise<void> {
+  const store = await openStore(dataDirPaths(cluster.node(DELEGATE).dataDir).db, 'existing');
+  await store.sweep('keys').finally(() => store.close());
+}
+
 /** Writes the archive to a path. */
 export async function recordData(archive: string): Promise<void> {
   const missing = RECORDING_PROGRAMS.filter((program) => spawnSync(program, ['--version']).error);
   if (missing.length > 0) throw new Error(`install these programs first: ${missing.join(', ')}`);
-  const cluster = await ArchivedCluster.create({ http: true });
+  const cluster = await ArchivedCluster.create(LAYOUT);
   try {
-    progress('starting three daemons');
+    progress('starting four daemons');
     await createCluster(cluster);
+    progress('resharing a key until its history is compacted');
+    await createCompactedKey(cluster);
     const roster = await fillCluster(cluster);
     progress('recording the results and making backups');
     const expected: Expected = {
-      http: true,
+      ...LAYOUT,
       roster,
       keys: await describeKeys(cluster),
       restricted: [...Object.keys(RULED_KEYS), ...DECRYPTION_SUITES],
@@ -211,10 +291,14 @@ export async function recordData(archive: string): Promise<void> {
       commands: [...(await hashOutputs(cluster)), ...COMMANDS],
       scripts: SCRIPTS,
     };
-    for (const host of cluster.nodes.keys()) {
+    for (const host of [0, 1, 2]) {
       await cluster.shell(host, `bzzz backup n${host}.backup --passphrase-file pass`);
     }
-    await cluster.pack(archive, expected);
+    await cluster.shell(0, 'bzzz snapshot save recorded.snap');
+    await cluster.shutDown();
+    await storeUndecidedWrite(cluster, UNDECIDED, 'accepted');
+    await sweepDelegate(cluster);
+    cluster.pack(archive, expected);
   } finally {
     await cluster.stop();
   }

@@ -11,12 +11,15 @@ import { bzzzPath, run, TestNode, until } from './cluster.ts';
 
 /** The archived hosts. Their address books contain these loopback ports. */
 const HOSTS = [
-  { folder: 'n0', name: 'kitchen', port: 21_750, httpPort: 21_850 },
-  { folder: 'n1', name: 'cellar', port: 21_751, httpPort: 21_851 },
-  { folder: 'n2', name: 'attic', port: 21_752, httpPort: 21_852 },
+  { name: 'kitchen', port: 21_750, httpPort: 21_850 },
+  { name: 'cellar', port: 21_751, httpPort: 21_851 },
+  { name: 'attic', port: 21_752, httpPort: 21_852 },
 ] as const;
 
-/** The process that listens on this port may use the ports of `HOSTS`. */
+/** A fourth host, with the role `delegate`. */
+const DELEGATE = { name: 'porch', port: 21_753, httpPort: 21_853 } as const;
+
+/** The process that listens on this port may use the ports of the archived hosts. */
 const LOCK_PORT = 21_749;
 const LOCK_WAIT_MS = 600_000;
 
@@ -50,6 +53,7 @@ export interface ExpectedCommand {
 export interface Expected {
   /** Whether the hosts served the control API over TLS. */
   readonly http?: boolean;
+  readonly hasDelegate?: boolean;
   readonly commands?: readonly ExpectedCommand[];
   /** Bash scripts that must succeed in the unpacked archive. */
   readonly scripts?: readonly { readonly host: number; readonly script: string }[];
@@ -66,12 +70,14 @@ export interface Expected {
   readonly roster: { readonly members: readonly object[] } & Readonly<Record<string, unknown>>;
 }
 
+type Layout = Pick<Expected, 'http' | 'hasDelegate'>;
+
 /** Reads `expected.json` from the archive at a path. */
 export const expectedOf = (archive: string): Expected =>
   JSON.parse(execFileSync('tar', ['-xzOf', archive, './expected.json'], { encoding: 'utf8' }));
 
 /**
- * The three hosts of an archive, in a temporary folder that `stop` deletes. Their ports are fixed,
+ * The hosts of an archive, in a temporary folder that `stop` deletes. Their ports are fixed,
  * so a new cluster waits until the previous one is stopped, also in another process.
  */
 export class ArchivedCluster {
@@ -79,9 +85,9 @@ export class ArchivedCluster {
   readonly nodes: readonly TestNode[];
   readonly #lock: Server;
 
-  private constructor({ http }: Pick<Expected, 'http'>, lock: Server) {
+  private constructor({ http, hasDelegate }: Layout, lock: Server) {
     this.#lock = lock;
-    this.nodes = HOSTS.map(({ name, port, httpPort }) => {
+    this.nodes = (hasDelegate ? [...HOSTS, DELEGATE] : HOSTS).map(({ name, port, httpPort }) => {
       const own = join(this.home, name);
       mkdirSync(own, { mode: 0o700 });
       return new TestNode(name, own, port, {
@@ -94,7 +100,7 @@ export class ArchivedCluster {
   }
 
   /** Creates hosts without data. They are not started until `start` is called. */
-  static async create(options: Pick<Expected, 'http'>): Promise<ArchivedCluster> {
+  static async create(options: Layout): Promise<ArchivedCluster> {
     return new ArchivedCluster(options, await lockPorts());
   }
 
@@ -102,8 +108,8 @@ export class ArchivedCluster {
     const cluster = await ArchivedCluster.create(expectedOf(archive));
     try {
       execFileSync('tar', ['-xzf', archive, '-C', cluster.home]);
-      for (const [i, { folder }] of HOSTS.entries()) {
-        renameSync(join(cluster.home, folder), cluster.node(i).dataDir);
+      for (const [i, { dataDir }] of cluster.nodes.entries()) {
+        renameSync(join(cluster.home, `n${i}`), dataDir);
       }
     } catch (thrown) {
       await cluster.stop();
@@ -112,19 +118,33 @@ export class ArchivedCluster {
     return cluster;
   }
 
-  /** Shuts the hosts down, and archives their data directories and the files in `home`. */
-  async pack(archive: string, expected: Expected): Promise<void> {
-    for (const [i, { folder }] of HOSTS.entries()) {
-      const node = this.node(i);
+  /** Stops the daemons cleanly, and keeps their data. */
+  async shutDown(): Promise<void> {
+    for (const node of this.nodes) {
       const code = await node.kill('SIGTERM');
       if (code !== 0) throw new Error(`${node.name} exited with ${code}\n${await node.log()}`);
-      renameSync(node.dataDir, join(this.home, folder));
+    }
+  }
+
+  /** Archives the data directories and the files in `home`. Call `shutDown` first. */
+  pack(archive: string, expected: Expected): void {
+    for (const [i, node] of this.nodes.entries()) {
+      renameSync(node.dataDir, join(this.home, `n${i}`));
       rmSync(node.home, { recursive: true });
     }
     writeFileSync(join(this.home, 'expected.json'), `${JSON.stringify(expected, undefined, 2)}\n`);
     // LevelDB's diagnostic logs can contain paths of this machine.
     const anonymous = ['--owner=0', '--group=0', '--numeric-owner', '--exclude=db/LOG*'];
-    execFileSync('tar', ['-czf', archive, ...anonymous, '-C', this.home, '.']);
+    // The ballast is incompressible and holds no data.
+    execFileSync('tar', [
+      '-czf',
+      archive,
+      ...anonymous,
+      '--exclude=db/ballast',
+      '-C',
+      this.home,
+      '.',
+    ]);
   }
 
   /**
@@ -152,13 +172,16 @@ export class ArchivedCluster {
     return node;
   }
 
-  /** Starts the stopped hosts and waits until each sees the other two as ready. */
-  async start(): Promise<void> {
-    await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
+  /** Starts the stopped hosts and waits until each sees the others as ready. */
+  async start(env: NodeJS.ProcessEnv = {}): Promise<void> {
+    await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start(env)));
     for (const node of this.nodes) {
       await until(`${node.name} sees the others`, async () => {
         const peers = await node.get<{ connected: boolean; ready: boolean }[]>('/v1/peers');
-        return peers.filter(({ connected, ready }) => connected && ready).length === 2;
+        return (
+          peers.filter(({ connected, ready }) => connected && ready).length ===
+          this.nodes.length - 1
+        );
       });
     }
   }
