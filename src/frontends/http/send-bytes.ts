@@ -14,16 +14,19 @@ import type { HttpContext } from './request.ts';
  * Resolves after the first part has been read, so that unreadable content still gets an error
  * response. A later error cuts the connection, and so does `signal`, as on token revocation.
  * @param source may overwrite a part as soon as it is asked for the next one.
+ * @param length the Content-Length. If the caller set it, an error response would inherit it.
  */
 export async function sendBytes(
   c: HttpContext,
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
   log: Logger,
+  length?: number,
 ): Promise<Response> {
   const { incoming, outgoing } = c.env;
   const parts = source[Symbol.asyncIterator]();
   const first = await parts.next();
+  if (length !== undefined) c.header('content-length', String(length));
   const head = c.body(null, 200, { 'content-type': 'application/octet-stream' });
   const cut = (): void => void outgoing.destroy();
   if (signal.aborted) cut();
