@@ -70,7 +70,7 @@ function userText({ name, admin, may, allow, credentials, expires }: User): stri
 const accessList = ({ accessLists: lists }: Node): Resumable => ({
   kind: 'access',
   warnings: [
-    'the access list may lack removals that followed the snapshot or backup; ask the administrators for the output of `bzzz access export --history`, and run `bzzz resume FILE...`',
+    'the access list may lack removals that followed the snapshot or backup; unless you have done so already, ask the administrators for the output of `bzzz access export --history`, and run `bzzz resume FILE...`',
   ],
   suspended() {
     const { current, suspension } = lists.replica;
@@ -100,7 +100,7 @@ function authorityItem({ key, lists, inventory, savedAtMs }: CaState): Suspended
 const managedCas = ({ authorities }: Node): Resumable => ({
   kind: 'ca',
   warnings: [
-    'resuming a CA undoes any revocations that its newest list lacks; get the latest list from a server or from the machine that last ran `bzzz cert revoke`, and run `bzzz resume FILE...`',
+    'resuming a CA undoes any revocations that its newest list lacks; unless you have done so already, get the latest list from a server or from the machine that last ran `bzzz cert revoke`, and run `bzzz resume FILE...`',
   ],
   suspended: () =>
     authorities

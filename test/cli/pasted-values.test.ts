@@ -1,7 +1,8 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { askPasted } from '../../src/cli/terminal/pasted-values.ts';
+import type { Context } from '../../src/cli/terminal/context.ts';
+import { askPasted, withPastedValues } from '../../src/cli/terminal/pasted-values.ts';
 
 /** Returns the value or the error's code, and the input that a shell would read afterwards. */
 async function paste(...chunks: string[]) {
@@ -27,4 +28,22 @@ it.each([
   [['bzzz1\x03', 'true\r'], 'INTERRUPTED'],
 ])('reads all of the paste %j', async (chunks, expected) => {
   expect(await paste(...chunks)).toEqual([expected, null]);
+});
+
+it('says why it stops if the next link is pasted instead of a confirmation', async () => {
+  const stream = new PassThrough();
+  const stdin = Object.assign(stream, { setRawMode: () => stream });
+  let printed = '';
+  const sink = {
+    write(text: string): boolean {
+      printed += text;
+      if (text.endsWith('Enter: ')) stdin.write('bzzz-link1.abcd\r');
+      return true;
+    },
+  };
+  const context = { interactive: true, io: { stdin, err: sink } } as unknown as Context;
+  await expect(withPastedValues(context, ['LINK'], ['LINK', 'link'])).rejects.toMatchObject({
+    code: 'INTERRUPTED',
+  });
+  expect(printed).toContain('cancelled: to confirm');
 });

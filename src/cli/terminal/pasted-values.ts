@@ -67,8 +67,10 @@ export const linkDigest = (link: string): string =>
  */
 async function confirmPasted(io: Io, shown: string): Promise<void> {
   const prompt = `  ${shown}\nCompare this with the screen that you copied from. Press Ctrl-C if it differs, or else press Enter: `;
-  if (!/^\s*(?:y|yes)?[\r\n]+$/i.test(await readPaste(io, prompt)))
-    throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
+  if (/^\s*(?:y|yes)?[\r\n]+$/i.test(await readPaste(io, prompt))) return;
+  // The CLI prints nothing for INTERRUPTED.
+  io.err.write('cancelled: to confirm a value, press Enter without typing or pasting anything\n');
+  throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
 }
 
 const PEER_ID = /^12D3KooW\w{44}$/;
