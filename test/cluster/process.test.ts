@@ -128,7 +128,10 @@ it('P5: with too many open files, the node warns, refuses writes, and loses no a
 
   limitFiles(1_024);
   await until('it writes again', put);
-  expect((await status()).warnings.join()).not.toMatch(/too many open files/i);
+  // The daemon counts its free descriptors once a second, so the warning can outlast the shortage.
+  await until('the warnings end', async () => {
+    return !/too many open files/i.test((await status()).warnings.join());
+  });
   expect((await status()).ready).toBe(true);
   line.close();
   await node.kill('SIGKILL');
