@@ -114,6 +114,23 @@ it.each([
   expect(inbound).toHaveProperty('recvWindow', bytes);
 });
 
+it.each([
+  ['stock', 'open'],
+  ['ours', 'aborted'],
+] as const)('%s: 2 MiB of a frame of 4 GiB leave the connection %s', async (variant, status) => {
+  const { sender, receiver } = await pair('stock', variant);
+  const [from, to] = [sender.seen.connection!, receiver.seen.connection!];
+  let received = 0;
+  to.addEventListener('message', ({ data }) => {
+    received += data.byteLength;
+  });
+  // The header of a data frame for stream 1.
+  from.send(Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, 255, 255, 255, 255));
+  from.send(new Uint8Array(8 * WINDOW_BYTES));
+  await until('the data arrives', () => received > 8 * WINDOW_BYTES || to.status !== 'open');
+  expect(to.status).toBe(status);
+});
+
 it('answers a ping only after the data ahead of it', async () => {
   const { sender, outbound, inbound } = await pair('ours');
   inbound.pause();

@@ -11,10 +11,13 @@
  * - yamux grows a window only after a ping, which only its keep-alive would send.
  * - A full connection queues frames by reference, and never tells a stream when its buffer is free
  *   again. Such frames are copied.
+ * - yamux buffers a whole frame of up to 4 GiB before it compares the length with the window. The
+ *   connection is closed once an incomplete frame exceeds the largest window.
  * @module
  */
 import type { Connection, MessageStream, Stream, StreamMuxer } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
+import { BzzzError } from '../../base/errors.ts';
 
 /** The window with which every stream starts, according to the specification. */
 const INITIAL_WINDOW_BYTES = 262_144;
@@ -29,11 +32,15 @@ const PONG = 0x00_02_00_02;
 const STREAM_ID_OFFSET = 4;
 const DELTA_OFFSET = 8;
 
-/** The methods of yamux's muxer that its package does not declare. */
+/** The members of yamux's muxer that its package does not declare. */
 interface YamuxMuxer extends StreamMuxer {
   ping(): Promise<number>;
   /** -1 while it is unknown. */
   getRTT(): number;
+  /** Handles bytes from the connection. An error closes the connection. */
+  onData(bytes: unknown): void;
+  /** The buffer has the start of an incomplete frame. */
+  readonly decoder: { readonly buffer: { readonly byteLength: number } };
 }
 
 /**
@@ -69,14 +76,25 @@ export const muxer: ReturnType<typeof yamux> = (...args) => {
   const create = factory.createStreamMuxer.bind(factory);
   factory.createStreamMuxer = (connection) => {
     const created = create(connection);
+    const internals = created as unknown as YamuxMuxer;
+    limitFrames(internals);
     dropLateFrames(connection);
     copyQueuedFrames(connection);
     mergeWindowUpdates(connection, created);
-    growWindows(connection, created as YamuxMuxer);
+    growWindows(connection, internals);
     return created;
   };
   return factory;
 };
+
+function limitFrames(created: YamuxMuxer): void {
+  const onData = created.onData.bind(created);
+  created.onData = (bytes) => {
+    onData(bytes);
+    if (created.decoder.buffer.byteLength > HEADER_BYTES + MAX_WINDOW_BYTES)
+      throw new BzzzError('TOO_LARGE', `received a frame of more than ${MAX_WINDOW_BYTES} bytes`);
+  };
+}
 
 /** The streams learn of the closed connection from its `close` event. */
 function dropLateFrames(connection: MessageStream): void {
