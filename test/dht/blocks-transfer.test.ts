@@ -45,6 +45,32 @@ it('resumes only one of several identical blocks when a provider fails in the mi
   expect(new Set(came).size).toBe(3);
 });
 
+it('drops a provider for a corrupt block, even if another request has just failed', async () => {
+  let calls = 0;
+  const fetchBlocks: BlockClient['fetchBlocks'] = async (_peer, blocks, take, _signal, onBytes) => {
+    const call = ++calls;
+    await new Promise(setImmediate);
+    onBytes?.(LIMITS.chunkBytes);
+    // Calls 2 to 4 are pipelined. The first of them is interrupted, which costs no strike.
+    if (call === 2) return 'silent';
+    if (call === 3) return 'wrong';
+    for (const block of blocks) take(block);
+    return 'done';
+  };
+  async function* providers(): AsyncGenerator<PeerId> {
+    yield 'a' as PeerId;
+  }
+  const indexes = [...new Array(80).keys()];
+  const client = { fetchBlocks, pipelines: new Semaphore(1, 0) } as BlockClient;
+  const transfer = new Transfer(
+    { size: indexes.length * LIMITS.chunkBytes, chunks: indexes.map(String) },
+    providers(),
+    { client, clock: testClock(), random: systemRandom },
+  );
+  const blocks = transfer.fetch(indexes, new AbortController().signal);
+  await expect(Array.fromAsync(blocks, () => 0)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});
+
 it('pipelines requests on a fast link, and counts their joint failure once', async () => {
   const pipelines = new Semaphore(1, 0);
   let [calls, running, most] = [0, 0, 0];
