@@ -63,6 +63,16 @@ it('computes SHA-256 for a read only once after a restart', async () => {
   expect(await read()).toEqual({ sha256: 0, poly1305: 1 });
 });
 
+it('fetches a repeated block only once for a reader that remembers it', async () => {
+  const { list } = await nodes[0]!.blocks.add([new Uint8Array(SIZE)]);
+  const seen: string[] = [];
+  for await (const { cid } of nodes[1]!.blocks.readBlocks(list, undefined, (one) =>
+    seen.includes(one),
+  ))
+    seen.push(cid);
+  expect(seen).toHaveLength(1);
+});
+
 it.each([false, true])('notices and repairs a flipped bit (restarted: %s)', async (isRestarted) => {
   const content = contentOf(3);
   const { root, list } = await store(content);
