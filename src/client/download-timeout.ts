@@ -9,10 +9,11 @@ import { sizeText } from '../base/size-text.ts';
 /**
  * Extra idle time for a download that has taken `ms` for `bytes`. After 64 MiB, blocks have 2 MiB,
  * and a daemon is silent until it has fetched and verified a whole block. This is the time for two
- * blocks at the rate so far, so a frozen host on a fast link is still noticed soon.
+ * blocks at the rate so far, so a frozen host on a fast link is still noticed soon. The limit is
+ * their time at the minimum rate.
  */
 const blockWaitMs = (bytes: number, ms: number): number =>
-  bytes < 2 ** 26 ? 0 : Math.floor((ms * 2 ** 22) / bytes);
+  bytes < 2 ** 26 ? 0 : Math.min(512_000, Math.floor((ms * 2 ** 22) / bytes));
 
 /**
  * @param isDefault whether `blockWaitMs` may extend the timeout.

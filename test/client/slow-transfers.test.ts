@@ -8,10 +8,12 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import { pause } from '../../src/base/pause.ts';
+import { slowestMs } from '../../src/base/progress-deadline.ts';
 import { PROGRESS_TYPE, progressLine } from '../../src/base/progress-lines.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import type { Dispatcher } from '../../src/client/dispatcher.ts';
 import { download } from '../../src/client/download.ts';
+import { downloadTimeout } from '../../src/client/download-timeout.ts';
 import { readBytes } from '../../src/client/responses.ts';
 import type { ConnectorOptions } from '../../src/client/types.ts';
 import { timeoutOf, type Upstream } from '../../src/frontends/api-agent/relay.ts';
@@ -69,6 +71,17 @@ describe('the library at 256 kbit/s', () => {
     await expect(read(false)).rejects.toMatchObject({
       why: expect.stringMatching(/30\.\d KiB\/s/),
     });
+  });
+
+  it('does not wait longer for a block than it takes at the minimum rate', () => {
+    const clock = testClock();
+    const errors: Error[] = [];
+    const wait = downloadTimeout(clock, 30_000, true, (error) => errors.push(error));
+    clock.advance(24 * 3_600_000);
+    wait(LIMITS.smallChunksBytes);
+    const limitMs = 30_000 + slowestMs(2 * LIMITS.largeChunkBytes);
+    clock.advance(limitMs);
+    expect(errors).toMatchObject([{ message: expect.stringContaining(`for ${limitMs} ms`) }]);
   });
 
   it("keeps a program's total timeout", async () => {
