@@ -84,6 +84,13 @@ it('delivers pages at 256 kbit/s, including one that waits behind another', asyn
   });
 });
 
+it.each(['mpc/fetch', 'mpc/change', 'mpc/receipts'])(
+  'waits for a slow response to %s',
+  async (topic) => {
+    expect((await fetchPages(32_000, [topic])).results).toEqual([PAGE.length]);
+  },
+);
+
 it('keeps the total timeout of other requests', async () => {
   const { results } = await fetchPages(32_000, ['versions/claim']);
   expect(results).toEqual(['versions/claim request to b timed out']);
