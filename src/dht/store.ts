@@ -53,6 +53,11 @@ export interface PutOptions {
   readonly require?: Acknowledgement;
   readonly timeoutMs?: number;
   /**
+   * How long the value may take to cross a slow link. Each timeout grows by this for every copy that
+   * it waits for. A host that hangs then delays the put for longer.
+   */
+  readonly transferMs?: number;
+  /**
    * Return once the value is on this node's disk, and replicate it later. Use this for records that
    * another host also writes.
    */

@@ -18,6 +18,7 @@ import { contentPin } from '../base/codec.ts';
 import { counted } from '../base/counted.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { slowestMs } from '../base/progress-deadline.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { asBlockList, type BlockList } from '../dht/blocks/list.ts';
 import { requireAck } from '../dht/quorum.ts';
@@ -485,7 +486,10 @@ export class Resolver {
       throw thrown;
     });
     const { require: required, ...unconditional } = options;
-    const written = await this.#reader.write(contentLocation(root), list, unconditional);
+    const written = await this.#reader.write(contentLocation(root), list, {
+      ...unconditional,
+      transferMs: slowestMs(list.length),
+    });
     const reached = weakerOutcome(written, checked ?? offered);
     const why = `the complete content is stored on ${counted(reached.holders.length, 'host')}`;
     const { bytesPerSecond } = offered;

@@ -2,6 +2,7 @@
  * The `dht` backend on five real nodes: acknowledgements, reads, failed and malicious members, and
  * repair.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Libp2pRecord } from '@libp2p/record';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -52,6 +53,24 @@ describe('a put', () => {
     const key = RULES.key('c', suffix);
     expect([...outcome.holders].sort()).toEqual(await holding(five, key, value));
     expect(outcome.holders).toHaveLength(5);
+  });
+
+  it("waits `transferMs` for a slow member, beyond the library's longest timeout", async () => {
+    const [writer, slow] = await cluster(2, {
+      requestMs: 1_000,
+      timeoutMs: 1_500,
+      graceMs: 60_000,
+    });
+    Object.assign(internals(writer!.dht).network.timeout, { minTimeout: 500, maxTimeout: 2_000 });
+    const original = internals(slow!.dht).rpc.handlers.PUT_VALUE!;
+    overrideHandler(slow!, 'PUT_VALUE', async (message) => {
+      await sleep(2_200);
+      return original.handle(writer!.libp2p.peerId, message);
+    });
+    const { suffix, value } = content('a long block list');
+    const outcome = await writer!.store.put('c', suffix, value, { transferMs: 10_000 });
+    expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
+    await stopped([writer!, slow!]);
   });
 
   it('replicates an empty value', async () => {

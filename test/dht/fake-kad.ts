@@ -94,7 +94,7 @@ export class FakeNetwork {
       routingTable,
       providers,
       get: async function* () {},
-      network: { sendRequest, sendMessage: sendRequest },
+      network: { sendRequest, sendMessage: sendRequest, timeout: { getTimeoutSignal() {} } },
       rpc: { handlers: { [MessageType.PUT_VALUE]: handler, [MessageType.GET_VALUE]: handler } },
     } as unknown as KadDHT;
   }

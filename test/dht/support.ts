@@ -111,6 +111,7 @@ interface KadInternals {
   readonly routingTable: { readonly size: number; remove(peer: Libp2pPeerId): Promise<void> };
   readonly network: {
     sendRequest(to: Libp2pPeerId, message: object, options: object): AsyncIterable<QueryEvent>;
+    readonly timeout: object;
   };
   readonly rpc: {
     readonly handlers: Record<

@@ -42,7 +42,12 @@ export interface KadInternals {
       GET_VALUE: Handler & { readonly peerRouting?: { readonly getClosestPeersOffline: unknown } };
     };
   };
-  readonly network: { readonly sendRequest: Send; readonly sendMessage: Send };
+  readonly network: {
+    readonly sendRequest: Send;
+    readonly sendMessage: Send;
+    /** Adds the library's adaptive timeout to the signal of each request. */
+    readonly timeout?: { readonly getTimeoutSignal: unknown };
+  };
   readonly providers: {
     readonly addProvider: (cid: CID, provider: PeerId) => Promise<void>;
     getProviders: (cid: CID) => Promise<PeerId[]>;
@@ -69,6 +74,7 @@ export function internalsOf(dht: KadDHT): KadInternals {
       rpc?.handlers?.GET_VALUE?.peerRouting?.getClosestPeersOffline,
     'network.sendRequest': network?.sendRequest,
     'network.sendMessage': network?.sendMessage,
+    'network.timeout.getTimeoutSignal': network?.timeout?.getTimeoutSignal,
     'providers.addProvider': providers?.addProvider,
     'providers.getProviders': providers?.getProviders,
     'providers.loadProviders': providers?.loadProviders,

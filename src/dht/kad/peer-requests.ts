@@ -42,7 +42,7 @@ export interface OutgoingRecord {
   readonly ageMs: number;
 }
 
-/** All responses are untrusted. */
+/** All responses are untrusted. `extraMs` extends the timeout of a request. */
 export interface PeerRequests {
   /** Number of peers in the routing table. */
   size(): number;
@@ -54,8 +54,13 @@ export interface PeerRequests {
    * Resolves when the peer acknowledges the record. That does not prove that the record was stored;
    * only `fetch` can.
    */
-  store(peer: PeerId, record: OutgoingRecord, signal: AbortSignal): Promise<void>;
-  fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<FetchResponse>;
+  store(peer: PeerId, record: OutgoingRecord, signal: AbortSignal, extraMs?: number): Promise<void>;
+  fetch(
+    peer: PeerId,
+    key: Uint8Array,
+    signal: AbortSignal,
+    extraMs?: number,
+  ): Promise<FetchResponse>;
   /**
    * Looks for replicas with an iterative Kademlia query, until no peers are left or `signal`
    * aborts. Each hop must get nearer to the key, so the query can miss replicas that are farther
@@ -156,17 +161,26 @@ export function createPeerRequests(
     return limiter;
   };
 
+  // The library has its own timeout of 0.5 to 2 s, which it derives from earlier requests.
+  const untimed: typeof internals.network = Object.create(internals.network, {
+    timeout: {
+      value: { getTimeoutSignal: ({ signal }: { signal: AbortSignal }) => signal, cleanUp() {} },
+    },
+  });
+
   const send = async (
     peer: PeerId,
     message: { type: MessageType; key: Uint8Array; record?: Uint8Array; clusterLevel?: number },
     outer: AbortSignal,
+    extraMs = 0,
   ): Promise<Libp2pRecord | undefined> =>
     limiterOf(peer).run(outer, async () => {
-      const limit = deadline(deps.clock, options.requestMs, outer);
+      const limit = deadline(deps.clock, options.requestMs + extraMs, outer);
+      const network = extraMs > 0 ? untimed : internals.network;
       try {
         const path = NO_PATH;
         const to = peerIdFromString(peer);
-        for await (const event of internals.network.sendRequest(to, message, {
+        for await (const event of network.sendRequest(to, message, {
           signal: limit.signal,
           path,
         })) {
@@ -186,16 +200,16 @@ export function createPeerRequests(
       const peers = internals.routingTable.closestPeers(sha256(key), { count });
       return [...peers].map((peer) => peer.toString() as PeerId);
     },
-    async store(peer, { key, value, ageMs }, signal) {
+    async store(peer, { key, value, ageMs }, signal, extraMs) {
       // The time field holds an age instead of a date, so clock skew does not matter.
       const record = new Libp2pRecord(key, value, new Date(ageMs)).serialize();
-      const echo = await send(peer, { type: MessageType.PUT_VALUE, key, record }, signal);
+      const echo = await send(peer, { type: MessageType.PUT_VALUE, key, record }, signal, extraMs);
       if (echo !== undefined && equalBytes(echo.value, value)) return;
       throw new BzzzError('PEER_UNREACHABLE', `${peer} did not acknowledge the record`);
     },
-    async fetch(peer, key, signal) {
+    async fetch(peer, key, signal, extraMs) {
       const request = { type: MessageType.GET_VALUE, key, clusterLevel: RECORD_ONLY };
-      const record = await send(peer, request, signal);
+      const record = await send(peer, request, signal, extraMs);
       if (record === undefined) return { kind: 'none' };
       if (!equalBytes(record.key, key)) return { kind: 'invalid' };
       return { kind: 'value', value: new Uint8Array(record.value) };
