@@ -164,7 +164,7 @@ export class Restoration {
     const consent = this.#restore?.consents.get(entry.key.keyId);
     if (this.#hasResult(entry)) return undefined;
     if (consent === undefined && needsConfirmation(usabilityOf(entry, this.#services.deps)))
-      return 'is waiting for the other holders to confirm the rules: start them, or if too many are lost, restore again with --force and --hosts';
+      return 'is waiting for the other holders to confirm the rules: start them. If too many are lost, restore again with --force and --hosts. If all are online but too few to confirm, as for a 2-of-2 key, use `bzzz key recover`';
     if (protection.unlockedUntilMs === undefined && protection.isProtected(entry.key))
       return `has paused because the pass has expired: run \`${UNLOCK_COMMAND}\` on this host`;
     if (consent === undefined) return undefined;
