@@ -507,6 +507,15 @@ describe('records', () => {
     expect(await json(['get', 'ucxl://a:b@c:d/x'])).toMatchObject({ bytes: '00ff0a' });
   });
 
+  it('get escapes control characters on a terminal', async () => {
+    const options = { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path }, screen: true };
+    expect(await inProcess(['get', 'ucxl://a:b@c:d/x'], options)).toMatchObject({
+      code: 0,
+      stdout: '\\u0000\ufffd\n',
+      stderr: expect.stringContaining('not plain text'),
+    });
+  });
+
   it.each(['get', 'history'])('%s --consistent requests a consistent read', async (command) => {
     const address = 'ucxl://a:b@c:d/x';
     await json([command, address, '--consistent']);

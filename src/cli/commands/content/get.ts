@@ -10,6 +10,7 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { addressArgument, fileNameOf, withPath } from '../../terminal/file-arguments.ts';
 import { writeStdout } from '../../terminal/standard-streams.ts';
+import { visible } from '../../terminal/text.ts';
 import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
 import {
   directoryArgument,
@@ -144,7 +145,8 @@ async function getFile(
       );
       try {
         const reported = reportConflicts(context, file, conflicts);
-        if (out === undefined) return await writeStdout(context, parts);
+        if (out === undefined)
+          return await writeStdout(context, context.io.out.isTTY ? asText(context, parts) : parts);
         const { writeOutput } = await import('../../terminal/output-file.ts');
         const target = keepsName ? await localFileFor(context, file, out) : out;
         await writeOutput(context, target, parts, { secret: isEncrypted && !options.sealed });
@@ -155,4 +157,22 @@ async function getFile(
     },
     SLOW_MS,
   );
+}
+
+/** Escapes control characters. With those, any member could make the terminal type into the shell. */
+async function* asText(
+  context: Context,
+  parts: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const decoder = new TextDecoder();
+  let isExact = true;
+  const escaped = (text: string): Uint8Array => {
+    const shown = text.replaceAll(/[^\P{Cc}\t\n\f\r]/gu, visible);
+    isExact &&= shown === text && !text.includes('\ufffd');
+    return Buffer.from(shown);
+  };
+  for await (const part of parts) yield escaped(decoder.decode(part, { stream: true }));
+  yield escaped(decoder.decode());
+  if (!isExact)
+    context.warn(['the content is not plain text; for the exact bytes, use --out FILE or a pipe']);
 }
