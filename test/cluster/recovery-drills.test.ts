@@ -180,6 +180,9 @@ it('restores a host that lost its disk, by the guide', async () => {
   const demote = steps('recovery:demote');
   await expect(machines.follow(`cellar$ ${demote}`)).rejects.toThrow('APPROVAL_REQUIRED');
   await machines.follow(`office$ ${demote}`);
+  await until('attic knows of its demotion', async () =>
+    (await statusOf(attic)).warnings.some((text) => text.includes('elections: restart the daemon')),
+  );
   await machines.follow('attic$ sudo systemctl restart bzzz');
   await untilSettled(machines);
   await untilHeldBy(machines.hosts, 'release');
