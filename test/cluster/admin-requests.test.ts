@@ -55,7 +55,9 @@ it('lets an administrator invite, revoke and move the leader', async () => {
   expect(await admin.json(['invite', 'ls'])).toContainEqual(
     expect.objectContaining({ id, state: 'revoked' }),
   );
-  expect(await admin.json(['leader', 'transfer', 'n2'])).toMatchObject({ peerId: b.peerId });
+  // The leader refuses until its term has lasted for `election.min_term`.
+  const transfer = () => admin.json(['leader', 'transfer', 'n2']);
+  expect(await until('the transfer', transfer, 90_000, 2_000)).toMatchObject({ peerId: b.peerId });
   for (const command of ['whoami', 'roster'])
     expect(await admin.cli([command])).toMatchObject({ code: 0, stderr: '' });
 });
