@@ -153,6 +153,8 @@ describe('key passphrase', () => {
       if (from !== undefined) await succeed(encryptWith(from));
       await cp(paths.dir, file('saved'), { recursive: true });
       const NODE_OPTIONS = `--import=${join(projectRoot, 'test/support/kill-at-rename.mjs')}`;
+      // Each host key is renamed twice. Encrypting and decrypting also replace the format file.
+      const renames = from === undefined || to === undefined ? 5 : 4;
       let step = 1;
       for (; ; step++) {
         await rm(paths.dir, { recursive: true });
@@ -162,13 +164,14 @@ describe('key passphrase', () => {
         if (code === 0) break;
         expect(code, stderr).toBeNull();
         if ((await plainHostKeys(paths)).length < 2) expect(await format()).toBe(3);
-        // From step 7, the shares have the new passphrase, so the old one must not be needed.
-        await succeed(args(), step >= 7 ? to : from);
+        // Before the last two renames, the shares have the new passphrase, so the old one must not
+        // be needed.
+        await succeed(args(), step > 2 * (renames - 2) ? to : from);
         const expected = to === undefined ? [original, BOTH, 2] : [original, [], 3];
         expect([await start(to), findKeys(), await format()], `step ${step}`).toEqual(expected);
         expect((await readdir(paths.dir)).filter((name) => name.includes('.new'))).toEqual([]);
       }
-      expect(step).toBeGreaterThan(10);
+      expect(step).toBeGreaterThan(2 * renames);
     },
     600_000,
   );
