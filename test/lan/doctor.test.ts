@@ -169,9 +169,11 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     });
 
     it('the others are on another network', async () => {
-      ip(JOINER, 'route', 'add', 'blackhole', '10.77.0.1/32');
+      // The invitation has the address of every member.
+      const members = [0, 1, 2].map((host) => `${lan.address(host)}/32`);
+      for (const member of members) ip(JOINER, 'route', 'add', 'blackhole', member);
       await expectCause(look(), 'other-network', `no route to ${lan.address(0)}`);
-      ip(JOINER, 'route', 'del', 'blackhole', '10.77.0.1/32');
+      for (const member of members) ip(JOINER, 'route', 'del', 'blackhole', member);
     });
 
     it('no interface has an address', async () => {
