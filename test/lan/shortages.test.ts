@@ -35,7 +35,8 @@ const CASES: Readonly<Record<string, Case>> = {
     log: /not ready.*(?:full|no space)/i,
     doctor: /is full/,
   },
-  'a lack of inodes': { cause: SHORTAGES.inodes, log: /not ready.*inodes/, doctor: /inodes/ },
+  // If LevelDB fails first, its error only says "no space", and a later line names the inodes.
+  'a lack of inodes': { cause: SHORTAGES.inodes, log: /not ready.*inodes/s, doctor: /inodes/ },
   'a read-only disk': {
     cause: SHORTAGES['read-only'],
     log: /not ready: cannot write/,
