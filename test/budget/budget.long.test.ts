@@ -22,15 +22,17 @@ import {
 } from '../../src/base/budgets.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
+import { KAD_PREFIX } from '../../src/dht/storage/validating-datastore.ts';
 import { AgentFrameDecoder, encodeFrame } from '../../src/frontends/ssh-agent/frames.ts';
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
+import { MISSES_BEFORE_BUILD } from '../../src/storage/key-filter.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
 import { until } from '../net/support.ts';
 import { AGENT_ROWS, ROUTE_ROWS } from './clients.ts';
 import { type Costs, hex, many } from './row.ts';
 import { TOPIC_ROWS } from './topics.ts';
-import { http, World } from './world.ts';
+import { type Host, http, World } from './world.ts';
 
 const N = Number(process.env.BUDGET_N ?? 12);
 const MIB = 1_048_576;
@@ -74,6 +76,7 @@ beforeAll(async () => {
   await world.start();
   await world.target.call('POST', '/v1/ca', { name: 'tls', suite: 'ed25519', names: ['*.lab'] });
   await workHonestly();
+  await Promise.all([world.target, world.honest, world.mallory].map(buildKeyFilter));
   heap = liveHeapBytes();
   world.respond = (topic) => {
     const row = TOPIC_ROWS[topic];
@@ -84,6 +87,11 @@ beforeAll(async () => {
 });
 afterAll(() => world.stop());
 
+/** A host allocates this filter once. That must not count against the flood that triggers it. */
+async function buildKeyFilter({ node }: Host): Promise<void> {
+  await Promise.all(many(MISSES_BEFORE_BUILD, (i) => node.store.db.get(`${KAD_PREFIX}/none/${i}`)));
+}
+
 function liveHeapBytes(): number {
   collectGarbage();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
@@ -92,6 +100,8 @@ function liveHeapBytes(): number {
 
 function diskBytes(dir = world.target.dir): number {
   const sizes = readdirSync(dir, { withFileTypes: true }).map((entry) => {
+    // It holds no data, and follows the database's size in large steps, during any later flood.
+    if (entry.name === 'ballast') return 0;
     const path = join(dir, entry.name);
     // The store deletes files at any time.
     return entry.isDirectory()
