@@ -8,6 +8,6 @@ describe.each(VERSION_MUTANTS)('$name', ({ name, edits, expects, seed = 1 }) => 
     const flags = ['--only', expects.join()];
     const script = 'test/sim/versions/run.ts';
     const found = runMutant({ name, edits, from: seed, script, flags });
-    expect(expects, found.output.slice(0, 2000)).toContain(found.violation?.slice(0, 2));
+    expect(expects, found.output.slice(0, 2000)).toContain(found.violation?.split(':')[0]);
   });
 });
