@@ -99,9 +99,15 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
         `links: evidence.links.length > 2 && evidence.links.at(-1) === link
           ? evidence.links : linksToKeep(known, steps, usable, link),`,
       ),
+      // The extra links are harmless unless they count against a reshare. 16 is the simulator's limit.
+      edit(
+        'mpc/certificate/capacity.ts',
+        'permanentBytes(state) + link + change > USABLE_BYTES',
+        'state.links.length >= 16',
+      ),
     ],
     expects: 'RECOVERABLE',
-    seed: 106,
+    seed: 280,
   },
   {
     name: 'a holder can block its own removal',
