@@ -15,7 +15,7 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { taggedHashHex } from '../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../storage/datadir.ts';
 import { formatFile } from '../storage/format.ts';
 import { requireUnlocked } from '../storage/integrity.ts';
@@ -90,7 +90,7 @@ export async function installDataDir(
 
 /** LevelDB reports a full disk only as text. */
 const explain = (error: BzzzError, dir: string): BzzzError =>
-  /no space left|quota exceeded/i.test(`${error.message} ${error.why}`)
+  /no space left|quota exceeded/i.test(errorText(error))
     ? new BzzzError('DISK_FAILED', `not enough disk space to restore into ${dir}`, {
         why: 'nothing was changed; the restored data must fit beside any existing data',
         hint: 'free up disk space, and run the command again',
