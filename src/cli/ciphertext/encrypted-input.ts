@@ -13,6 +13,7 @@ import { isStdin } from '../../base/pipes-shell.ts';
 import type { Stanza } from '../../threshold/decrypt/age.ts';
 import type { Context } from '../terminal/context.ts';
 import { inputName, type Output, readParts, tryStat } from '../terminal/stream-files.ts';
+import { isPlainText } from '../terminal/text.ts';
 import { type AgeFile, isBinaryAgeFile, readAgeFile } from './age-file.ts';
 import type { SavedCiphertext } from './saved-ciphertext.ts';
 
@@ -200,9 +201,6 @@ async function parse(
   });
 }
 
-/** Invalid UTF-8, or a control character that could reprogram the terminal. */
-const NOT_TEXT = /\ufffd|[^\P{Cc}\t\n\f\r]/u;
-
 /** Holds back the first plaintext from a stream, and keeps binary data from a terminal. */
 async function* release(
   parts: AsyncIterable<Uint8Array> | readonly Uint8Array[],
@@ -212,7 +210,7 @@ async function* release(
   const held: Uint8Array[] = [];
   let bytes = 0;
   for await (const part of parts) {
-    if (isTerminal && NOT_TEXT.test(decoder.decode(part, { stream: true }))) {
+    if (isTerminal && !isPlainText(decoder.decode(part, { stream: true }))) {
       throw new BzzzError('BAD_USAGE', 'refusing to write binary data to the terminal', {
         why: 'the plaintext is not UTF-8 text, or contains control characters',
         hint: 'specify --out FILE, or pipe the output to another command',

@@ -30,6 +30,16 @@ export const visible = (text: string): string =>
 /** Like {@link visible}, but keeps line breaks and tabs. */
 export const visibleLines = (text: string): string => text.replaceAll(/[^\t\n]+/g, visible);
 
+/** The control characters that are not white space. They could reprogram the terminal. */
+const CONTROLS = /[^\P{Cc}\t\n\f\r]/gu;
+
+/** Escapes only those control characters, so that a text file looks as it does in an editor. */
+export const visibleContent = (text: string): string => text.replaceAll(CONTROLS, visible);
+
+/** Whether the text was decoded from valid UTF-8, and is safe to print. */
+export const isPlainText = (text: string): boolean =>
+  !text.includes('\ufffd') && text.search(CONTROLS) < 0;
+
 /**
  * Returns an upper bound for the display width of a text. Characters from U+1100 on can be two
  * columns wide.

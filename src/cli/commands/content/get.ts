@@ -10,7 +10,7 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { addressArgument, fileNameOf, withPath } from '../../terminal/file-arguments.ts';
 import { writeStdout } from '../../terminal/standard-streams.ts';
-import { visible } from '../../terminal/text.ts';
+import { isPlainText, visibleContent } from '../../terminal/text.ts';
 import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
 import {
   directoryArgument,
@@ -167,9 +167,8 @@ async function* asText(
   const decoder = new TextDecoder();
   let isExact = true;
   const escaped = (text: string): Uint8Array => {
-    const shown = text.replaceAll(/[^\P{Cc}\t\n\f\r]/gu, visible);
-    isExact &&= shown === text && !text.includes('\ufffd');
-    return Buffer.from(shown);
+    isExact &&= isPlainText(text);
+    return Buffer.from(visibleContent(text));
   };
   for await (const part of parts) yield escaped(decoder.decode(part, { stream: true }));
   yield escaped(decoder.decode());
