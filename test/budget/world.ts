@@ -162,7 +162,8 @@ export async function startHost(
       reattach();
     },
     async call(method, path, body) {
-      const { status, text } = await http({ socketPath, method, path }, body);
+      // An idle connection could time out unnoticed while a generator blocks the event loop.
+      const { status, text } = await http({ socketPath, method, path, agent: false }, body);
       if (status >= 400) throw new Error(`${method} ${path}: ${text}`);
       return JSON.parse(text);
     },
