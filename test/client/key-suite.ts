@@ -52,7 +52,8 @@ export function keySuite(title: string, begin: () => Connector): void {
     });
 
     it('does not ignore misplaced or misspelled options', async () => {
-      const { address } = await bzzz.sign('lib-once', 'deed');
+      await bzzz.createKey('lib-deeds');
+      const { address } = await bzzz.sign('lib-deeds', 'deed');
       for (const options of ['forged', '', Buffer.from('forged'), { msg: 'forged' }] as never[]) {
         await fails(bzzz.result(address!, options), 'BAD_REQUEST');
         await fails(bzzz.encrypt('lib-bad', 'm', options), 'BAD_REQUEST');
