@@ -25,6 +25,7 @@ import { bearerOf } from '../../src/base/token-text.ts';
 import { KAD_PREFIX } from '../../src/dht/storage/validating-datastore.ts';
 import { AgentFrameDecoder, encodeFrame } from '../../src/frontends/ssh-agent/frames.ts';
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
+import { BALLAST_FILE } from '../../src/storage/disk-space.ts';
 import { MISSES_BEFORE_BUILD } from '../../src/storage/key-filter.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
@@ -101,7 +102,7 @@ function liveHeapBytes(): number {
 function diskBytes(dir = world.target.dir): number {
   const sizes = readdirSync(dir, { withFileTypes: true }).map((entry) => {
     // It holds no data, and follows the database's size in large steps, during any later flood.
-    if (entry.name === 'ballast') return 0;
+    if (entry.name === BALLAST_FILE) return 0;
     const path = join(dir, entry.name);
     // The store deletes files at any time.
     return entry.isDirectory()
