@@ -72,7 +72,18 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map(), others: readonly 
       await setImmediate();
     }
   };
-  return { clock, advance, provided, found, asked: requested, store, connected, changes, make };
+  return {
+    clock,
+    advance,
+    provided,
+    found,
+    asked: requested,
+    store,
+    connected,
+    changes,
+    make,
+    members,
+  };
 }
 
 describe('discovery', () => {
@@ -137,6 +148,22 @@ describe('discovery', () => {
     await second.stop();
   });
 
+  it('remembers after a crash the address of a host whose admission was slow', async () => {
+    const w = world();
+    w.members.delete(ben);
+    const crashed = w.make();
+    await crashed.start();
+    crashed.record(undefined, ben, [at(2)]);
+    await w.advance(3_000);
+    w.members.set(ben, { peerId: ben });
+    crashed.membersChanged();
+    await w.advance(3_000);
+    const restarted = w.make();
+    await restarted.start();
+    expect(restarted.addressBook.addrs(ben)).toEqual([at(2)]);
+    await Promise.all([crashed.stop(), restarted.stop()]);
+  });
+
   it('starts even if the stored addresses are corrupt', async () => {
     for (const bytes of [new Uint8Array([1, 2, 3]), encode([{ peer: 'x', addrs: [] }])]) {
       const w = world();
@@ -196,7 +223,7 @@ it('a host of a large cluster publishes its provider record after a burst of joi
   await discovery.start();
   for (let join = 0; join < 5; join++) {
     await w.advance(15_000);
-    discovery.searchSoon();
+    discovery.membersChanged();
   }
   expect(w.provided).toHaveLength(0);
   await w.advance(120_000);

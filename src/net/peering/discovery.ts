@@ -206,8 +206,10 @@ export class Discovery {
     this.#deps.onPeerFound(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
   }
 
-  /** Schedules an early search. Call when the membership changes. */
-  searchSoon(): void {
+  /** Schedules an early search, and stores the addresses of new members. */
+  membersChanged(): void {
+    // A host's address arrives before its admission, when it is not yet stored.
+    this.#saveSoon();
     this.#changedAt = this.#deps.clock.now();
     const delayMs = FIRST_SEARCH_MS + batchingMs(this.#deps.roster().members.size);
     if (!this.#isSearching) this.#scheduleSearch(delayMs);
