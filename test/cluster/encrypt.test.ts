@@ -190,6 +190,8 @@ describe('an x25519 key', () => {
     expect(await onTerminal('decrypt box', await output('encrypt box', '\x1b[2J'))).toMatch(
       refusal,
     );
+    const truncated = await output('encrypt box', Buffer.from('aü').subarray(0, -1));
+    expect(await onTerminal('decrypt box', truncated)).toMatch(refusal);
     const text = `a${'ü'.repeat(40_000)}\r\n`;
     expect(await onTerminal('decrypt box', await onTerminal('encrypt box -a', text))).toBe(text);
   });

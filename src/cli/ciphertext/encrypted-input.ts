@@ -210,16 +210,21 @@ async function* release(
   const held: Uint8Array[] = [];
   let bytes = 0;
   for await (const part of parts) {
-    if (isTerminal && !isPlainText(decoder.decode(part, { stream: true }))) {
-      throw new BzzzError('BAD_USAGE', 'refusing to write binary data to the terminal', {
-        why: 'the plaintext is not UTF-8 text, or contains control characters',
-        hint: 'specify --out FILE, or pipe the output to another command',
-      });
-    }
+    if (isTerminal) checkText(decoder.decode(part, { stream: true }));
     bytes += part.length;
     if (isAtomic || bytes > HELD_BYTES) yield* [...held.splice(0), part];
     // The next part overwrites this one.
     else held.push(Buffer.from(part));
   }
+  // The plaintext may end in the middle of a character.
+  if (isTerminal) checkText(decoder.decode());
   yield* held;
+}
+
+function checkText(text: string): void {
+  if (isPlainText(text)) return;
+  throw new BzzzError('BAD_USAGE', 'refusing to write binary data to the terminal', {
+    why: 'the plaintext is not UTF-8 text, or contains control characters',
+    hint: 'specify --out FILE, or pipe the output to another command',
+  });
 }
