@@ -24,7 +24,7 @@ import { encodedEd25519 } from '../src/threshold/groups/encoded-sodium.ts';
 import { sodiumField } from '../src/threshold/groups/sodium-field.ts';
 import { Secret } from '../src/threshold/secret.ts';
 import { addressOfPath } from '../src/ucxl/file-paths.ts';
-import { signVersion } from '../src/ucxl/versions/version.ts';
+import { signVersion } from '../src/ucxl/versions/store/version.ts';
 import type { Cluster } from '../test/support/cluster.ts';
 import { type Dealt, manyCertificates } from '../test/support/many-keys.ts';
 import { quietLogger } from '../test/support/world.ts';

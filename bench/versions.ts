@@ -11,8 +11,8 @@ import { parseArgs } from 'node:util';
 import { toHex } from '../src/base/bytes.ts';
 import { LIMITS } from '../src/base/limits.ts';
 import { openStore } from '../src/storage/store.ts';
-import { signVersion, type Version } from '../src/ucxl/versions/version.ts';
-import { TOPICS } from '../src/ucxl/versions/wire.ts';
+import { signVersion, type Version } from '../src/ucxl/versions/store/version.ts';
+import { TOPICS } from '../src/ucxl/versions/sync/wire.ts';
 import { CLUSTER, type TestHost, TestLan } from '../test/ucxl/versions/support.ts';
 import { report, round, timed } from './stats.ts';
 

@@ -12,9 +12,9 @@ import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir-paths.ts';
 import { loadIdentity } from '../../src/storage/identity.ts';
 import { openStore } from '../../src/storage/store.ts';
-import { BallotStore } from '../../src/ucxl/versions/ballot-store.ts';
-import { toWire } from '../../src/ucxl/versions/proposals.ts';
-import { DEFAULT_TYPE, signVersion } from '../../src/ucxl/versions/version.ts';
+import { BallotStore } from '../../src/ucxl/versions/conditional/ballot-store.ts';
+import { toWire } from '../../src/ucxl/versions/conditional/proposals.ts';
+import { DEFAULT_TYPE, signVersion } from '../../src/ucxl/versions/store/version.ts';
 import type { ArchivedCluster } from '../../test/support/archived-cluster.ts';
 
 /**

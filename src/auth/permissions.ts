@@ -8,7 +8,7 @@ import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Address } from '../ucxl/address.ts';
 import { hasLiteralStar, isPlainPath, patternOfGlob } from '../ucxl/file-paths.ts';
-import { parseSearchPattern } from '../ucxl/versions/search.ts';
+import { parseSearchPattern } from '../ucxl/versions/queries/search.ts';
 import { EVERY_KEY, type Permission } from './scope.ts';
 
 export interface PermissionDeps {

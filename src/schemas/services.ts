@@ -6,8 +6,8 @@
  */
 
 import type { LinkQuery } from '../ucxl/decisions/follow-links.ts';
-import type { SearchOptions } from '../ucxl/versions/search.ts';
-import type { WatchedVersion } from '../ucxl/versions/watch.ts';
+import type { SearchOptions } from '../ucxl/versions/queries/search.ts';
+import type { WatchedVersion } from '../ucxl/versions/queries/watch.ts';
 import type { PurgeResponse } from './purge-schemas.ts';
 import type {
   AnnounceResponse,

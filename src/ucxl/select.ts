@@ -15,7 +15,7 @@
  * | `*@T`       | the record if its time is <= T  | out of range                       |
  * | `*=CID`     | the record if that is its CID   | the value with that CID            |
  *
- * Versioned addresses are handled in versions/mainline.ts instead.
+ * Versioned addresses are handled in versions/store/mainline.ts instead.
  * @module
  */
 

@@ -51,8 +51,8 @@ import { recoverRpc } from '../../src/roster/recovery-wire.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { EDWARDS, hashToScalar } from '../../src/threshold/decrypt/groups.ts';
 import { OFFER_BYTES } from '../../src/threshold/dkls/base-ot.ts';
-import { signVersion } from '../../src/ucxl/versions/version.ts';
-import * as versions from '../../src/ucxl/versions/wire.ts';
+import { signVersion } from '../../src/ucxl/versions/store/version.ts';
+import * as versions from '../../src/ucxl/versions/sync/wire.ts';
 import { type Costs, hash, hex, many, page } from './row.ts';
 import type { World } from './world.ts';
 

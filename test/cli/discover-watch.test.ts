@@ -7,7 +7,7 @@ import { withPlainPaths } from '../../src/cli/terminal/file-arguments.ts';
 import { addressOfPath } from '../../src/ucxl/file-paths.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import { notFound } from '../../src/ucxl/select.ts';
-import type { WatchedVersion } from '../../src/ucxl/versions/watch.ts';
+import type { WatchedVersion } from '../../src/ucxl/versions/queries/watch.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran, start } from './harness.ts';

@@ -8,7 +8,7 @@ import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import type { Version } from '../../src/ucxl/versions/version.ts';
+import type { Version } from '../../src/ucxl/versions/store/version.ts';
 import { CLUSTER, inParts, member, PAGE } from '../ucxl/encrypted/support.ts';
 
 const PUBLIC = 'ucxl://shared:web@lab:public/page.md';

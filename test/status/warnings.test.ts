@@ -24,7 +24,7 @@ import {
   removedHolderWarnings,
 } from '../../src/status/warnings.ts';
 import { policyProgramWarnings } from '../../src/system/policy-program-check.ts';
-import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
+import { quotaUsage } from '../../src/ucxl/versions/store/quota.ts';
 import { openDisk } from '../dht/support.ts';
 import { assessedKey, QUIET_FACTS } from '../support/key-facts.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';

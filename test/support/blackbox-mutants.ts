@@ -24,7 +24,7 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
     name: 'a writer ignores accepted proposals',
     edits: [
       {
-        file: 'src/ucxl/versions/proposer.ts',
+        file: 'src/ucxl/versions/conditional/proposer.ts',
         snippet: 'proposalFor(own, granted.accepted)',
         replacement: 'own',
       },
@@ -66,7 +66,7 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
     name: 'a restart invalidates watch cursors',
     edits: [
       {
-        file: 'src/ucxl/versions/watch.ts',
+        file: 'src/ucxl/versions/queries/watch.ts',
         snippet: 'deps.store.offsetOf(initial)',
         replacement: 'initial.life === incarnation ? initial.n : undefined',
       },
@@ -78,7 +78,7 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
     name: 'a quorum read rounds its majority down',
     edits: [
       {
-        file: 'src/ucxl/versions/quorum-read.ts',
+        file: 'src/ucxl/versions/quorum/quorum-read.ts',
         snippet: '>= majority(hosts.length)',
         replacement: '>= Math.floor(hosts.length / 2)',
       },

@@ -17,7 +17,7 @@ import { defaultTokenName } from '../../base/named-token.ts';
 import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../schemas/token-schemas.ts';
 import { series } from '../../ucxl/address.ts';
-import { parseSearchPattern } from '../../ucxl/versions/search.ts';
+import { parseSearchPattern } from '../../ucxl/versions/queries/search.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */

@@ -18,7 +18,7 @@ import { RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
 import { loadRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
 import { beginRun, formatFile } from '../../storage/format.ts';
-import { BALLOT_PREFIX, decodeBallot } from '../../ucxl/versions/ballot-store.ts';
+import { BALLOT_PREFIX, decodeBallot } from '../../ucxl/versions/conditional/ballot-store.ts';
 import { bootAfterRestore, markRestored, mustAbstain } from '../abstention.ts';
 import { suspendedRows } from '../access-lists.ts';
 import { markAuthoritiesRestored } from '../authorities.ts';

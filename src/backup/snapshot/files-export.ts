@@ -16,11 +16,11 @@ import { nextTurn } from '../../system/system.ts';
 import { isShared } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
-import type { ContentStore } from '../../ucxl/versions/content-store.ts';
+import type { Purges } from '../../ucxl/versions/erase/purges.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
-import type { Purges } from '../../ucxl/versions/purges.ts';
-import { readBatch, type VersionStore } from '../../ucxl/versions/store.ts';
-import { openVersion, type Version } from '../../ucxl/versions/version.ts';
+import type { ContentStore } from '../../ucxl/versions/store/content-store.ts';
+import { readBatch, type VersionStore } from '../../ucxl/versions/store/store.ts';
+import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import {
   DigestSet,

@@ -19,10 +19,10 @@ import { KAD_PREFIX } from '../../dht/storage/validating-datastore.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
-import { ContentStore } from '../../ucxl/versions/content-store.ts';
-import { VersionStore } from '../../ucxl/versions/store.ts';
-import { openVersion } from '../../ucxl/versions/version.ts';
-import { WantList } from '../../ucxl/versions/want-list.ts';
+import { ContentStore } from '../../ucxl/versions/store/content-store.ts';
+import { VersionStore } from '../../ucxl/versions/store/store.ts';
+import { openVersion } from '../../ucxl/versions/store/version.ts';
+import { WantList } from '../../ucxl/versions/store/want-list.ts';
 import { type FileEntry, type FileItem, invalidFiles, itemsOf } from './files.ts';
 
 export interface ImportDeps {

@@ -16,8 +16,8 @@ import { decodeBlockList } from '../../dht/blocks/list.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { readersAtStart } from '../../ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
-import { tryParseAddress } from '../../ucxl/versions/admission.ts';
-import { byRank, openVersion, type Rank, type Version } from '../../ucxl/versions/version.ts';
+import { tryParseAddress } from '../../ucxl/versions/store/admission.ts';
+import { byRank, openVersion, type Rank, type Version } from '../../ucxl/versions/store/version.ts';
 
 export interface FileEntry {
   readonly name: string;

@@ -39,7 +39,7 @@ import type { RouteInput, Routes } from '../../client/types.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import { maxSocketPathBytes } from '../../system/platform.ts';
-import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
+import type { WatchedVersion } from '../../ucxl/versions/queries/watch.ts';
 import type { Failover } from './failover.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
 import type {

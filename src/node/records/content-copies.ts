@@ -13,10 +13,10 @@ import type { Journal } from '../../dht/storage/journal.ts';
 import { KAD_PREFIX, type ValidatingDatastore } from '../../dht/storage/validating-datastore.ts';
 import { prefixOf, type Store } from '../../storage/store.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
-import { BALLOT_PREFIX } from '../../ucxl/versions/ballot-store.ts';
-import { contentKey } from '../../ucxl/versions/content-store.ts';
-import type { OtherCopies } from '../../ucxl/versions/eraser.ts';
-import type { Purges } from '../../ucxl/versions/purges.ts';
+import { BALLOT_PREFIX } from '../../ucxl/versions/conditional/ballot-store.ts';
+import type { OtherCopies } from '../../ucxl/versions/erase/eraser.ts';
+import type { Purges } from '../../ucxl/versions/erase/purges.ts';
+import { contentKey } from '../../ucxl/versions/store/content-store.ts';
 
 /** The database namespaces that can have content. */
 export const TABLES = {

@@ -13,8 +13,8 @@ import { type LinkQuery, LinkWalks } from '../../ucxl/decisions/follow-links.ts'
 import { LinkIndex } from '../../ucxl/decisions/link-index.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
-import { parseSearchPattern } from '../../ucxl/versions/search.ts';
-import type { VersionStore } from '../../ucxl/versions/store.ts';
+import { parseSearchPattern } from '../../ucxl/versions/queries/search.ts';
+import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 
 export interface DecisionLinksDeps {

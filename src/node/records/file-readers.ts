@@ -18,7 +18,7 @@ import { readersAtStart } from '../../ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import { isUnreadable } from '../../ucxl/encrypted/unreadable.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
-import type { VersionStore } from '../../ucxl/versions/store.ts';
+import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 
 export interface FileReadersDeps {
   readonly store: Pick<VersionStore, 'scanAddresses' | 'latest' | 'onAdded'>;

@@ -5,7 +5,7 @@
 
 import type { UnderReplicatedResponse } from '../../schemas/schemas.ts';
 import { nextTurn } from '../../system/system.ts';
-import type { VersionStore } from '../../ucxl/versions/store.ts';
+import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 import type { Records } from './records.ts';
 
 /** Versions scanned before yielding to the event loop. */

@@ -29,17 +29,23 @@ import type { Acknowledgement } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
-import { type Conditions, requireConditions } from './conditions.ts';
-import { type ContentStore, chargeOf } from './content-store.ts';
+import { type Conditions, requireConditions } from './conditional/conditions.ts';
+import type { ProposeOptions } from './conditional/proposer.ts';
+import type { Purges } from './erase/purges.ts';
 import type { Exchange } from './exchange.ts';
-import { descendsFrom } from './mainline.ts';
-import type { ProposeOptions } from './proposer.ts';
-import type { Purges } from './purges.ts';
-import type { AckListener } from './pusher.ts';
-import { OWN_RATE, rateLimitError } from './rate-limits.ts';
-import type { Content } from './rows.ts';
-import type { VersionStore } from './store.ts';
-import { areDuplicates, byRank, signVersion, type Version, type VersionBody } from './version.ts';
+import { type ContentStore, chargeOf } from './store/content-store.ts';
+import { descendsFrom } from './store/mainline.ts';
+import type { Content } from './store/rows.ts';
+import type { VersionStore } from './store/store.ts';
+import {
+  areDuplicates,
+  byRank,
+  signVersion,
+  type Version,
+  type VersionBody,
+} from './store/version.ts';
+import type { AckListener } from './sync/pusher.ts';
+import { OWN_RATE, rateLimitError } from './sync/rate-limits.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;

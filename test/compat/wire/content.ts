@@ -25,8 +25,8 @@ import {
   encodeRecord,
   openTrace,
 } from '../../../src/ucxl/records.ts';
-import { openVersion, signVersion } from '../../../src/ucxl/versions/version.ts';
-import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { openVersion, signVersion } from '../../../src/ucxl/versions/store/version.ts';
+import * as wire from '../../../src/ucxl/versions/sync/wire.ts';
 import { ada } from '../../roster/support.ts';
 import {
   bytes,

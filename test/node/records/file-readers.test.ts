@@ -5,7 +5,7 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { FileReaders, type FileReadersDeps } from '../../../src/node/records/file-readers.ts';
 import { systemClock } from '../../../src/system/system.ts';
 import { ENCRYPTED_TYPE } from '../../../src/ucxl/encrypted/type.ts';
-import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { quietLogger } from '../../support/world.ts';
 import { encryptedFor, member } from '../../ucxl/encrypted/support.ts';
 import { CLUSTER, TestLan } from '../../ucxl/versions/support.ts';

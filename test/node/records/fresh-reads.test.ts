@@ -6,7 +6,7 @@ import type { Backend } from '../../../src/base/switch.ts';
 import { ResolverBackends } from '../../../src/node/records/resolver-backends.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger as log, testClock } from '../../support/world.ts';
 import { MemoryStore, proposalKind, rules } from '../../ucxl/support.ts';
 import { PAGE, putText, TestLan, versionsOf } from '../../ucxl/versions/support.ts';

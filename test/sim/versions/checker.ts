@@ -5,9 +5,9 @@
 import type { VersionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import type { LatestEntry } from '../../../src/ucxl/versions/admission.ts';
-import { findVersion } from '../../../src/ucxl/versions/mainline.ts';
-import { byRank, type Version } from '../../../src/ucxl/versions/version.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/store/admission.ts';
+import { findVersion } from '../../../src/ucxl/versions/store/mainline.ts';
+import { byRank, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import type { Host } from './host.ts';

@@ -4,7 +4,7 @@
  */
 import { registerHooks } from 'node:module';
 
-const wire = new URL('../../../src/ucxl/versions/wire.ts', import.meta.url).href;
+const wire = new URL('../../../src/ucxl/versions/sync/wire.ts', import.meta.url).href;
 const SMALLER = [
   ['MAX_RESPONSE_BYTES = 524_288', 'MAX_RESPONSE_BYTES = 1_500'],
   ['MAX_IDS = 8_192', 'MAX_IDS = 4'],

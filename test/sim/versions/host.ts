@@ -2,7 +2,7 @@
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
-import type { Rank } from '../../../src/ucxl/versions/version.ts';
+import type { Rank } from '../../../src/ucxl/versions/store/version.ts';
 import { Disk } from '../disk.ts';
 import { Process } from './process.ts';
 import type { World } from './world.ts';

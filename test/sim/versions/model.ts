@@ -3,7 +3,7 @@
  * versions. The simulator compares each host's incremental indexes against it.
  */
 import type { VersionId } from '../../../src/base/brands.ts';
-import { areDuplicates, byRank, type Version } from '../../../src/ucxl/versions/version.ts';
+import { areDuplicates, byRank, type Version } from '../../../src/ucxl/versions/store/version.ts';
 
 export interface ExpectedState {
   readonly latest: Version;

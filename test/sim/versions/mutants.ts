@@ -14,10 +14,10 @@ export interface VersionMutant {
   readonly seed?: number;
 }
 
-const ADMISSION = 'src/ucxl/versions/admission.ts';
-const REPLICATOR = 'src/ucxl/versions/pull-replicator.ts';
-const INCARNATIONS = 'src/ucxl/versions/incarnations.ts';
-const STORE = 'src/ucxl/versions/store.ts';
+const ADMISSION = 'src/ucxl/versions/store/admission.ts';
+const REPLICATOR = 'src/ucxl/versions/sync/pull-replicator.ts';
+const INCARNATIONS = 'src/ucxl/versions/store/incarnations.ts';
+const STORE = 'src/ucxl/versions/store/store.ts';
 const IS_HIGHER = 'const isHigher = before === undefined || byRank(version, before) < 0;';
 
 export const VERSION_MUTANTS: readonly VersionMutant[] = [
@@ -25,7 +25,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     name: 'a writer ignores the proposals that the voters have accepted',
     edits: [
       {
-        file: 'src/ucxl/versions/proposer.ts',
+        file: 'src/ucxl/versions/conditional/proposer.ts',
         snippet: 'proposalFor(own, granted.accepted)',
         replacement: 'own',
       },

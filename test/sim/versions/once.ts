@@ -3,11 +3,11 @@
  * model that is computed from the host's feed. Also checks that a watch never goes back.
  */
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { readHistory } from '../../../src/ucxl/versions/history.ts';
-import { parseSearchPattern } from '../../../src/ucxl/versions/search.ts';
-import type { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { byRank, type Version } from '../../../src/ucxl/versions/version.ts';
-import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/watch.ts';
+import { readHistory } from '../../../src/ucxl/versions/queries/history.ts';
+import { parseSearchPattern } from '../../../src/ucxl/versions/queries/search.ts';
+import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/queries/watch.ts';
+import type { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
+import { byRank, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { expectedStateOf } from './model.ts';
 
 type Fail = (message: string) => never;

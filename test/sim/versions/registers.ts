@@ -5,7 +5,7 @@
  */
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import type { Version } from '../../../src/ucxl/versions/version.ts';
+import type { Version } from '../../../src/ucxl/versions/store/version.ts';
 import type { Service } from './process.ts';
 import { type WriteRequest, writeTo } from './requests.ts';
 import type { World } from './world.ts';

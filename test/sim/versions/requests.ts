@@ -3,7 +3,7 @@ import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import { findVersion } from '../../../src/ucxl/versions/mainline.ts';
+import { findVersion } from '../../../src/ucxl/versions/store/mainline.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import type { Process, Service } from './process.ts';
 import type { World } from './world.ts';

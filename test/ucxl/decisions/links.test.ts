@@ -7,10 +7,10 @@ import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { type LinkQuery, type Links, LinkWalks } from '../../../src/ucxl/decisions/follow-links.ts';
 import { type Link, LinkIndex } from '../../../src/ucxl/decisions/link-index.ts';
 import { DECISION_TYPE, type LinkType } from '../../../src/ucxl/decisions/names.ts';
-import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
-import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
+import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
+import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { memoryKeyValue, testClock, testRandom, testSigner } from '../../support/world.ts';
 import { CLUSTER } from '../versions/support.ts';
 

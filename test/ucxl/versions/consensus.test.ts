@@ -5,11 +5,15 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
-import { acceptProposal, promiseRound, proposalFor } from '../../../src/ucxl/versions/ballots.ts';
-import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
-import { signVersion } from '../../../src/ucxl/versions/version.ts';
-import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
+import {
+  acceptProposal,
+  promiseRound,
+  proposalFor,
+} from '../../../src/ucxl/versions/conditional/ballots.ts';
+import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
+import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
+import * as wire from '../../../src/ucxl/versions/sync/wire.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const { TOPICS } = wire;

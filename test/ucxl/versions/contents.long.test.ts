@@ -12,10 +12,13 @@ import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { openStore, type Store } from '../../../src/storage/store.ts';
-import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
-import { type RetentionDeps, VersionRetention } from '../../../src/ucxl/versions/retention.ts';
-import type { Version } from '../../../src/ucxl/versions/version.ts';
-import { WantList, type WantListDeps } from '../../../src/ucxl/versions/want-list.ts';
+import {
+  type RetentionDeps,
+  VersionRetention,
+} from '../../../src/ucxl/versions/erase/retention.ts';
+import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
+import type { Version } from '../../../src/ucxl/versions/store/version.ts';
+import { WantList, type WantListDeps } from '../../../src/ucxl/versions/store/want-list.ts';
 import { quietLogger, testClock, testSigner } from '../../support/world.ts';
 
 const COUNT = 100_000;

@@ -1,7 +1,7 @@
 /** Versions on a host whose disk is nearly full, or fails a write. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
+import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
 import { failingDisk } from '../../support/failing-disk.ts';
 import { reserveWith } from '../../support/small-disk.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';

@@ -10,10 +10,14 @@ import { pause } from '../../../src/base/pause.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
-import { VersionRetention } from '../../../src/ucxl/versions/retention.ts';
-import { signVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
-import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { VersionRetention } from '../../../src/ucxl/versions/erase/retention.ts';
+import {
+  signVersion,
+  type Version,
+  type VersionBody,
+} from '../../../src/ucxl/versions/store/version.ts';
+import { ReceiveBuffers } from '../../../src/ucxl/versions/sync/receive-buffers.ts';
+import * as wire from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger, testSigner } from '../../support/world.ts';
 import { MemoryStore, rules } from '../support.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';

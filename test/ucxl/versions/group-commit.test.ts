@@ -8,14 +8,14 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { openStore } from '../../../src/storage/store.ts';
-import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
-import { MAX_PUSH_VERSIONS } from '../../../src/ucxl/versions/pusher.ts';
+import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
+import { MAX_PUSH_VERSIONS } from '../../../src/ucxl/versions/sync/pusher.ts';
 import {
   decodePush,
   decodePushResponse,
   encodePush,
   TOPICS,
-} from '../../../src/ucxl/versions/wire.ts';
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 

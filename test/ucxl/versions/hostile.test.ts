@@ -5,10 +5,10 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { MAX_BALLOTS } from '../../../src/ucxl/versions/ballot-store.ts';
-import { PUSH_RATE } from '../../../src/ucxl/versions/rate-limits.ts';
-import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
-import { signVersion, type VersionBody } from '../../../src/ucxl/versions/version.ts';
+import { MAX_BALLOTS } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
+import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
+import { signVersion, type VersionBody } from '../../../src/ucxl/versions/store/version.ts';
+import { PUSH_RATE } from '../../../src/ucxl/versions/sync/rate-limits.ts';
 import {
   decodeGetResponse,
   decodePushResponse,
@@ -17,7 +17,7 @@ import {
   encodeReserveRequest,
   MAX_WANTS,
   TOPICS,
-} from '../../../src/ucxl/versions/wire.ts';
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { testSigner } from '../../support/world.ts';
 import { CLUSTER, PAGE, putText, TestLan } from './support.ts';
 

@@ -9,7 +9,7 @@ import {
   type Incarnation,
   resumeOffset,
   withIncarnation,
-} from '../../../src/ucxl/versions/incarnations.ts';
+} from '../../../src/ucxl/versions/store/incarnations.ts';
 
 const [a, b, c] = ['a', 'b', 'c'].map((digit) => digit.repeat(32)) as [string, string, string];
 /** Three incarnations of a feed that now has 30 versions. */

@@ -9,7 +9,7 @@ import {
   encodeListResponse,
   MAX_IDS,
   TOPICS,
-} from '../../../src/ucxl/versions/wire.ts';
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const yields = async (count = 50): Promise<void> => {

@@ -1,7 +1,7 @@
 /** Tests stepping through the history of an address from a version that the client selects. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
-import { navigate } from '../../../src/ucxl/versions/navigate.ts';
+import { navigate } from '../../../src/ucxl/versions/queries/navigate.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 let host: TestHost;

@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
-import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
-import { coverageOf, type PurgeInput } from '../../../src/ucxl/versions/purge-rule.ts';
-import { Purges } from '../../../src/ucxl/versions/purges.ts';
+import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
+import { coverageOf, type PurgeInput } from '../../../src/ucxl/versions/erase/purge-rule.ts';
+import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { quietLogger as log } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { signVersion } from '../../../src/ucxl/versions/version.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
+import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import {
   decodeGetRequest,
   decodePushResponse,
   encodePush,
   TOPICS,
-} from '../../../src/ucxl/versions/wire.ts';
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 /** Writes while the host is partitioned from the others. */

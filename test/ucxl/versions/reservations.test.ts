@@ -13,7 +13,7 @@ import {
   type Reservation,
   type ReservationInput,
   stepReservation,
-} from '../../../src/ucxl/versions/reservations.ts';
+} from '../../../src/ucxl/versions/conditional/reservations.ts';
 import { createRng, type Rng } from '../../sim/random.ts';
 
 const [ann, bob] = ['ann', 'bob'] as PeerId[] as [PeerId, PeerId];

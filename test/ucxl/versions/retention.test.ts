@@ -4,7 +4,10 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { type RetentionRule, VersionRetention } from '../../../src/ucxl/versions/retention.ts';
+import {
+  type RetentionRule,
+  VersionRetention,
+} from '../../../src/ucxl/versions/erase/retention.ts';
 import { quietLogger } from '../../support/world.ts';
 import { errorOf, MemoryStore, rules } from '../support.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';

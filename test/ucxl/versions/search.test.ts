@@ -9,9 +9,9 @@ import { openStore } from '../../../src/storage/store.ts';
 import { type Address, series } from '../../../src/ucxl/address.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { matchesPattern } from '../../../src/ucxl/pattern.ts';
-import type { LatestEntry } from '../../../src/ucxl/versions/admission.ts';
-import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/search.ts';
+import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/queries/search.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/store/admission.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { putText, TestLan } from './support.ts';
 
 const recordOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { MAX_RESPONSE_BYTES, TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { MAX_RESPONSE_BYTES, TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 /** Limits the rate of a host's topic. @returns the bytes of each request with its response. */

@@ -3,15 +3,18 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
-import { ReservationClient } from '../../../src/ucxl/versions/reservation-client.ts';
-import { type Reservation, stepReservation } from '../../../src/ucxl/versions/reservations.ts';
-import type { Version } from '../../../src/ucxl/versions/version.ts';
+import { ReservationClient } from '../../../src/ucxl/versions/conditional/reservation-client.ts';
+import {
+  type Reservation,
+  stepReservation,
+} from '../../../src/ucxl/versions/conditional/reservations.ts';
+import type { Version } from '../../../src/ucxl/versions/store/version.ts';
 import {
   decodeReserveRequest,
   encodeReserveResponse,
   type ReserveRequest,
   type ReserveResponse,
-} from '../../../src/ucxl/versions/wire.ts';
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 const TIMEOUT_MS = 5_000;

@@ -12,14 +12,14 @@ import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { BallotStore } from '../../../src/ucxl/versions/ballot-store.ts';
-import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
+import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
+import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
-import { Purges } from '../../../src/ucxl/versions/purges.ts';
-import { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { verifyVersions } from '../../../src/ucxl/versions/version.ts';
+import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
+import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
+import { verifyVersions } from '../../../src/ucxl/versions/store/version.ts';
+import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
-import { WantList } from '../../../src/ucxl/versions/want-list.ts';
 import {
   VersionWriter,
   type WriteOptions,

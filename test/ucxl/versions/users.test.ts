@@ -3,8 +3,8 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { openVersion, signVersion } from '../../../src/ucxl/versions/version.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
+import { openVersion, signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import { projectRoot, run } from '../../support/cluster.ts';
 import { extractRelease, oldReleaseMissing, PREVIOUS_RELEASE } from '../../support/old-release.ts';
 import { CLUSTER, PAGE, type TestHost, TestLan, versionsOf } from './support.ts';
@@ -66,8 +66,8 @@ it.skipIf(oldReleaseMissing())(
     const a = await new TestLan().add('a');
     const { id, envelope } = await write(a);
     const script = `
-    import { openVersion } from './src/ucxl/versions/version.ts';
-    import { readLatestRow } from './src/ucxl/versions/admission.ts';
+    import { openVersion } from './src/ucxl/versions/store/version.ts';
+    import { readLatestRow } from './src/ucxl/versions/store/admission.ts';
     console.log(openVersion('${CLUSTER}', Uint8Array.of(${[...envelope]})).id);
     console.log(readLatestRow(Uint8Array.of(${[...((await a.kv.get(rowKeys.address(page))) ?? [])]})).id);`;
     const ran = await run(process.execPath, ['--input-type=module', '-e', script], { cwd: root });

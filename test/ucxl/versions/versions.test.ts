@@ -1,7 +1,7 @@
 /** Tests writing, reading and merging the versions of an address across hosts. */
 import { describe, expect, it } from 'vitest';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import { findVersion } from '../../../src/ucxl/versions/mainline.ts';
+import { findVersion } from '../../../src/ucxl/versions/store/mainline.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const textAt = async (host: TestHost, temporal: string): Promise<string> => {

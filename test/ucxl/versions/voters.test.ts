@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { pause } from '../../../src/base/pause.ts';
-import { encodeFeedRequest, TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { encodeFeedRequest, TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 

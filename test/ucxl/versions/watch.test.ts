@@ -2,10 +2,10 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { VersionDeduplicator } from '../../../src/client/seen-versions.ts';
-import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { parseSearchPattern } from '../../../src/ucxl/versions/search.ts';
-import type { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/watch.ts';
+import { parseSearchPattern } from '../../../src/ucxl/versions/queries/search.ts';
+import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/queries/watch.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
+import type { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { putText, type TestHost, TestLan } from './support.ts';
 

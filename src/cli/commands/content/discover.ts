@@ -7,7 +7,7 @@
 import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import { hasLiteralStar, isPlainPath, patternBelow } from '../../../ucxl/file-paths.ts';
-import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
+import type { WatchedVersion } from '../../../ucxl/versions/queries/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';

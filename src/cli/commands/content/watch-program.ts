@@ -8,7 +8,7 @@
 import { errorText, toBzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import { pathOfAddress } from '../../../ucxl/file-paths.ts';
-import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
+import type { WatchedVersion } from '../../../ucxl/versions/queries/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type ExecProgram, runProgram } from '../../terminal/exec-program.ts';

@@ -1,0 +1,354 @@
+/**
+ * The writer's side of a cluster-wide compare-and-swap. Before a host publishes a conditional
+ * write, it needs a *reservation*: the exclusive right to replace the current version. Reservations
+ * are granted by a majority of the *voters*, the members that also elect the leader.
+ * reservations.ts and ballots.ts describe the protocol. This file sends the requests and counts the
+ * votes.
+ *
+ * Concurrent writers, such as timers that fire on all hosts, can split the vote. The first voter in
+ * the membership list then breaks the tie: the writer that this voter accepted retries, and the
+ * other writers release their votes.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError, errorText } from '../../../base/errors.ts';
+import { pause } from '../../../base/pause.ts';
+import type { Direct, Env } from '../../../base/ports.ts';
+import { majority } from '../../../roster/entry.ts';
+import type { Version } from '../store/version.ts';
+import {
+  type AcceptAnswer,
+  type Accepted,
+  decodeAcceptResponse,
+  decodeReserveResponse,
+  encodeAcceptRequest,
+  encodeReserveRequest,
+  type ReserveRequest,
+  type ReserveResponse,
+  TOPICS,
+  type WireProposal,
+} from '../sync/wire.ts';
+import type { Proposal } from './ballots.ts';
+import { toWire } from './proposals.ts';
+import { hashOfVoters, type ReservationVoter } from './reservation-voter.ts';
+
+export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly self: PeerId;
+  /** Casts this host's own vote, without the network. */
+  readonly voter: Pick<ReservationVoter, 'vote' | 'accept' | 'confirms'>;
+  readonly direct: Pick<Direct, 'request' | 'connected'>;
+  readonly voters: () => readonly PeerId[];
+  /** The request timeout for a peer. */
+  readonly timeoutMs: (peer: PeerId) => number;
+  /** Verifies and stores the versions that a voter returned. */
+  readonly ingest: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
+  /** Validates the proposal that a voter returned. */
+  readonly open: (from: PeerId, proposal: WireProposal) => Promise<Proposal>;
+}
+
+/** The new version that a reservation is for. Its first parent is the version to replace. */
+export type Claim = Pick<Version, 'at' | 'seq' | 'id' | 'parents'>;
+
+export interface ReserveOptions {
+  /** If false, only this host is asked. */
+  readonly isReplicated: boolean;
+  /** The first round to try. Without it, the voters promise nothing. */
+  readonly round?: number;
+  /** Ends the wait for votes, because the address has changed. */
+  readonly signal?: AbortSignal;
+}
+
+/** A reservation that a majority of `voters` has granted. */
+export interface Granted {
+  readonly state: 'granted';
+  readonly voters: readonly PeerId[];
+  /** The promised round, or 0. */
+  readonly round: number;
+  readonly accepted: readonly Accepted<Proposal>[];
+  readonly responses: Poll['responses'];
+}
+
+type ReserveResult =
+  | Granted
+  /** The address has other heads. This host has tried to store them. */
+  | { readonly state: 'changed' }
+  /** Another writer has reserved the version. */
+  | { readonly state: 'claimed'; readonly by: PeerId | null };
+
+interface Vote extends Omit<ReserveResponse, 'accepted'> {
+  readonly accepted?: Accepted<Proposal>;
+  /** Why this host could not store its own vote. */
+  readonly diskError?: BzzzError;
+}
+type Votes = ReadonlyMap<PeerId, Vote>;
+
+interface Poll {
+  /** The votes received so far. */
+  readonly votes: Votes;
+  /** One entry for each voter that was asked, including the slow ones. */
+  readonly responses: ReadonlyMap<PeerId, Promise<Vote | undefined>>;
+}
+
+/**
+ * The writer that won the tie-break retries for one request timeout plus this margin. The other
+ * writers may wait that long for an unreachable voter before they release their votes.
+ */
+const RETRY_MARGIN_MS = 1_000;
+/** Linear back-off step between attempts, which gives the other writers time to give up. */
+const RETRY_STEP_MS = 25;
+/** Limits the rounds that a faulty voter can use up by reporting a false promise. */
+const MAX_ROUND_STEP = 1_048_576;
+
+/** Obtains reservations for this host's conditional writes. */
+export class ReservationClient {
+  readonly #deps: ReservationClientDeps;
+
+  constructor(deps: ReservationClientDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Reserves the right to publish `version`.
+   * @throws NO_QUORUM; DISK_FAILED.
+   */
+  async reserve(version: Claim, options: ReserveOptions): Promise<ReserveResult> {
+    const { clock, timeoutMs } = this.#deps;
+    const { isReplicated, round, signal } = options;
+    const voters = this.#deps.voters();
+    // Without a reachable majority, the votes only explain the error, and should leave no ballots.
+    const canWin = this.#reachable(voters, isReplicated).length >= majority(voters.length);
+    let request = {
+      ...requestFor(version, voters),
+      ...(canWin && round !== undefined && { round }),
+    };
+    // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
+    let { votes, responses } = await this.#askAll(voters, request, options, isReserved);
+    const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
+    for (let attempt = 0; clock.now() < deadline && shouldRetry(voters, votes); attempt++) {
+      // A request without a round yields to writers, one of which may be completing a proposal.
+      if (request.round === undefined) break;
+      if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
+      if (signal?.aborted === true) break;
+      request = { ...request, round: nextRound(request.round, votes) };
+      ({ votes, responses } = await this.#askAll(voters, request, options, isYes));
+    }
+    const granting = [...votes.values()].filter(isYes);
+    if (granting.length >= majority(voters.length)) {
+      const accepted = granting.flatMap((vote) => vote.accepted ?? []);
+      return { state: 'granted', voters, round: request.round ?? 0, accepted, responses };
+    }
+    this.release(version, isReplicated);
+    const diskError = votes.get(this.#deps.self)?.diskError;
+    if (diskError !== undefined) throw diskError;
+    if (signal?.aborted === true) return { state: 'changed' };
+    for (const [peer, { answer, versions }] of votes) {
+      if (answer !== 'other') continue;
+      await this.#deps.ingest(peer, versions);
+      return { state: 'changed' };
+    }
+    const claimed = [...votes.values()].find(({ answer }) => answer === 'claimed');
+    if (claimed !== undefined && canWin) return { state: 'claimed', by: claimed.by };
+    if (isReplicated) throw reservationError(version, voters, votes);
+    throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
+      why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
+      hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
+    });
+  }
+
+  /**
+   * Asks the voters to accept a proposal in the granted round.
+   * @returns `lost` if too many voters have another version for any later round to succeed.
+   */
+  async accept(
+    proposal: Proposal,
+    { voters, round, responses }: Granted,
+  ): Promise<'chosen' | 'lost' | 'unknown'> {
+    const { self, voter, direct, timeoutMs } = this.#deps;
+    const need = majority(voters.length);
+    const hash = hashOfVoters(voters);
+    const body = encodeAcceptRequest({ voters: hash, round, proposal: toWire(proposal) });
+    const ask = async (peer: PeerId): Promise<AcceptAnswer> => {
+      const vote = await responses.get(peer);
+      if (vote === undefined) return 'no';
+      // A voter that runs 0.5 keeps no ballots, so its reservation counts as acceptance.
+      if (vote.promised === undefined) return isYes(vote) ? 'yes' : 'no';
+      if (peer === self) return voter.accept(self, hash, { round, proposal });
+      return decodeAcceptResponse(await direct.request(peer, TOPICS.accept, body, timeoutMs(peer)));
+    };
+    const counts = { yes: 0, no: 0, other: 0 };
+    const { promise, resolve } = Promise.withResolvers<'chosen' | 'lost' | 'unknown'>();
+    const requests = [...responses.keys()].map(async (peer) => {
+      const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
+      // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
+      counts[answer ?? 'no']++;
+      if (counts.yes >= need) resolve('chosen');
+      if (counts.other > voters.length - need) resolve('lost');
+      if (counts.no > voters.length - need) resolve('unknown');
+    });
+    void Promise.all(requests).then(() => resolve('unknown'));
+    return promise;
+  }
+
+  /**
+   * Whether this host is a voter and confirms `version`. A voter confirms a version if it granted
+   * the reservation for that version and did not store a competing version first. The write
+   * succeeds once a majority of the voters confirm. The caller must store `version` on this host's
+   * disk before the call.
+   */
+  async confirms(version: Version, voters: readonly PeerId[]): Promise<boolean> {
+    return voters.includes(this.#deps.self) && this.#deps.voter.confirms(version);
+  }
+
+  /** Releases the reservation of a version that will not be published. */
+  release(version: Claim, isReplicated: boolean): void {
+    const voters = this.#deps.voters();
+    const request = { ...requestFor(version, voters), ends: true };
+    for (const voter of this.#reachable(voters, isReplicated)) void this.#ask(voter, request);
+  }
+
+  #reachable(voters: readonly PeerId[], isReplicated: boolean): readonly PeerId[] {
+    const { self, direct } = this.#deps;
+    const reachable = new Set(isReplicated ? [self, ...direct.connected()] : [self]);
+    return voters.filter((voter) => reachable.has(voter));
+  }
+
+  /**
+   * Asks all reachable voters, and returns as soon as a majority agrees. If a majority has become
+   * impossible, it still waits for the first voter that has not failed, which breaks the tie.
+   */
+  async #askAll(
+    voters: readonly PeerId[],
+    request: ReserveRequest,
+    { isReplicated, signal }: ReserveOptions,
+    agrees: (vote: Vote) => boolean,
+  ): Promise<Poll> {
+    const votes = new Map<PeerId, Vote>();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const queried = this.#reachable(voters, isReplicated);
+    const need = majority(voters.length);
+    const pending = new Set(queried);
+    const check = (): void => {
+      const yes = count(votes, agrees);
+      const [next] = pending;
+      const first = queried.find((voter) => pending.has(voter) || votes.has(voter));
+      const isFirstKnown = next !== first || count(votes, isOther) > 0;
+      const isRefused = votes.size > yes && yes + pending.size < need && isFirstKnown;
+      if (yes >= need || isRefused || pending.size === 0 || signal?.aborted === true) resolve();
+    };
+    check();
+    const responses = new Map(queried.map((voter) => [voter, this.#ask(voter, request)]));
+    for (const [voter, response] of responses) {
+      void response.then((vote) => {
+        pending.delete(voter);
+        if (vote !== undefined) votes.set(voter, vote);
+        check();
+      });
+    }
+    signal?.addEventListener('abort', check);
+    await promise;
+    signal?.removeEventListener('abort', check);
+    return { votes, responses };
+  }
+
+  /** Returns undefined if the voter does not respond, or returns an invalid proposal. */
+  async #ask(peer: PeerId, request: ReserveRequest): Promise<Vote | undefined> {
+    const { self, voter, direct, open, timeoutMs } = this.#deps;
+    const send = (): Promise<Uint8Array> =>
+      direct.request(peer, TOPICS.reserve, encodeReserveRequest(request), timeoutMs(peer));
+    try {
+      const { accepted, ...vote } =
+        peer === self ? await voter.vote(self, request) : decodeReserveResponse(await send());
+      if (accepted === undefined) return vote;
+      const proposal = await open(peer, accepted.proposal);
+      if (proposal.version.at !== request.at || proposal.version.seq !== request.seq)
+        throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
+      return { ...vote, accepted: { round: accepted.round, proposal } };
+    } catch (thrown) {
+      if (peer === self && thrown instanceof BzzzError && thrown.code === 'DISK_FAILED')
+        return { answer: 'silent', by: null, versions: [], diskError: thrown };
+      return this.#failed(peer, thrown);
+    }
+  }
+
+  /** A failure counts as a refusal. The caller reports a missing quorum. */
+  #failed(peer: PeerId, thrown: unknown): undefined {
+    this.#deps.log.debug({ peer, error: errorText(thrown) }, 'failed to get a vote on a write');
+  }
+}
+
+const isOther = ({ answer }: Vote): boolean => answer === 'other';
+const isYes = ({ answer }: Vote): boolean => answer === 'yes';
+/** A voter grants the reservation even if it needs a higher round for its promise. */
+const isReserved = ({ answer }: Vote): boolean => answer === 'yes' || answer === 'outdated';
+
+const count = (votes: Votes, matches: (vote: Vote) => boolean): number =>
+  [...votes.values()].filter(matches).length;
+
+/** Whether this host only needs a higher round, or has won the tie-break of a split vote. */
+function shouldRetry(voters: readonly PeerId[], votes: Votes): boolean {
+  const need = majority(voters.length);
+  if (count(votes, isYes) >= need) return false;
+  if (count(votes, isReserved) >= need) return true;
+  const [first, ...rest] = voters.flatMap((voter) => votes.get(voter) ?? []);
+  const isContested = rest.some(({ answer }) => answer === 'claimed') && !rest.some(isOther);
+  return isContested && first !== undefined && isReserved(first);
+}
+
+function nextRound(round: number, votes: Votes): number {
+  const promised = Math.max(round, ...[...votes.values()].map((vote) => vote.promised ?? 0));
+  return Math.min(promised + 1, round + MAX_ROUND_STEP);
+}
+
+const requestFor = (
+  { at, seq, id, parents }: Claim,
+  voters: readonly PeerId[],
+): ReserveRequest => ({
+  at,
+  seq,
+  id,
+  old: parents[0] ?? null,
+  voters: hashOfVoters(voters),
+  ends: false,
+});
+
+function reservationError({ at }: Claim, voters: readonly PeerId[], votes: Votes): BzzzError {
+  const countOf = (answer: Vote['answer']): number =>
+    count(votes, (vote) => vote.answer === answer);
+  const [yes, need] = [count(votes, isReserved), majority(voters.length)];
+  const details = { agreed: yes, need, voters };
+  if (yes >= need) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: 'the voters have promised the next version to another writer',
+      hint: 'try again in a moment, or write once without --if-version',
+      details,
+    });
+  }
+  if (countOf('voters') > 0) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: 'the set of voters is changing, and some hosts have not received the change yet',
+      hint: 'try again in a moment',
+      details,
+    });
+  }
+  const agreement = `${yes} of ${voters.length} voters accepted the write, but a conditional write needs ${need} of them`;
+  const [behind, silent] = [countOf('behind'), countOf('silent')];
+  if (behind > 0) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: `${agreement} (${behind} still syncing this address)`,
+      hint: 'try again in a moment',
+      details,
+    });
+  }
+  if (silent > 0) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: `${agreement} (${silent} cannot vote after a restore from backup)`,
+      hint: 'run `bzzz status` on the restored hosts to see how to re-enable voting',
+      details,
+    });
+  }
+  return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+    why: agreement,
+    hint: 'start more voters',
+    details,
+  });
+}

@@ -1,0 +1,261 @@
+/**
+ * The voter's side of a cluster-wide compare-and-swap on an address. The *voters* are the members
+ * that also elect the leader. A writer needs a majority of them three times: to reserve the old
+ * version, to accept the new one, and to confirm that they have stored it. This file connects the
+ * state machines in reservations.ts and ballots.ts to the disk.
+ * @module
+ */
+import { BoundedMap } from '../../../base/bounded-map.ts';
+import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
+import { taggedHashHex } from '../../../base/bytes.ts';
+import { BzzzError, errorText } from '../../../base/errors.ts';
+import { KeyQueue } from '../../../base/key-queue.ts';
+import { memoizeWeak } from '../../../base/memoize.ts';
+import type { Env } from '../../../base/ports.ts';
+import { parseSeries } from '../../parse.ts';
+import type { VersionStore } from '../store/store.ts';
+import { areDuplicates, openVersion, type Version } from '../store/version.ts';
+import {
+  type AcceptAnswer,
+  type Accepted,
+  MAX_HEADS,
+  type ReserveRequest,
+  type ReserveResponse,
+  type WireProposal,
+} from '../sync/wire.ts';
+import type { BallotStore } from './ballot-store.ts';
+import { acceptProposal, type Ballot, type Proposal, promiseRound } from './ballots.ts';
+import { toWire } from './proposals.ts';
+import {
+  localStatusOf,
+  type Reply,
+  type Reservation,
+  type ReservationInput,
+  stepReservation,
+} from './reservations.ts';
+
+export interface ReservationVoterDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly clusterId: ClusterId;
+  readonly store: VersionStore;
+  readonly ballots: BallotStore;
+  readonly onAccepted: () => void;
+  /** The voters, in the order of the membership log. */
+  readonly voters: () => readonly PeerId[];
+  /** Whether a peer is connected. True for this host. */
+  readonly isConnected: (peer: PeerId) => boolean;
+  /** Fetches versions and their ancestors from a peer, with a short timeout. */
+  readonly backfill: (peer: PeerId, ids: readonly VersionId[]) => Promise<void>;
+  /** Whether this host has the versions that a majority of the voters has at an address. */
+  readonly isUpToDate: (at: string) => Promise<boolean>;
+  /** Whether this host must not vote, because its disk may have lost earlier votes. */
+  readonly mustAbstain: () => boolean;
+}
+
+/**
+ * The table of reservations is bounded. Eviction is safe: this voter then does not confirm that
+ * write.
+ */
+const MAX_RESERVATIONS = 4_096;
+
+/** The key includes the voter set, so reservations made before the voters changed do not count. */
+const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
+  `${voters}/${old ?? at}`;
+
+/** Identifies a voter set. Writer and voter must agree on it for a vote to count. */
+export const hashOfVoters = memoizeWeak((voters: readonly PeerId[]): string =>
+  taggedHashHex('ucxl/version/voters', ...voters),
+);
+
+/** Keeps reservations in memory, and ballots on disk. */
+export class ReservationVoter {
+  readonly #deps: ReservationVoterDeps;
+  readonly #reservations = new BoundedMap<string, Reservation>(MAX_RESERVATIONS);
+  /** Serializes requests per key, so that a release cannot overtake its reservation. */
+  readonly #requests = new KeyQueue();
+  /**
+   * Serializes the work on one address. A ballot must not be deleted between a vote's check of the
+   * heads and its read of that ballot. Nothing in this queue waits for another host.
+   */
+  readonly #queue = new KeyQueue();
+
+  constructor(deps: ReservationVoterDeps) {
+    this.#deps = deps;
+    deps.store.onAdded(({ at, seq }) => {
+      // A vote in progress may still write a ballot for this number.
+      if (!deps.ballots.has(at) && !this.#queue.isBusy(at)) return;
+      this.#queue
+        .run(at, () => deps.ballots.deleteUpTo(at, seq))
+        .catch((thrown: unknown) => {
+          // The proposer's background task finds the ballot, and `undecided` deletes it.
+          deps.log.debug({ at, error: errorText(thrown) }, 'failed to delete a ballot');
+        });
+    });
+  }
+
+  /**
+   * Handles a request to reserve or release.
+   * @throws INVALID_ADDRESS; BAD_MESSAGE; BUSY; DISK_FAILED.
+   */
+  async vote(by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+    const { voters, mustAbstain } = this.#deps;
+    if (request.voters !== hashOfVoters(voters()))
+      return { answer: 'voters', by: null, versions: [] };
+    if (!request.ends && mustAbstain()) return { answer: 'silent', by: null, versions: [] };
+    const key = keyOf(request.voters, request.at, request.old);
+    return {
+      promised: 0,
+      ...(await this.#requests.run(key, () => this.#vote(key, by, request))),
+    };
+  }
+
+  async #vote(key: string, by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+    const { at, id, old, ends } = request;
+    if (ends) {
+      this.#step(key, { type: 'end', by, id });
+      return { answer: 'yes', by: null, versions: [] };
+    }
+    if (!(await this.#ensureLocal(by, at, old)))
+      return { answer: 'behind', by: null, versions: [] };
+    return this.#queue.run(at, () => this.#reserve(key, by, request));
+  }
+
+  async #reserve(
+    key: string,
+    by: PeerId,
+    { at, seq, id, old, round }: ReserveRequest,
+  ): Promise<ReserveResponse> {
+    // A writer that names a round has not stored its version. If that is here, it gets the heads.
+    const first = round === undefined ? await this.#firstArrived(at, seq, id) : undefined;
+    const heads = await this.#deps.store.topHeads(at, MAX_HEADS);
+    const status = localStatusOf(
+      { id, old },
+      first,
+      heads.map((version) => version.id),
+    );
+    const ballot = await this.#deps.ballots.get(at, seq);
+    const accepted = this.#proposalIn(ballot)?.version;
+    // A writer without a round would not complete the accepted version, so it has to wait.
+    if (round === undefined && status === 'old' && accepted !== undefined && accepted.id !== id)
+      return { answer: 'claimed', by: accepted.author, versions: [] };
+    const before = this.#reservations.get(key);
+    if (before !== undefined && !this.#deps.isConnected(before.by)) {
+      this.#step(key, { type: 'end', by: before.by });
+    }
+    const now = this.#deps.clock.now();
+    const reply = this.#step(key, { type: 'claim', by, id, status, now });
+    if (reply === 'claimed') return { answer: reply, by: before?.by ?? null, versions: [] };
+    if (reply !== 'yes')
+      return { answer: 'other', by: null, versions: heads.map(({ envelope }) => envelope) };
+    if (round === undefined) return { answer: reply, by: null, versions: [] };
+    // An address has one row, so a ballot for any other number would replace the real one.
+    if (seq !== 1 + (heads[0]?.seq ?? 0))
+      throw new BzzzError('BAD_MESSAGE', `version ${seq} does not follow the reserved version`);
+    const next = promiseRound(ballot, round);
+    if (next === undefined)
+      return { answer: 'outdated', by: null, versions: [], promised: ballot.promised };
+    await this.#deps.ballots.set({ at, seq, owner: accepted?.author ?? by, sinceMs: now }, next);
+    return { answer: reply, by: null, versions: [], ...next };
+  }
+
+  /**
+   * Handles a request to accept a proposal, which the caller has validated.
+   * @param voters the hash of the writer's set of voters.
+   * @throws BUSY; DISK_FAILED.
+   */
+  async accept(
+    by: PeerId,
+    voters: string,
+    { round, proposal }: Accepted<Proposal>,
+  ): Promise<AcceptAnswer> {
+    const { store, ballots, clock, mustAbstain, onAccepted } = this.#deps;
+    if (voters !== hashOfVoters(this.#deps.voters()) || mustAbstain()) return 'no';
+    const { at, seq, id, parents, author } = proposal.version;
+    return this.#queue.run(at, async () => {
+      if (await this.#isTaken(at, seq)) return (await store.has(id)) ? 'no' : 'other';
+      const next = acceptProposal(await ballots.get(at, seq), {
+        round,
+        proposal: toWire(proposal),
+      });
+      if (next === undefined) return 'no';
+      const now = clock.now();
+      // The writer gets the reservation even if it lost this vote, so that it can be confirmed.
+      this.#step(keyOf(voters, at, parents[0]), { type: 'claim', by, id, status: 'new', now });
+      await ballots.set({ at, seq, owner: author, sinceMs: now }, next).finally(onAccepted);
+      return 'yes';
+    });
+  }
+
+  /**
+   * Returns the accepted proposal for a number, unless a version with that number is stored.
+   * @throws DISK_FAILED.
+   */
+  undecided(at: string, seq: number): Promise<Proposal | undefined> {
+    const { ballots } = this.#deps;
+    return this.#queue.run(at, async () => {
+      if (await this.#isTaken(at, seq)) await ballots.deleteUpTo(at, seq);
+      return this.#proposalIn(await ballots.get(at, seq));
+    });
+  }
+
+  /**
+   * Deletes the decided ballots that a crash or a failed write has left, and with them any content.
+   * @throws DISK_FAILED.
+   */
+  async deleteDecided(): Promise<void> {
+    for (const { at, seq } of this.#deps.ballots.all) await this.undecided(at, seq);
+  }
+
+  async #isTaken(at: string, seq: number): Promise<boolean> {
+    return ((await this.#deps.store.latest(parseSeries(at)))?.seq ?? 0) >= seq;
+  }
+
+  #proposalIn({ accepted }: Ballot<WireProposal>): Proposal | undefined {
+    if (accepted === undefined) return undefined;
+    const { version, content } = accepted.proposal;
+    return { version: openVersion(this.#deps.clusterId, version), content };
+  }
+
+  /**
+   * Whether this voter confirms a version, which must be on its disk.
+   * @throws DISK_FAILED.
+   */
+  async confirms({ id, at, seq, parents }: Version): Promise<boolean> {
+    if (this.#deps.mustAbstain()) return false;
+    const key = keyOf(hashOfVoters(this.#deps.voters()), at, parents[0]);
+    // Most versions have no reservation, and need no disk read.
+    if (this.#reservations.get(key)?.id !== id) return false;
+    const isFirst = (await this.#firstArrived(at, seq, id)) === id;
+    return this.#step(key, { type: 'arrived', id, isFirst }) === 'held';
+  }
+
+  /**
+   * Ensures that this host has the version to be replaced. If the writer expects an empty address
+   * (`id` is null), ensures instead that this host is up to date on the address. Returns false on
+   * failure.
+   */
+  async #ensureLocal(by: PeerId, at: string, id: VersionId | null): Promise<boolean> {
+    const { store, backfill, isUpToDate } = this.#deps;
+    if (id === null) return isUpToDate(at);
+    if (await store.has(id)) return true;
+    await backfill(by, [id]);
+    return store.has(id);
+  }
+
+  /**
+   * Returns the id of the first version that arrived with sequence number `seq`. If that version
+   * and `id` are the same client write, accepted by two hosts, returns `id`.
+   */
+  async #firstArrived(at: string, seq: number, id: VersionId): Promise<VersionId | undefined> {
+    const { store } = this.#deps;
+    const first = await store.firstArrived(at, seq);
+    if (first === undefined || first.id === id) return first?.id;
+    const version = await store.version(id);
+    return version !== undefined && areDuplicates(first, version) ? id : first.id;
+  }
+
+  #step(key: string, input: ReservationInput): Reply {
+    const { state, reply } = stepReservation(this.#reservations.get(key), input);
+    if (state !== undefined) this.#reservations.set(key, state);
+    return reply;
+  }
+}

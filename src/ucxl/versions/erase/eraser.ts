@@ -1,0 +1,171 @@
+/**
+ * Erases revoked contents (purges.ts) from this host, in rounds. A round deletes every copy, has the
+ * database rewrite the files that held them, and only then records the contents as erased. After a
+ * crash or a failure, the next round therefore repeats the work.
+ *
+ * Large content is replicated before its version is written, so a write of revoked bytes is
+ * *protected* from erasure until its version has had time to make them live again.
+ * @module
+ */
+
+import { backoff } from '../../../base/backoff.ts';
+import type { DiskReserve } from '../../../base/disk-reserve.ts';
+import { errorText } from '../../../base/errors.ts';
+import { CHECK_DISK } from '../../../base/hints.ts';
+import type { Cancel, Env } from '../../../base/ports.ts';
+import { SerialQueue } from '../../../base/serial-queue.ts';
+import { Task } from '../../../base/task.ts';
+import type { ContentStore } from '../store/content-store.ts';
+import type { Purges, Revoked } from './purges.ts';
+
+/** The places besides the small content store in which a host can have a content. */
+export interface OtherCopies {
+  /** @throws DISK_FAILED. */
+  delete(pin: string): Promise<void>;
+  /**
+   * Removes all traces of deleted contents from caches and from the files on disk.
+   * @throws DISK_FAILED.
+   */
+  sweep(contents: readonly Revoked[]): Promise<void>;
+}
+
+export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly purges: Purges;
+  readonly contents: Pick<ContentStore, 'drop'>;
+  readonly copies: OtherCopies;
+  readonly reserve?: Pick<DiskReserve, 'prepareDeletion' | 'onRecovered'> | undefined;
+}
+
+/** Contents that are deleted together, so that they share their database commits. */
+const BATCH_SIZE = 128;
+const RETRY_MS = { first: 1_000, max: 30_000 } as const;
+/** How long a replica that another host has sent may wait for its version. */
+const REPLICA_GRACE_MS = 600_000;
+
+/** Erases in the background between `start` and `stop`. */
+export class Eraser {
+  readonly #deps: EraserDeps;
+  readonly #task: Task;
+  /** Keeps a write from starting while its content is being deleted. */
+  readonly #deletions = new SerialQueue();
+  /** The number of running writes of each content. */
+  readonly #writes = new Map<string, number>();
+  /** The timers that end the protection of replicas. */
+  readonly #replicas = new Map<string, Cancel>();
+
+  constructor(deps: EraserDeps) {
+    this.#deps = deps;
+    this.#task = new Task(deps.clock, async ({ signal, sleep, wait }) => {
+      for (let failures = 0; !signal.aborted; ) {
+        try {
+          if (failures > 0) await deps.reserve?.prepareDeletion();
+          await this.#round(signal);
+          failures = 0;
+          await wait();
+        } catch (thrown) {
+          const fields = { error: errorText(thrown), hint: CHECK_DISK };
+          deps.log.warn(fields, 'failed to erase purged content; retrying');
+          // A purge or a recovered disk ends the second wait.
+          await sleep(RETRY_MS.first);
+          if (failures > 0) await wait(backoff(failures, RETRY_MS.first, RETRY_MS.max));
+          failures++;
+        }
+      }
+    });
+    deps.purges.changes.add(() => this.#task.wake());
+    deps.reserve?.onRecovered(() => this.#task.wake());
+  }
+
+  start(): void {
+    this.#task.start();
+  }
+
+  async stop(): Promise<void> {
+    for (const cancel of this.#replicas.values()) cancel();
+    await this.#task.stop();
+  }
+
+  /**
+   * Protects the content of a local write.
+   * @returns a function to call when the write has ended.
+   * @throws DISK_FAILED.
+   */
+  async protectWrite(pin: string): Promise<() => void> {
+    const { purges } = this.#deps;
+    if (purges.isRevoked(pin)) await purges.expectCopy(pin);
+    this.#writes.set(pin, (this.#writes.get(pin) ?? 0) + 1);
+    if (purges.isRevoked(pin)) await this.#deletions.idle();
+    return () => {
+      const left = (this.#writes.get(pin) ?? 1) - 1;
+      if (left === 0) this.#writes.delete(pin);
+      else this.#writes.set(pin, left);
+      if (purges.isRevoked(pin)) this.#task.wake();
+    };
+  }
+
+  /**
+   * Protects a replica of revoked content, which another host says that it is writing again.
+   * @throws DISK_FAILED.
+   */
+  async protectReplica(pin: string): Promise<void> {
+    const { clock, purges } = this.#deps;
+    if (!this.#replicas.has(pin)) {
+      const end = (): void => {
+        this.#replicas.delete(pin);
+        this.#task.wake();
+      };
+      this.#replicas.set(pin, clock.after(REPLICA_GRACE_MS, end));
+    }
+    await purges.expectCopy(pin);
+  }
+
+  async #round(signal: AbortSignal): Promise<void> {
+    const { purges, copies, reserve } = this.#deps;
+    await purges.settle();
+    const deleted: Revoked[] = [];
+    const { unerased } = purges;
+    for (let at = 0; at < unerased.length; at += BATCH_SIZE) {
+      await reserve?.prepareDeletion();
+      deleted.push(...(await this.#delete(unerased.slice(at, at + BATCH_SIZE), signal)));
+    }
+    if (deleted.length === 0 || signal.aborted) return;
+    await copies.sweep(deleted);
+    await purges.markErased(deleted);
+  }
+
+  /** @returns the contents that were deleted. The others must stay for now. */
+  async #delete(batch: readonly Revoked[], signal: AbortSignal): Promise<readonly Revoked[]> {
+    const deleted = new Set<string>();
+    while (!signal.aborted) {
+      const due = batch
+        .map(({ pin }) => pin)
+        .filter((pin) => !deleted.has(pin) && this.#isDue(pin));
+      if (due.length === 0) break;
+      await this.#deps.purges.settle();
+      for (const pin of await this.#deletions.run(() => this.#deleteIfSafe(due))) deleted.add(pin);
+    }
+    return batch.filter(({ pin }) => deleted.has(pin));
+  }
+
+  /** @returns the pins of which every copy was deleted. */
+  async #deleteIfSafe(pins: readonly string[]): Promise<readonly string[]> {
+    const { purges, contents, copies } = this.#deps;
+    // A version that has not been applied yet may need the content.
+    const isSafe = (pin: string): boolean => purges.isSettled && this.#isDue(pin);
+    const kept = new Set<string>();
+    await contents.drop(pins, undefined, (pin) => {
+      if (!isSafe(pin)) kept.add(pin);
+      return kept.has(pin);
+    });
+    const dropped = pins.filter((pin) => !kept.has(pin) && isSafe(pin));
+    // Even after a failure, a write must not start until the other deletions have ended.
+    for (const result of await Promise.allSettled(dropped.map((pin) => copies.delete(pin)))) {
+      if (result.status === 'rejected') throw result.reason;
+    }
+    return dropped;
+  }
+
+  #isDue(pin: string): boolean {
+    return this.#deps.purges.isRevoked(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
+  }
+}

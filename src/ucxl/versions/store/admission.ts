@@ -1,0 +1,299 @@
+/**
+ * Validates one version, adds it to the database, and updates the heads of its address.
+ *
+ * The versions of an address form a DAG, like Git commits. A *head* is a version that no other
+ * version has as a parent. Several heads are a conflict (siblings, in Dynamo's terms). Versions are
+ * *ranked* by sequence number, and the id breaks ties.
+ *
+ * *Duplicates* are versions with the same address, content and request id: one client write that
+ * two disconnected hosts both accepted. Only the highest-ranked duplicate can be a head, and a
+ * child of any duplicate supersedes all of them. The highest-ranked version of an address is its
+ * *latest* version, even if that version was superseded through a duplicate.
+ *
+ * These rules depend only on the set of versions, so hosts with the same set agree regardless of
+ * arrival order.
+ * @module
+ */
+import { z } from 'zod';
+import type { PeerId, VersionId } from '../../../base/brands.ts';
+import { decode, encode, field } from '../../../base/codec.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import type { WriteBatch } from '../../../base/write-batch.ts';
+import { type Address, seriesId } from '../../address.ts';
+import { parseSeries } from '../../parse.ts';
+import type { VersionMetadata } from '../../version-reader.ts';
+import { encodeFeedRow, rowKeys } from './rows.ts';
+import { byRank, type Rank, type Version } from './version.ts';
+
+/** The result of trying to add a version. `known` means that it was already stored. */
+export type Admission =
+  /**
+   * `forked` is another version of this address with the same author and sequence number. `copyOf`
+   * is a duplicate that was stored before.
+   */
+  | { readonly state: 'added'; readonly forked?: Version; readonly copyOf?: Rank }
+  | { readonly state: 'known' }
+  /** A parent has not arrived yet, or this host does not know the author as a member yet. */
+  | { readonly state: 'early' }
+  | { readonly state: 'refused'; readonly reason: BzzzError };
+
+/** The index entry for the latest version of an address. */
+export interface LatestEntry extends VersionMetadata {
+  readonly at: string;
+  readonly id: VersionId;
+  /**
+   * The number of heads, plus one if the latest version is not a head. More than 1 is a conflict.
+   * `open` is the stored name.
+   */
+  readonly open: number;
+}
+
+/** `marked` is the number of heads alone, each of which has a row in the database. */
+interface LatestRow extends LatestEntry {
+  readonly marked: number;
+}
+
+export interface AdmissionContext {
+  /** Returns undefined if this host does not have the version. */
+  version(id: VersionId): Promise<Version | undefined>;
+  /** Loads a version from the feed, this host's log of versions. `row` encodes the offset. */
+  versionAt(row: Uint8Array): Promise<Version>;
+  /**
+   * Whether `author` may write at `address`. Undefined if this host does not know the author yet.
+   */
+  mayWrite(author: PeerId, address: Address): boolean | undefined;
+  /** The caller stores the totals with the batch. */
+  addToTotals(change: Totals): void;
+}
+
+const ROW_BYTES = 8_192;
+const latestRow = z.strictObject({
+  at: z.string(),
+  id: field.hash<VersionId>(),
+  seq: field.uint,
+  author: field.peerId,
+  timeMs: field.uint,
+  pin: z.string().nullable(),
+  size: field.uint,
+  type: z.string(),
+  open: field.uint,
+  marked: field.uint,
+});
+const requestRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
+const duplicatesRow = z.strictObject({
+  id: field.hash<VersionId>(),
+  seq: field.uint,
+  named: z.boolean(),
+});
+
+const totalsRow = z.strictObject({ addresses: field.uint, conflicts: field.uint });
+export type Totals = z.output<typeof totalsRow>;
+
+export const readLatestRow = (row: Uint8Array): LatestRow =>
+  decode('address index row', latestRow, row, ROW_BYTES);
+/** Decodes a row of the request index, which maps a request id to the version that it created. */
+export const readRequestRow = (row: Uint8Array): Rank =>
+  decode('request index row', requestRow, row, ROW_BYTES);
+/** Decodes the number of addresses and the number of addresses in conflict. */
+export const readTotals = (row: Uint8Array | undefined): Totals =>
+  row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalsRow, row, 64);
+/** Decodes the highest of a set of duplicates. `named` is true if any of them has a child. */
+export const readDuplicatesRow = (row: Uint8Array): z.output<typeof duplicatesRow> =>
+  decode('duplicate versions row', duplicatesRow, row, ROW_BYTES);
+
+/**
+ * Validates a version and, if it is new, adds its rows to `batch`.
+ * @param n the feed offset that the version gets if it is added.
+ */
+export async function admit(
+  batch: WriteBatch,
+  version: Version,
+  n: number,
+  context: AdmissionContext,
+): Promise<Admission> {
+  if ((await batch.get(rowKeys.id(version.id))) !== undefined) return { state: 'known' };
+  const address = tryParseAddress(version.at);
+  if (address === undefined)
+    return refused(`version from ${version.author} has an invalid address`);
+  const parents: Version[] = [];
+  for (const id of version.parents) {
+    const parent = await context.version(id);
+    if (parent === undefined) return { state: 'early' };
+    parents.push(parent);
+  }
+  const problem = checkParents(version, parents);
+  if (problem !== undefined) return refused(`version from ${version.author} ${problem}`);
+  const allowed = context.mayWrite(version.author, address);
+  if (allowed === undefined) return { state: 'early' };
+  if (!allowed) return refused(`${version.author} is not allowed to write to ${version.at}`);
+  return new Insertion(batch, version, address, context).run(n, parents);
+}
+
+const refused = (message: string): Admission => ({
+  state: 'refused',
+  reason: new BzzzError('BAD_MESSAGE', message),
+});
+
+/** Parses a canonical address. Returns undefined if it is invalid. */
+export function tryParseAddress(at: string): Address | undefined {
+  try {
+    return parseSeries(at);
+  } catch {
+    // The caller reports the version's author or skips the version.
+    return undefined;
+  }
+}
+
+/** Checks a version against its parents. Returns a description of the problem, if any. */
+function checkParents({ at, seq }: Version, parents: readonly Version[]): string | undefined {
+  if (parents.some((parent) => parent.at !== at)) return 'has a parent at a different address';
+  const [highest] = parents;
+  if (seq !== 1 + (highest?.seq ?? 0)) return `has number ${seq}, which is out of sequence`;
+  const inOrder = parents.every((parent, i) => {
+    const before = parents[i - 1];
+    return before === undefined || byRank(before, parent) < 0;
+  });
+  return inOrder ? undefined : 'lists its parents in the wrong order';
+}
+
+class Insertion {
+  readonly #batch: WriteBatch;
+  readonly #version: Version;
+  readonly #address: Address;
+  readonly #context: AdmissionContext;
+  readonly #sid: string;
+  /** The net change in the number of head rows. */
+  #headDelta = 0;
+  /** The highest duplicate that was stored before. */
+  #copyOf: Rank | undefined;
+
+  constructor(batch: WriteBatch, version: Version, address: Address, context: AdmissionContext) {
+    this.#batch = batch;
+    this.#version = version;
+    this.#address = address;
+    this.#context = context;
+    this.#sid = seriesId(version.at);
+  }
+
+  async run(n: number, parents: readonly Version[]): Promise<Admission> {
+    const batch = this.#batch;
+    const version = this.#version;
+    const row = await batch.get(rowKeys.address(this.#address));
+    const latest = row === undefined ? undefined : readLatestRow(row);
+    const forked = await this.#findFork(latest);
+    const offset = encode(n);
+    batch.put(rowKeys.feed(n), encodeFeedRow(version));
+    batch.put(rowKeys.id(version.id), offset);
+    batch.put(rowKeys.ranked(this.#sid, version), offset);
+    for (const parent of parents) await this.#supersede(parent);
+    const isHead = await this.#addToDuplicates();
+    if (isHead) {
+      batch.put(rowKeys.head(this.#sid, version), offset);
+      this.#headDelta++;
+    }
+    await this.#updateLatest(latest, isHead);
+    return {
+      state: 'added',
+      ...(forked && { forked }),
+      ...(this.#copyOf && { copyOf: this.#copyOf }),
+    };
+  }
+
+  /**
+   * Adds the new version to its set of duplicates.
+   * @returns whether it is a head: no duplicate outranks it, and none has a child.
+   */
+  async #addToDuplicates(): Promise<boolean> {
+    const { id, seq, request } = this.#version;
+    if (request === undefined) return true;
+    const batch = this.#batch;
+    await this.#indexByRequest(request);
+    const key = rowKeys.duplicates(this.#version);
+    const row = await batch.get(key);
+    const highest = row === undefined ? undefined : readDuplicatesRow(row);
+    this.#copyOf = highest;
+    if (highest !== undefined && byRank(highest, this.#version) < 0) return false;
+    if (highest !== undefined) await this.#removeHead(highest);
+    const named = highest?.named ?? false;
+    batch.put(key, encode({ id, seq, named }));
+    return !named;
+  }
+
+  /**
+   * Indexes the version by its request id. If another version has the same request id, both
+   * versions are also indexed by address and content, so that neither hides the other.
+   */
+  async #indexByRequest(request: string): Promise<void> {
+    const other = await this.#keepHighest(rowKeys.request(request), this.#version);
+    if (other === undefined) return;
+    for (const version of [await this.#context.version(other.id), this.#version]) {
+      if (version === undefined) continue;
+      await this.#keepHighest(rowKeys.sharedRequest(request, version.at), version);
+      await this.#keepHighest(rowKeys.sharedRequest(request, version.at, version), version);
+    }
+  }
+
+  /**
+   * Keeps the highest-ranked version in an index row, so that all hosts give the same response to a
+   * retried request.
+   * @returns the row's previous value.
+   */
+  async #keepHighest(key: string, { id, seq }: Rank): Promise<Rank | undefined> {
+    const row = await this.#batch.get(key);
+    const before = row === undefined ? undefined : readRequestRow(row);
+    if (before === undefined || byRank({ id, seq }, before) < 0) {
+      this.#batch.put(key, encode({ id, seq }));
+    }
+    return before;
+  }
+
+  /** Marks a parent and its duplicates as superseded, so that none of them is a head. */
+  async #supersede(parent: Version): Promise<void> {
+    const key = rowKeys.duplicates(parent);
+    const row = parent.request === undefined ? undefined : await this.#batch.get(key);
+    if (row === undefined) return this.#removeHead(parent);
+    const highest = readDuplicatesRow(row);
+    this.#batch.put(key, encode({ ...highest, named: true }));
+    await this.#removeHead(highest);
+  }
+
+  async #removeHead(version: Rank): Promise<void> {
+    const key = rowKeys.head(this.#sid, version);
+    if ((await this.#batch.get(key)) === undefined) return;
+    this.#batch.del(key);
+    this.#headDelta--;
+  }
+
+  /**
+   * Detects equivocation: another version with the same author and sequence number. An honest host
+   * numbers each new version above all versions that it has. It equivocates only if it makes an
+   * unconditional write while the voters are still completing its interrupted conditional one.
+   */
+  async #findFork(latest: LatestEntry | undefined): Promise<Version | undefined> {
+    const { author, seq } = this.#version;
+    // Skip the slow range scan in the usual case, where no stored version has so high a number.
+    if (latest === undefined || seq > latest.seq) return undefined;
+    for await (const [, row] of this.#batch.entries(rowKeys.ofSeq(this.#sid, seq))) {
+      const other = await this.#context.versionAt(row);
+      if (other.author === author) return other;
+    }
+    return undefined;
+  }
+
+  async #updateLatest(before: LatestRow | undefined, isHead: boolean): Promise<void> {
+    const version = this.#version;
+    const key = rowKeys.address(this.#address);
+    const marked = (before?.marked ?? 0) + this.#headDelta;
+    const isHigher = before === undefined || byRank(version, before) < 0;
+    const { at, id, seq, author, timeMs, pin, size, type } = isHigher ? version : before;
+    const isMarked =
+      id === version.id
+        ? isHead
+        : (await this.#batch.get(rowKeys.head(this.#sid, { seq, id }))) !== undefined;
+    const latest = { at, id, seq, author, timeMs, pin, size, type };
+    const open = marked + (isMarked ? 0 : 1);
+    this.#batch.put(key, encode({ ...latest, marked, open }));
+    const conflicts = Number(open > 1) - Number((before?.open ?? 1) > 1);
+    this.#context.addToTotals({ addresses: Number(before === undefined), conflicts });
+  }
+}

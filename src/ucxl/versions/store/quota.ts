@@ -1,0 +1,131 @@
+/**
+ * Per-author storage quotas for version records and small contents, as pure functions.
+ *
+ * Bytes are charged to the author who signed a version, not to the host that relayed it. An
+ * author's *share* is half of the capacity. An author can exceed its share (see below), but the
+ * excess is left out of the total, so it never causes a refusal or an eviction for another author.
+ *
+ * Replicas converge only if no host refuses a record that another host has accepted. An author's
+ * limit therefore depends on where the record comes from:
+ *
+ * | origin | limit | reason |
+ * | --- | --- | --- |
+ * | a client of this host | one share | |
+ * | the author's host | 9/8 of a share | an honest author stops before any peer refuses it |
+ * | a third host | 9/8 of a share per member | a faulty author can fill each host separately |
+ * @module
+ */
+
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import type { Room } from '../../../dht/peer-space.ts';
+
+/** Where a version came from: a local client, its author's host, or a third host. */
+export type Origin = 'own' | 'author' | 'others';
+
+/** The limit on total usage for each origin, as a multiple of the capacity. */
+const TOTAL_LIMIT = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
+/** One author's share, as a fraction of the capacity. */
+const SHARE = 1 / 2;
+/**
+ * Once this fraction of a share or of the capacity is used, old contents are evicted regardless of
+ * age.
+ */
+const NEARLY_FULL = 0.8;
+
+/** Bytes used per author. */
+type Usage = ReadonlyMap<PeerId, number>;
+
+/** Sums the usage of all authors, counting at most `cap` bytes for each. */
+function totalUpTo(used: Usage, cap: number): number {
+  let total = 0;
+  for (const bytes of used.values()) total += Math.min(bytes, cap);
+  return total;
+}
+
+/** A summary of how full a store is. */
+export interface QuotaUsage {
+  readonly bytes: number;
+  /**
+   * How full the store is, from 0 to 1. This is the used fraction of the capacity, or the used
+   * fraction of the largest author's share if that is higher.
+   */
+  readonly part: number;
+  /** The author who uses the most bytes. */
+  readonly largest: { readonly author: PeerId; readonly bytes: number } | undefined;
+}
+
+/** @param used bytes used per author. */
+export function quotaUsage(used: ReadonlyMap<PeerId, number>, maxBytes: number): QuotaUsage {
+  let total = 0;
+  let largest: QuotaUsage['largest'];
+  for (const [author, bytes] of used) {
+    total += bytes;
+    if (bytes > (largest?.bytes ?? 0)) largest = { author, bytes };
+  }
+  const part = maxBytes === 0 ? 1 : Math.max(total, (largest?.bytes ?? 0) / SHARE) / maxBytes;
+  return { bytes: total, part, largest };
+}
+
+function roomUpTo(factor: number, author: PeerId, used: Usage, maxBytes: number): Room {
+  const share = SHARE * maxBytes;
+  const left = (limit: number, bytes: number) => Math.max(0, Math.floor(factor * limit - bytes));
+  return {
+    quota: left(share, used.get(author) ?? 0),
+    capacity: left(maxBytes, totalUpTo(used, share)),
+  };
+}
+
+/** Returns the space that is left for an author's small contents. */
+export const contentRoom = (author: PeerId, used: Usage, maxBytes: number): Room =>
+  roomUpTo(1, author, used, maxBytes);
+
+/** Returns the space that is left for the version records that an author sends itself. */
+export const recordRoom = (author: PeerId, used: Usage, maxBytes: number): Room =>
+  roomUpTo(TOTAL_LIMIT.author, author, used, maxBytes);
+
+/** Whether `bytes` more fit into both the author's share and the capacity. */
+export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: number): boolean {
+  const share = SHARE * maxBytes;
+  return (used.get(author) ?? 0) + bytes <= share && totalUpTo(used, share) + bytes <= maxBytes;
+}
+
+/**
+ * Returns the authors whose contents may be evicted early. An author qualifies if it has nearly
+ * used up its share. It also qualifies if capping all authors at its usage would leave the store
+ * nearly full (max-min fairness).
+ */
+export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
+  const threshold = NEARLY_FULL * maxBytes;
+  const over = [...used].filter(
+    ([, bytes]) => bytes >= SHARE * threshold || totalUpTo(used, bytes) >= threshold,
+  );
+  return new Set(over.map(([author]) => author));
+}
+
+/** The inputs to a host's quota for version records. */
+export interface RecordLimits {
+  readonly maxBytes: number;
+  /** The number of cluster members. */
+  readonly members: number;
+}
+
+/** @returns the error for a version record that exceeds the quota, or undefined if it fits. */
+export function recordQuotaError(
+  author: PeerId,
+  origin: Origin,
+  used: Usage,
+  { maxBytes, members }: RecordLimits,
+): BzzzError | undefined {
+  const share = SHARE * maxBytes;
+  const hint = 'raise the setting storage.capacity on every host';
+  if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
+    return new BzzzError('BUSY', 'the version store on this host is full', { hint });
+  }
+  const shares = origin === 'others' ? members * TOTAL_LIMIT.author : TOTAL_LIMIT[origin];
+  if ((used.get(author) ?? 0) < shares * share) return undefined;
+  return new BzzzError('BUSY', `${author} has reached its version storage quota`, {
+    why: 'a single host can use at most half of the version store',
+    hint,
+  });
+}

@@ -1,0 +1,234 @@
+/**
+ * The server side of version sync: handlers for the `versions/*` requests of peers.
+ * @module
+ */
+
+import type { PeerId, VersionId } from '../../../base/brands.ts';
+import type { Topic } from '../../../base/budgets.ts';
+import { equalBytes, toHex } from '../../../base/bytes.ts';
+import { errorText, isBadMessage } from '../../../base/errors.ts';
+import type { Direct, Logger } from '../../../base/ports.ts';
+import type { ContentStore } from '../store/content-store.ts';
+import { isCorruption } from '../store/rows.ts';
+import type { VersionStore } from '../store/store.ts';
+import type { FeedCheckpoints } from './feed-checkpoints.ts';
+import type { PageSizes } from './page-sizes.ts';
+import { syncDisabled } from './sync-client.ts';
+import {
+  type AcceptAnswer,
+  type AcceptRequest,
+  decodeAcceptRequest,
+  decodeFeedRequest,
+  decodeGetRequest,
+  decodeListRequest,
+  decodePush,
+  decodeReserveRequest,
+  encodeAcceptResponse,
+  encodeFeedPage,
+  encodeGetResponse,
+  encodeListResponse,
+  encodePushResponse,
+  encodeReserveResponse,
+  type FeedPage,
+  type FeedRequest,
+  type GetRequest,
+  type GetResponse,
+  type ListRequest,
+  type ListResponse,
+  MAX_COPIES,
+  MAX_HEADS,
+  MAX_IDS,
+  MAX_RESPONSE_BYTES,
+  MAX_WANTS,
+  type Push,
+  type PushStatus,
+  type ReserveRequest,
+  type ReserveResponse,
+  TOPICS,
+} from './wire.ts';
+
+export interface SyncServerDeps {
+  readonly store: VersionStore;
+  readonly contents: ContentStore;
+  readonly direct: Pick<Direct, 'handle'>;
+  /** False while replication is turned off. Requests then fail immediately. */
+  readonly isEnabled: () => boolean;
+  /** Ingests versions that a peer pushed. */
+  readonly ingest: (from: PeerId, push: Push) => Promise<readonly PushStatus[]>;
+  /**
+   * Votes on a writer's request to reserve an address for a conditional (compare-and-swap) write.
+   */
+  readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
+  /** Votes on the version that such a writer then proposes. */
+  readonly accept: (from: PeerId, request: AcceptRequest) => Promise<AcceptAnswer>;
+  readonly log: Logger;
+  readonly pages: PageSizes;
+  readonly checkpoints: FeedCheckpoints;
+  /** Called when a peer proves that this host's disk was rolled back. */
+  readonly onRollback: () => void;
+}
+
+/** The encoded size of a version id. */
+const ID_BYTES = 34;
+
+/** Registers the handlers. Call it once, before the first connection. */
+export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: SyncServerDeps): void {
+  const handle = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
+    direct.handle(topic, async (from, body) => {
+      if (!isEnabled()) throw syncDisabled();
+      return work(from, body);
+    });
+  handle(TOPICS.push, async (from, body) =>
+    encodePushResponse(await ingest(from, decodePush(body))),
+  );
+  handle(TOPICS.feed, (by, body) =>
+    deps.pages.next(by, async (maxBytes) =>
+      encodeFeedPage(await handleFeed(deps, by, decodeFeedRequest(body), maxBytes)),
+    ),
+  );
+  handle(TOPICS.ids, async (_, body) =>
+    encodeListResponse(await handleList(deps, decodeListRequest(body))),
+  );
+  handle(TOPICS.get, (by, body) =>
+    deps.pages.next(by, async (pageBytes) => {
+      const request = decodeGetRequest(body);
+      // A client is waiting for ancestors, so they take as few round trips as possible. Release 0.5
+      // repeats a long request for each page, which must not cost more than the page.
+      const maxBytes = request.past ? MAX_RESPONSE_BYTES : Math.max(pageBytes, body.length);
+      return encodeGetResponse(await handleGet(deps, request, maxBytes));
+    }),
+  );
+  handle(TOPICS.reserve, async (by, body) =>
+    encodeReserveResponse(await vote(by, decodeReserveRequest(body))),
+  );
+  handle(TOPICS.accept, async (by, body) =>
+    encodeAcceptResponse(await deps.accept(by, decodeAcceptRequest(body))),
+  );
+}
+
+type HandlerDeps = Pick<
+  SyncServerDeps,
+  'store' | 'contents' | 'log' | 'checkpoints' | 'onRollback'
+>;
+
+/**
+ * Returns a page of this host's feed, its log of version ids. If this host's disk was rolled back
+ * and the requester's cursor is in the lost part of the feed, the page starts where the lost part
+ * began.
+ */
+async function handleFeed(
+  deps: HandlerDeps,
+  peer: PeerId,
+  request: FeedRequest,
+  maxBytes: number,
+): Promise<FeedPage> {
+  const { store, checkpoints } = deps;
+  const { life, from, hash } = request;
+  const begin = (life === null ? undefined : store.offsetOf({ life, n: from })) ?? 0;
+  if (begin < from && (await provesRollback(deps, peer, request))) deps.onRollback();
+  const end = { life: store.incarnation, n: store.end };
+  const signed = request.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
+  const own = { life: end.life, from: begin, end: end.n, hash: store.hash, ...signed };
+  if (equalBytes(hash, own.hash)) return { ...own, ids: [] };
+  return { ...own, ids: await store.ids(begin, Math.min(MAX_IDS, Math.ceil(maxBytes / ID_BYTES))) };
+}
+
+/**
+ * Whether the request's checkpoint proves that this host's disk was rolled back. A checkpoint is an
+ * earlier feed length that this host signed. An invalid checkpoint does not fail the request,
+ * because the peer needs the response to get a valid one.
+ */
+async function provesRollback(
+  { checkpoints, log }: HandlerDeps,
+  peer: PeerId,
+  { checkpoint }: FeedRequest,
+): Promise<boolean> {
+  if (checkpoint === undefined || checkpoint.length === 0) return false;
+  try {
+    return await checkpoints.provesRollback(peer, checkpoint);
+  } catch (thrown) {
+    if (!isBadMessage(thrown)) throw thrown;
+    log.debug({ peer, error: errorText(thrown) }, 'ignoring an invalid feed checkpoint');
+    return false;
+  }
+}
+
+async function handleList(
+  { store }: HandlerDeps,
+  { bytes, after, at, copies }: ListRequest,
+): Promise<ListResponse> {
+  if (at !== undefined) {
+    const heads = await store.topHeads(at, MAX_HEADS);
+    const more = copies && heads.length > 0 ? await store.duplicates.recentAt(at, MAX_COPIES) : [];
+    return { sums: new Map(), ids: [...heads.map(({ id }) => id), ...more] };
+  }
+  if (bytes.length === 0) return { sums: store.digests, ids: [] };
+  const last = after === null ? '' : toHex(after);
+  const ids: VersionId[] = [];
+  for (const byte of [...bytes].sort()) {
+    if (byte < last.slice(0, 2)) continue;
+    for await (const id of store.idsInRange(byte)) {
+      if (id <= last) continue;
+      ids.push(id);
+      if (ids.length === MAX_IDS) return { sums: new Map(), ids };
+    }
+  }
+  return { sums: new Map(), ids };
+}
+
+async function handleGet(
+  deps: HandlerDeps,
+  { ids, pins, past = false }: GetRequest,
+  maxBytes: number,
+): Promise<GetResponse> {
+  const { contents } = deps;
+  const response = { done: 0, versions: [] as Uint8Array[], contents: [] as Uint8Array[] };
+  const loaders = [
+    ...ids.map((id) => () => envelopeOf(deps, id)),
+    ...pins.map((pin) => () => contents.get(pin)),
+  ];
+  let size = 0;
+  for (const [i, load] of loaders.entries()) {
+    if (size > maxBytes) break;
+    const bytes = await load();
+    response.done++;
+    if (bytes === undefined) continue;
+    size += bytes.length;
+    (i < ids.length ? response.versions : response.contents).push(bytes);
+  }
+  if (!past || response.done < ids.length) return response;
+  // Add ancestors breadth-first, so that a long history takes few round trips.
+  const versionOf = (id: VersionId) => unlessCorrupt(deps, id, () => deps.store.version(id));
+  const seen = new Set(ids);
+  const queue = await Promise.all(ids.map(versionOf));
+  for (const version of queue) {
+    for (const id of version?.parents ?? []) {
+      if (response.versions.length === MAX_WANTS || size > maxBytes) return response;
+      if (seen.has(id)) continue;
+      seen.add(id);
+      const parent = await versionOf(id);
+      if (parent === undefined) continue;
+      queue.push(parent);
+      size += parent.envelope.length;
+      response.versions.push(parent.envelope);
+    }
+  }
+  return response;
+}
+
+/**
+ * Loads a signed version. Returns undefined if it is missing or corrupt; the requester can then ask
+ * another peer.
+ */
+const envelopeOf = (deps: HandlerDeps, id: VersionId): Promise<Uint8Array | undefined> =>
+  unlessCorrupt(deps, id, () => deps.store.envelope(id));
+
+async function unlessCorrupt<T>({ log }: HandlerDeps, id: VersionId, read: () => Promise<T>) {
+  try {
+    return await read();
+  } catch (thrown) {
+    if (!isCorruption(thrown)) throw thrown;
+    log.debug({ id, error: errorText(thrown) }, 'failed to read a stored version');
+    return undefined;
+  }
+}
