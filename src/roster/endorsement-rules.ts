@@ -22,7 +22,7 @@ import { type Chain, hasEntry } from './chain.ts';
 import type { Proposal } from './endorsement.ts';
 import type { Change } from './entry.ts';
 import { blockedMembers } from './exclusions.ts';
-import { handoversOf, lastHandover } from './handovers.ts';
+import { lastHandover } from './handovers.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import { decideJoin } from './join-rules.ts';
 import type { JoinRequest } from './join-wire.ts';
@@ -149,9 +149,8 @@ export function isRequested(
 export function hasGenuineAnchors({
   join,
   chain,
-  nowMs,
   hasAccessList,
-}: Pick<EndorserFacts, 'join' | 'chain' | 'nowMs' | 'hasAccessList'>): boolean {
+}: Pick<EndorserFacts, 'join' | 'chain' | 'hasAccessList'>): boolean {
   // Only a modified host omits them, and it needs no deceiving.
   if (join?.anchors === undefined) return true;
   const { checkpoint, latest, accessList } = join.anchors;
@@ -160,24 +159,7 @@ export function hasGenuineAnchors({
   const removedAt = chain.membership.removed.get(join.peer) ?? 0;
   if (checkpoint.epoch < Math.max(chain.view.hardenedAt ?? 0, removedAt)) return false;
   if (accessList !== undefined && !hasAccessList(accessList)) return false;
-  if (latest === undefined) return isWithinGracePeriod(chain, checkpoint.epoch, nowMs);
   return hasEntry(chain, latest.epoch, latest.head) && latest.epoch >= lastHandover(chain);
-}
-
-/**
- * The weaker rule for a host on release 0.5, which names only its invitation's checkpoint. That may
- * precede a handover by a day, so that a founder can invite several hosts at once. Departures do not
- * count, because each honest one would void the open invitations.
- */
-function isWithinGracePeriod(chain: Chain, checkpoint: Epoch, nowMs: number): boolean {
-  const missed = handoversOf(chain).find(
-    ({ epoch, kind }) => epoch > checkpoint && kind !== 'departure',
-  );
-  if (missed === undefined) return true;
-  // The handover may be post-dated. Any later entry with an honest time still ends the period.
-  return chain.links
-    .slice(missed.epoch - 1)
-    .every(({ entry }) => Math.abs(nowMs - entry.body.time) <= APPROVAL_MS);
 }
 
 /** Whether the new host's anchors are this host's own, but a recovery has followed them. */

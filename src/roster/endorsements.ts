@@ -80,7 +80,7 @@ interface Request extends Proposal {
   readonly endorsements?: readonly Uint8Array[];
   /**
    * The approval of the sender's operator, or null if there is none. It is unsigned, and only for
-   * display. Release 0.5 omits and ignores it.
+   * display. It comes only with `endorsements`.
    */
   readonly approval?: { readonly by?: string; readonly remainingMs: number } | null;
 }
@@ -489,7 +489,7 @@ export class Endorsements {
     const [first] = endorsedBy;
     const at = clock.now();
     const others = this.pending().filter((one) => !isSameSubject(one.change, change));
-    const facts = { join, chain: roster.chain, nowMs: clock.wallMs(), hasAccessList };
+    const facts = { join, chain: roster.chain, hasAccessList };
     const invitation = change.kind === 'admit' && join ? invitationOf(join) : undefined;
     if (change.kind === 'admit' && !hasGenuineAnchors(facts)) {
       // Report it even without an endorsement, because an honest inviter refuses it too.

@@ -10,33 +10,25 @@
  * prove nothing, because its author can choose the time and repeat an endorsement.
  * @module
  */
-import type { Epoch } from '../base/brands.ts';
 import type { Chain } from './chain.ts';
 import { endorsersOf } from './endorsement.ts';
 import { applyChange, membershipOf, mutableCopy } from './membership.ts';
 
-interface Handover {
-  readonly epoch: Epoch;
-  readonly kind: 'harden' | 'recover' | 'second-endorser' | 'departure';
-}
-
-/** Oldest first. An ordinary cluster has none. */
-export function handoversOf({ genesis, links }: Chain): readonly Handover[] {
+/** Returns the epoch of the last handover, or 0 in an ordinary cluster, which has none. */
+export function lastHandover({ genesis, links }: Chain): number {
   const membership = mutableCopy(membershipOf(genesis));
-  const handovers: Handover[] = [];
+  let last = 0;
   let before = 0;
   for (const { entry } of links) {
     const { epoch, change, invitationId } = entry.body;
     applyChange(membership, epoch, change, invitationId);
     if (membership.hardenedAt === undefined) continue;
-    const { kind } = change;
     const after = endorsersOf(membership).length;
-    if (kind === 'harden' || kind === 'recover') handovers.push({ epoch, kind });
-    else if (after < before) handovers.push({ epoch, kind: 'departure' });
-    else if (before === 1 && after > 1) handovers.push({ epoch, kind: 'second-endorser' });
+    const isReset = change.kind === 'harden' || change.kind === 'recover';
+    const isDeparture = after < before;
+    const isSecondEndorser = before === 1 && after > 1;
+    if (isReset || isDeparture || isSecondEndorser) last = epoch;
     before = after;
   }
-  return handovers;
+  return last;
 }
-
-export const lastHandover = (chain: Chain): number => handoversOf(chain).at(-1)?.epoch ?? 0;

@@ -10,7 +10,7 @@
  * accessList?, hardened?, name?, members?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
  * identifies the log's newest entry. The token, signed by the inviting host, and its secret form a
  * ticket, which admits one host. `further` holds one signature for each additional ticket (see
- * tickets.ts). `name` and `members` only help to find the cluster, and release 0.5 ignores them.
+ * tickets.ts). `name` and `members` only help to find the cluster.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';

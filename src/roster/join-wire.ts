@@ -53,9 +53,9 @@ export interface Anchors {
   readonly checkpoint: Checkpoint;
   /**
    * The newest entry that the host can no longer abandon: the checkpoint until its roster has reached
-   * that, and then the roster's head. Release 0.5 omits and ignores it.
+   * that, and then the roster's head.
    */
-  readonly latest?: Checkpoint;
+  readonly latest: Checkpoint;
   /** The hash of its first access list. */
   readonly accessList?: string;
 }
@@ -94,7 +94,7 @@ export interface LeaveRequest {
 
 /**
  * An invited host's request for the access list that its invitation names. It is a kind of its own,
- * so that nobody can present it as a request to join. Release 0.5 answers with BAD_MESSAGE.
+ * so that nobody can present it as a request to join.
  */
 export interface ListRequest extends Omit<JoinRequest, 'kind'> {
   readonly kind: 'list';
@@ -133,7 +133,7 @@ const requestSchema = z.discriminatedUnion('kind', [
     recovery: recoveryKeyText.exactOptional(),
     anchors: wireObject({
       checkpoint: checkpointSchema,
-      latest: checkpointSchema.exactOptional(),
+      latest: checkpointSchema,
       accessList: field.hash().exactOptional(),
     }).exactOptional(),
   }),

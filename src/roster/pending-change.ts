@@ -28,7 +28,7 @@ export interface PendingChange {
   readonly isMisled?: boolean;
   /** Set if a recovery followed the new host's first invitation, which explains `isMisled`. */
   readonly predatesRecovery?: boolean;
-  /** Undefined if the endorser has not described its approval, as in release 0.5. */
+  /** Undefined if the endorser has not described its approval to this host. */
   readonly origin?: ChangeOrigin | undefined;
 }
 

@@ -20,7 +20,7 @@ const rowSchema = z.object({
   checkpoint: z.object({ epoch: field.epoch, head: rosterField.hash }),
   accessList: field.hash().exactOptional(),
 });
-const codec = messageCodec<Anchors>('pinned anchors', rowSchema, 256);
+const codec = messageCodec<Omit<Anchors, 'latest'>>('pinned anchors', rowSchema, 256);
 
 /**
  * Returns the invitation to use: a later one contributes only its tickets and addresses.

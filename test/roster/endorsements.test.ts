@@ -183,10 +183,11 @@ async function setUp(chain = HARDENED) {
     });
     return ticket;
   }
-  /** Returns the arguments with which a leader proposes the admission of `who`, on release 0.5. */
+  /** Returns the arguments with which a leader proposes the admission of `who`. */
   function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
     const { epoch, head } = chain.view;
-    const anchors = { checkpoint: { epoch, head }, accessList: LIST, ...given };
+    const { checkpoint = { epoch, head } } = given;
+    const anchors = { checkpoint, latest: checkpoint, accessList: LIST, ...given };
     const ticket = ticketOf(issuer, who);
     const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
     return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
@@ -354,39 +355,9 @@ describe('a host', () => {
     });
   });
 
-  it('admits a host on release 0.5 long after the departure of an endorser', async () => {
-    const chain = append(HARDENED, left(cyd), [cyd]);
-    const { a, b, clock, joinOf } = await setUp(chain);
-    clock.skew(chain.links.at(-1)!.entry.body.time + 2 * APPROVAL_MS - clock.wallMs());
-    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
-    await a.roster.propose(...joinOf(ada, eve, checkpointOf(HARDENED)));
-    expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
-  });
-
-  it.each([1, 2])('gives release 0.5 a day after a sole endorser signed %i times', async (n) => {
-    const { clusterId, head: prev } = alone.view;
-    const endorsement = signEndorsement(clusterId, ada, { prev, change: admit(ben) });
-    const body = { time: 9 * APPROVAL_MS, endorsements: Array(n).fill(endorsement) };
-    const { chain } = extendChain(alone, [entryAfter(alone, admit(ben), { body })]);
-    const { a, b, clock, joinOf } = await setUp(chain);
-    const skewTo = (ageMs: number) =>
-      clock.skew(chain.links.at(-1)!.entry.body.time + ageMs - clock.wallMs());
-    skewTo(APPROVAL_MS + 1);
-    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
-    await waits(a.roster.propose(...joinOf(ada, eve, checkpointOf(alone))));
-    skewTo(-APPROVAL_MS - 1);
-    await waits(a.roster.propose(...joinOf(ada, eve, checkpointOf(alone))));
-    skewTo(APPROVAL_MS);
-    await a.roster.propose(...joinOf(ada, eve, checkpointOf(alone)));
-    expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
-  });
-
   it('blames a recovery, and no forgery, if a host was invited before it', async () => {
     const recovery = recoveryAfter(HARDENED, [ada, ben, cyd]);
-    const { b, c, clock, joinOf } = await setUp(
-      extendChain(HARDENED, [recovery], () => true).chain,
-    );
-    clock.skew(recovery.body.time + APPROVAL_MS + 1 - clock.wallMs());
+    const { b, c, joinOf } = await setUp(extendChain(HARDENED, [recovery], () => true).chain);
     await waits(c.roster.propose(...joinOf(cyd, eve, checkpointOf(HARDENED))));
     const { text } = pendingText(b.endorsements.pending()[0]!, ben.peerId);
     expect(text).toMatch(/because that host was first invited before a roster recovery$/);
@@ -553,7 +524,6 @@ describe('a host', () => {
       });
       return b.endorsements.pending().map(({ origin }) => origin);
     };
-    // Release 0.5 sends no description.
     expect(await tell(ada)).toEqual([undefined]);
     expect(await tell(cyd, 'login lee')).toEqual([undefined]);
     const origin = { by: 'login kim', expiresAt: clock.wallMs() + APPROVAL_MS };

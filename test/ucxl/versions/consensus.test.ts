@@ -159,20 +159,6 @@ describe('A11: a conditional write', () => {
     expect((await putText(a, 'x', { ifVersion: 0 })).version.seq).toBe(1);
   });
 
-  it('sends no proposal to voters that run 0.5', async () => {
-    const { lan, a, b, c } = await start();
-    for (const old of [b, c]) {
-      lan.override(old, TOPICS.reserve, (honest) => async (from, body) => {
-        const { round: _, ...known } = wire.decodeReserveRequest(body);
-        const response = await honest(from, wire.encodeReserveRequest(known));
-        const { answer, by, versions } = wire.decodeReserveResponse(response!);
-        return wire.encodeReserveResponse({ answer, by, versions });
-      });
-    }
-    expect((await putText(a, 'x', { ifVersion: 0 })).ack).toBe('quorum');
-    expect(lan.bytes.has(TOPICS.accept)).toBe(false);
-  });
-
   it.each(['a huge round', 'garbage', 'an orphan', 'another address'])(
     'succeeds although the fastest voter responds with %s',
     async (lie) => {

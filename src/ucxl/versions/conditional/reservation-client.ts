@@ -169,9 +169,8 @@ export class ReservationClient {
     const body = encodeAcceptRequest({ voters: hash, round, proposal: toWire(proposal) });
     const ask = async (peer: PeerId): Promise<AcceptAnswer> => {
       const vote = await responses.get(peer);
-      if (vote === undefined) return 'no';
-      // A voter that runs 0.5 keeps no ballots, so its reservation counts as acceptance.
-      if (vote.promised === undefined) return isYes(vote) ? 'yes' : 'no';
+      // The voter did not respond, abstains, or has another voter set.
+      if (vote?.promised === undefined) return 'no';
       if (peer === self) return voter.accept(self, hash, { round, proposal });
       return decodeAcceptResponse(await direct.request(peer, TOPICS.accept, body, timeoutMs(peer)));
     };

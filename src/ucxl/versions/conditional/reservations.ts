@@ -6,7 +6,7 @@
  * first asks the voters to *reserve* the old version (a "claim" on the wire). When a majority
  * agrees, it has the voters choose the new version (ballots.ts), and publishes it. The write
  * succeeds when a majority *confirms* the new version by replying `held`. Ballots exclude other
- * conditional writes. Confirmations also detect unconditional writes, and writers that run 0.5.
+ * conditional writes. Confirmations also detect unconditional writes.
  *
  * For each old version, a voter remembers the last reservation that it granted. In the table, a
  * *head* is a version of the address that has no children.

@@ -56,7 +56,7 @@ export interface VersionBody {
   readonly by?: string;
   /**
    * Set on a quorum write whose author could not read a majority, so that an earlier write may
-   * outrank it. It affects only how a retry is handled (writer.ts). Release 0.5 ignores it.
+   * outrank it. It affects only how a retry is handled (writer.ts).
    */
   readonly isStale?: true;
 }

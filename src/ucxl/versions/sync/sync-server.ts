@@ -92,9 +92,8 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
   handle(TOPICS.get, (by, body) =>
     deps.pages.next(by, async (pageBytes) => {
       const request = decodeGetRequest(body);
-      // A client is waiting for ancestors, so they take as few round trips as possible. Release 0.5
-      // repeats a long request for each page, which must not cost more than the page.
-      const maxBytes = request.past ? MAX_RESPONSE_BYTES : Math.max(pageBytes, body.length);
+      // A client is waiting for ancestors, so they take as few round trips as possible.
+      const maxBytes = request.past ? MAX_RESPONSE_BYTES : pageBytes;
       return encodeGetResponse(await handleGet(deps, request, maxBytes));
     }),
   );

@@ -154,7 +154,7 @@ export interface ListRequest {
   readonly after: Uint8Array | null;
   /** If set, list the heads of this address instead. */
   readonly at?: string;
-  /** With `at`, also list the copies of retried writes. Release 0.5 ignores it. */
+  /** With `at`, also list the copies of retried writes. */
   readonly copies?: boolean;
 }
 export const encodeListRequest = (request: ListRequest): Uint8Array => encode(request);
@@ -237,7 +237,7 @@ export interface ReserveRequest {
   readonly voters: string;
   /** True to release the reservation after a failed write. */
   readonly ends: boolean;
-  /** The round to promise. Absent if the version is already stored, or the writer runs 0.5. */
+  /** The round to promise. Absent if the version is already stored. */
   readonly round?: number;
 }
 export const encodeReserveRequest = ({ id, old, voters, ...request }: ReserveRequest): Uint8Array =>
@@ -284,7 +284,7 @@ export interface ReserveResponse {
   readonly by: PeerId | null;
   /** With `other`, the voter's heads. */
   readonly versions: readonly Uint8Array[];
-  /** The highest promised round, or 0 if the voter refuses. A voter that runs 0.5 omits it. */
+  /** The highest promised round, or 0 if the voter refuses. Absent with `voters` and `silent`. */
   readonly promised?: number;
   /** With `yes`, the proposal that the voter last accepted for this number. */
   readonly accepted?: Accepted<WireProposal>;
