@@ -92,7 +92,7 @@ it.skipIf(oldReleaseMissing())(
     await office.kill();
     await machines.follow(`office$ ${JOIN}`);
     office.spawn();
-    await until('the old daemon exits', () => !office.running);
+    await office.ended();
     expect(await office.log()).toContain('setup.cbor');
   },
   600_000,

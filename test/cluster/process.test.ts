@@ -6,8 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { multiaddr } from '@multiformats/multiaddr';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HealthStatus } from '../../src/dht/health.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
@@ -42,6 +43,22 @@ it.each(['exception', 'rejection'])(
     expect(last.stack).toContain('unhandled.mjs');
   },
 );
+
+describe('a daemon that dies', () => {
+  const errors: string[] = [];
+  // An assertion inside `it.fails` would count as the expected failure.
+  afterAll(() => expect(errors).toEqual([expect.stringMatching(/solo exited.*a planted/s)]));
+
+  it.fails('fails the running test at once, with the end of its log', async ({ onTestFailed }) => {
+    onTestFailed(({ task }) => {
+      errors.push(...(task.result?.errors ?? []).map(({ message }) => message));
+    });
+    const preload = join(projectRoot, 'test/support/unhandled.mjs');
+    await node.start({ NODE_OPTIONS: `--import ${preload}`, UNHANDLED: 'exception' });
+    process.kill(node.pid, 'SIGUSR2');
+    await sleep(30_000, undefined, { ref: false });
+  });
+});
 
 interface Answer<T> {
   readonly status: number | undefined;

@@ -32,6 +32,6 @@ it.skipIf(missing)('release 0.3 cannot use an invitation or a backup with a list
   const restored = await oldHost();
   await restored.json(['restore', ...backup]);
   restored.spawn();
-  await until('the daemon exits', () => !restored.running);
+  await restored.ended();
   await until('the reason', async () => (await restored.log()).includes('data format 3'));
 });
