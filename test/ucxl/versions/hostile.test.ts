@@ -69,6 +69,22 @@ describe('a member that writes endlessly', () => {
     expect(b.store.hash).toEqual(c.store.hash);
   });
 
+  it('is replicated to a host that refused its versions, once that host has more capacity', async () => {
+    const lan = new TestLan();
+    let maxBytes = 8_192;
+    const greedy = await lan.add('greedy');
+    const small = await lan.add('small', { maxBytes: () => maxBytes });
+    for (let n = 0; n < 20; n++) await putText(greedy, `${n}`);
+    await lan.syncAll();
+    expect(small.store.end).toBeLessThan(10);
+    const fetched = lan.bytes.get(TOPICS.get);
+    await lan.syncAll();
+    expect(lan.bytes.get(TOPICS.get), 'a full host does not fetch them again').toBe(fetched);
+    maxBytes *= 10;
+    await lan.syncAll();
+    expect(small.store.end).toBe(20);
+  });
+
   it('is rate-limited, without affecting other members', async () => {
     const lan = new TestLan();
     const rate = { burst: 20, everyMs: 500 };

@@ -11,6 +11,7 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
+import { DEFAULT_QUOTAS } from '../../../src/dht/capacity.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
@@ -82,8 +83,8 @@ export interface TestHost {
 interface HostOptions {
   readonly kv?: KeyValue;
   readonly reserve?: DiskReserve;
-  /** The quota for version records. */
-  readonly maxBytes?: number;
+  /** The quota for version records. A function is called on every use. */
+  readonly maxBytes?: number | (() => number);
   /** The quota for small contents. */
   readonly maxContentBytes?: number;
   /** See `ExchangeDeps.isEnabled`. */
@@ -118,7 +119,7 @@ export class TestLan {
     name: string,
     {
       kv = memoryKeyValue(),
-      maxBytes,
+      maxBytes = DEFAULT_QUOTAS.records,
       maxContentBytes,
       isEnabled = () => true,
       mustAbstain = () => false,
@@ -146,7 +147,9 @@ export class TestLan {
       mayWrite: (author) => (this.nonMembers.has(author) ? undefined : true),
       memberCount: () => this.#members.size,
       nextTurn,
-      ...(maxBytes === undefined ? {} : { maxBytes }),
+      get maxBytes() {
+        return typeof maxBytes === 'number' ? maxBytes : maxBytes();
+      },
     });
     const wantList = await WantList.open({ kv: disk, store, contents });
     const purges = await Purges.open({ kv: disk, store, contents, nextTurn });

@@ -198,19 +198,19 @@ export class VersionStore {
   }
 
   get usage(): QuotaUsage {
-    return quotaUsage(this.#counters.used, this.#limits.maxBytes);
+    return quotaUsage(this.#counters.used, this.limits.maxBytes);
   }
 
   /** Returns the error that a local write by `author` would get if its quota is used up. */
   quotaError(author: PeerId): BzzzError | undefined {
-    return recordQuotaError(author, 'own', this.#counters.used, this.#limits);
+    return recordQuotaError(author, 'own', this.#counters.used, this.limits);
   }
 
   roomFor(author: PeerId): Room {
-    return recordRoom(author, this.#counters.used, this.#limits.maxBytes);
+    return recordRoom(author, this.#counters.used, this.limits.maxBytes);
   }
 
-  get #limits(): RecordLimits {
+  get limits(): RecordLimits {
     const { maxBytes = DEFAULT_QUOTAS.records, memberCount } = this.#deps;
     return { maxBytes, members: memberCount() };
   }
@@ -278,7 +278,7 @@ export class VersionStore {
   async check(version: Version, origin: Origin): Promise<Admission> {
     const { kv, mayWrite, reserve } = this.#deps;
     const reason =
-      recordQuotaError(version.author, origin, this.#counters.used, this.#limits) ??
+      recordQuotaError(version.author, origin, this.#counters.used, this.limits) ??
       reserve?.refusal('request', 2 * LIMITS.contentBytes);
     if (reason !== undefined) return { state: 'refused', reason };
     return admit(new WriteBatch(kv), version, this.end, {
@@ -348,7 +348,7 @@ export class VersionStore {
     commit: Commit,
   ): Promise<readonly AddResult[]> {
     const { mayWrite, nextTurn } = this.#deps;
-    const limits = this.#limits;
+    const limits = this.limits;
     if (this.#needsReload) await this.#reload();
     const built = new Map<VersionId, Version>();
     const changes = new CounterChanges(this.#counters);

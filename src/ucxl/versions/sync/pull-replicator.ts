@@ -61,13 +61,6 @@ const MAX_COMPARED = 4 * MAX_IDS;
 /** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
 const MAX_REJECTED = 16_384;
 
-/**
- * The cache key of a feed: the peer id and the peer's incarnation id, a random id that changes
- * whenever the peer starts. The key needs the peer id, because a member can claim another member's
- * incarnation id.
- */
-const feedOf = ({ peer, incarnation: life }: VersionSyncClient): string => `${peer}/${life}`;
-
 /** Pulls versions from one peer at a time. */
 export class PullReplicator {
   readonly #deps: PullReplicatorDeps;
@@ -135,7 +128,7 @@ export class PullReplicator {
         await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
         return true;
       }
-      const unknown = await this.#unknown(feedOf(client), ids);
+      const unknown = await this.#unknown(this.#feedOf(client), ids);
       const next = feed.from + ids.length;
       const isEnd = next >= end || ids.length === 0;
       let isComplete = await this.#fetch(client, unknown);
@@ -161,6 +154,16 @@ export class PullReplicator {
       await client.checkReaches(end, hash);
       this.#pushed.set(peer, this.#pushed.get(peer)?.filter((other) => other !== end) ?? []);
     }
+  }
+
+  /**
+   * The cache key of a feed. It has the peer's incarnation id, a random id that changes whenever the
+   * peer starts, and the peer id, because a member can claim another member's incarnation id. It also
+   * has this host's limits, so that versions that exceeded a quota are fetched again once it is raised.
+   */
+  #feedOf({ peer, incarnation }: VersionSyncClient): string {
+    const { maxBytes, members } = this.#deps.store.limits;
+    return `${peer}/${incarnation}/${maxBytes}/${members}`;
   }
 
   async #unknown(feed: string, ids: readonly VersionId[]): Promise<VersionId[]> {
@@ -200,8 +203,10 @@ export class PullReplicator {
    * @returns false if a parent is missing.
    */
   async #ingest(client: VersionSyncClient, { ids, versions }: Batch): Promise<boolean> {
+    // Take the key first. If the quota is raised during the write, the refusals no longer apply.
+    const feed = this.#feedOf(client);
     const arrivals = await this.#deps.add(versions, client.peer);
-    return this.#recordRejections(feedOf(client), ids, arrivals);
+    return this.#recordRejections(feed, ids, arrivals);
   }
 
   /**
@@ -240,7 +245,7 @@ export class PullReplicator {
    */
   async #reconcile(client: VersionSyncClient, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
-    const feed = feedOf(client);
+    const feed = this.#feedOf(client);
     const hashes = `${toHex(hash)}/${toHex(store.hash)}/${store.gate.declined}`;
     if (this.#compared.get(feed) === hashes) return true;
     const bytes = differingRanges(await client.digests(), store.digests);
