@@ -66,7 +66,11 @@ export function versionWarnings(
   nameOf: (peer: PeerId) => string,
 ): readonly Warning[] {
   const kinds = [
-    ['versions', usage.records, 'raise storage.capacity'],
+    [
+      'version records',
+      usage.records,
+      'raise storage.capacity on every host; deleting files or setting versions.keep frees no version records',
+    ],
     [
       'small content',
       usage.contents,

@@ -91,6 +91,15 @@ it('warns when the space for versions is 80 % full, and names the largest author
     `host ada has used 82% (41 MiB) of its quota for small content, ${remedy}`,
   ]);
 });
+
+it('says that only more capacity makes room for version records', () => {
+  const records = quotaUsage(new Map([[ada, 41 * 1_048_576]]), 100 * 1_048_576);
+  const warnings = versionWarnings({ records, contents: quotaUsage(new Map(), 1) }, String);
+  expect(warnings.map(sentenceOf)).toEqual([
+    'ada has used 82% (41 MiB) of its quota for version records, and new writes will be rejected at 100%: raise storage.capacity on every host; deleting files or setting versions.keep frees no version records',
+  ]);
+});
+
 const share = { bytes: 0.8 * 512 * 1_048_576, contents: 7 };
 
 it('warns when the space for large content is 80 % full, here or on another host', () => {

@@ -69,6 +69,21 @@ describe('a member that writes endlessly', () => {
     expect(b.store.hash).toEqual(c.store.hash);
   });
 
+  it('is told to raise the capacity, and can then write again', async () => {
+    const lan = new TestLan();
+    let maxBytes = 8_192;
+    const greedy = await lan.add('greedy', { maxBytes: () => maxBytes });
+    for (let n = 0; greedy.store.usage.part < 1; n++) await putText(greedy, `${n}`);
+    await expect(putText(greedy, 'more')).rejects.toMatchObject({
+      code: 'BUSY',
+      why: expect.stringMatching(/4 KiB.*never deleted/),
+      hint: expect.stringMatching(/bzzz config set storage\.capacity SIZE.* on every host/),
+    });
+    const { end } = greedy.store;
+    maxBytes *= 2;
+    expect((await putText(greedy, 'more')).version.seq).toBe(end + 1);
+  });
+
   it('is replicated to a host that refused its versions, once that host has more capacity', async () => {
     const lan = new TestLan();
     let maxBytes = 8_192;

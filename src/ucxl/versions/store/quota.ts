@@ -18,6 +18,7 @@
 
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { sizeText } from '../../../base/size-text.ts';
 import type { Room } from '../../../dht/peer-space.ts';
 
 /** Where a version came from: a local client, its author's host, or a third host. */
@@ -110,6 +111,10 @@ export interface RecordLimits {
   readonly members: number;
 }
 
+const RECORDS_STAY = 'every write, deletion and purge adds one, and they are never deleted';
+const RAISE_CAPACITY =
+  'run `bzzz config set storage.capacity SIZE` with a larger size on every host';
+
 /** @returns the error for a version record that exceeds the quota, or undefined if it fits. */
 export function recordQuotaError(
   author: PeerId,
@@ -118,14 +123,16 @@ export function recordQuotaError(
   { maxBytes, members }: RecordLimits,
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
-  const hint = 'raise the setting storage.capacity on every host';
   if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
-    return new BzzzError('BUSY', 'the version store on this host is full', { hint });
+    return new BzzzError('BUSY', 'the version store on this host is full', {
+      why: `all hosts together can use ${sizeText(maxBytes)} for version records; ${RECORDS_STAY}`,
+      hint: RAISE_CAPACITY,
+    });
   }
   const shares = origin === 'others' ? members * TOTAL_LIMIT.author : TOTAL_LIMIT[origin];
   if ((used.get(author) ?? 0) < shares * share) return undefined;
   return new BzzzError('BUSY', `${author} has reached its version storage quota`, {
-    why: 'a single host can use at most half of the version store',
-    hint,
+    why: `a single host can use ${sizeText(share)} for version records; ${RECORDS_STAY}`,
+    hint: `${RAISE_CAPACITY}; until then, write shared files through another host`,
   });
 }
