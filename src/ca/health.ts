@@ -168,7 +168,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         `Firefox and rustls reject the certificates of CA ${name}, because its name constraints have an invalid DNS name, such as an IP address`,
         ca.nameConstraints
           ? quoting(
-              'once every host and client runs 0.6 or later, run',
+              'once every client runs 0.6 or later, run',
               `bzzz cert ca ${name} --days 7305`,
               ', and replace the root on clients',
             )

@@ -48,8 +48,6 @@ export interface LowPriority {
    * could have replayed it.
    */
   readonly isStale: (from: PeerId, body: Uint8Array) => boolean;
-  /** Called for a message that was stale, or above its author's rate limit. */
-  readonly onDropped: (body: Uint8Array) => void;
 }
 
 /** Counts of messages that reached no handler. */
@@ -220,15 +218,12 @@ export class GossipService implements Gossip {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
     }
-    const lowPriority = this.#lowPriority.get(message.topic);
-    if (lowPriority?.isStale(from, message.data) === true) {
-      lowPriority.onDropped(message.data);
+    if (this.#lowPriority.get(message.topic)?.isStale(from, message.data) === true) {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
     }
     try {
       if (!this.#deps.dispatcher.admit(from, topic, message.data)) {
-        lowPriority?.onDropped(message.data);
         this.counters.flooded++;
         return TopicValidatorResult.Ignore;
       }

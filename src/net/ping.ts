@@ -2,8 +2,7 @@
  * A minimal ping service that kad-dht uses to maintain its routing table. Unlike `@libp2p/ping`,
  * which it replaces, it never dials.
  *
- * It serves the standard protocol, under both its standard id and the cluster's own:
- * https://github.com/libp2p/specs/blob/master/ping/ping.md
+ * It serves the standard protocol: https://github.com/libp2p/specs/blob/master/ping/ping.md
  * @module
  */
 import { randomBytes } from 'node:crypto';
@@ -16,7 +15,6 @@ import type {
 } from '@libp2p/interface';
 import { equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { ProtocolNames } from './wire/protocols.ts';
 
 const closedEarly = (): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', 'the other host closed the ping stream without responding', {
@@ -25,7 +23,7 @@ const closedEarly = (): BzzzError =>
 
 const PING_BYTES = 32;
 const PING_MS = 5_000;
-/** The most ping streams per connection and direction, under both protocol ids together. */
+/** The most ping streams per connection and direction. */
 const STREAMS = 4;
 /** An inbound ping stream is closed after this time without a ping. */
 const IDLE_MS = 30_000;
@@ -37,7 +35,7 @@ export interface PingComponents {
   readonly registrar: {
     handle(
       protocol: string,
-      handler: (stream: Stream, connection: Connection) => void | Promise<void>,
+      handler: (stream: Stream) => void,
       options: { maxInboundStreams: number; maxOutboundStreams: number },
     ): Promise<void>;
     unhandle(protocol: string): Promise<void>;
@@ -48,34 +46,23 @@ export interface PingComponents {
 /** A libp2p service that satisfies kad-dht's dependency on ping. */
 export class PingService {
   readonly [CAPABILITIES]: readonly string[] = ['@libp2p/ping'];
-  readonly #protocols: ProtocolNames['ping'];
+  readonly #protocol: string;
   readonly #components: PingComponents;
 
-  constructor(protocols: ProtocolNames['ping'], components: PingComponents) {
-    this.#protocols = protocols;
+  constructor(protocol: string, components: PingComponents) {
+    this.#protocol = protocol;
     this.#components = components;
   }
 
   async start(): Promise<void> {
-    for (const protocol of this.#protocols) {
-      await this.#components.registrar.handle(protocol, (...args) => this.#serve(...args), {
-        maxInboundStreams: STREAMS,
-        maxOutboundStreams: STREAMS,
-      });
-    }
+    await this.#components.registrar.handle(this.#protocol, echoPings, {
+      maxInboundStreams: STREAMS,
+      maxOutboundStreams: STREAMS,
+    });
   }
 
   async stop(): Promise<void> {
-    for (const protocol of this.#protocols) await this.#components.registrar.unhandle(protocol);
-  }
-
-  /** libp2p counts streams per protocol id, so it alone would allow twice the limit. */
-  #serve(stream: Stream, { streams }: Connection): void {
-    const pings = streams.filter(
-      ({ direction, protocol }) => direction === 'inbound' && this.#protocols.includes(protocol),
-    );
-    if (pings.length <= STREAMS) echoPings(stream);
-    else stream.abort(new BzzzError('BUSY', `more than ${STREAMS} ping streams are open`));
+    await this.#components.registrar.unhandle(this.#protocol);
   }
 
   /**
@@ -89,8 +76,7 @@ export class PingService {
       throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
     }
     const signal = options.signal ?? AbortSignal.timeout(PING_MS);
-    const [standard] = this.#protocols;
-    const stream = await connection.newStream(standard, { signal });
+    const stream = await connection.newStream(this.#protocol, { signal });
     const started = performance.now();
     try {
       const sent = new Uint8Array(randomBytes(PING_BYTES));

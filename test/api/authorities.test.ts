@@ -112,24 +112,25 @@ it('confines a root to its names, also after a change of the rules', async () =>
   expect(changed.stderr).toContain("allow *.example, but the root's name constraints do not");
 });
 
-it('creates the root of 0.5 while a host needs it, and corrects it afterwards', async () => {
+it('reports and corrects a root in the encoding of 0.5', async () => {
   const { node, dir } = world.target;
   const problems = () => caProblemsOf(node).filter(({ id }) => id === 'ca-constraints');
-  const create = (name: string) =>
-    cli(`cert init ${name} --suite ed25519 --names a.lab,10.0.0.5 --name-constraints --out -`);
-  const oldHosts = vi.spyOn(node.network.tags, 'supports');
-  oldHosts.mockImplementation((_, tag) => tag !== 'ip-root/1');
-  expect((await create('mixed')).stderr).toContain('rustls reject this root');
+  const { warnings } = await init({
+    name: 'mixed',
+    suite: 'ed25519',
+    names: ['a.lab', '10.0.0.5'],
+    nameConstraints: true,
+    constraintEncoding: 'legacy',
+  });
+  expect(warnings.join()).toContain('rustls reject this root');
   expect(problems()[0]?.remedy).toContain('--days 7305');
-  expect((await cli('cert ca mixed --days 5000 --out -')).stderr).toContain('reject this root');
   writeFileSync(`${dir}/ip.csr`, testCsr([], undefined, commonName('10.0.0.5')));
   const issue = 'cert issue --ca mixed --csr @ip.csr --out @ip.crt';
   const subject = () => new X509Certificate(readFileSync(`${dir}/ip.crt`)).subject;
   expect((await cli(issue)).stderr).toContain('have an invalid DNS name');
   expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['CN=10.0.0.5', 4]);
 
-  oldHosts.mockRestore();
-  expect((await cli('cert ca mixed --out -')).stderr).toContain('do not distribute');
+  expect((await cli('cert ca mixed --days 1000 --out -')).stderr).toContain('do not distribute');
   const [, remedy] = /`bzzz (.*)`/.exec(problems()[0]?.remedy ?? '') ?? [];
   expect((await cli(`${remedy} --out -`)).stderr).toContain('corrected name constraints');
   expect((await cli('cert renew @ip.crt --force')).stderr).toContain('only as an alternative');
@@ -138,7 +139,8 @@ it('creates the root of 0.5 while a host needs it, and corrects it afterwards', 
     code: 0,
     stderr: expect.not.stringContaining('--subject'),
   });
-  expect([(await create('fresh')).code, problems()]).toEqual([0, []]);
+  const fresh = 'cert init fresh --suite ed25519 --names a.lab,10.0.0.5 --name-constraints --out -';
+  expect([(await cli(fresh)).code, problems()]).toEqual([0, []]);
 });
 
 it("adopts an SSH CA, and saves only over that CA's own file", async () => {

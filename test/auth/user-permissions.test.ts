@@ -1,7 +1,7 @@
 /** Users' permissions on every route, against three real nodes in this process. */
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
 import { signStatement } from '../../src/access/statements.ts';
@@ -307,20 +307,6 @@ describe('a prefix', () => {
     const evidence = toBase64(signStatement('creation', body, loginKey));
     return (await as(name)).call('POST /v1/owned-keys', { name: key, evidence });
   }
-
-  it('is refused while a member lacks the tag', async () => {
-    const { node, call } = world.target;
-    const isOld = (peer: string, tag: string) =>
-      peer === world.honest.peerId && tag === 'owned-keys/1';
-    onTestFinished(() => void vi.restoreAllMocks());
-    vi.spyOn(node.network.tags, 'supports').mockImplementation((peer, tag) => !isOld(peer, tag));
-    vi.spyOn(node.network.tags, 'support').mockImplementation((peer, tag) =>
-      isOld(peer, tag) ? 'no' : 'yes',
-    );
-    const body = listBody(signedBy(nextList([list], { users: withPrefixes() }), 'ann'));
-    for (const path of ['/v1/access', '/v1/access/init'])
-      await expect(call('POST', path, body)).rejects.toThrow('needs bzzz 0.6 on every host');
-  });
 
   it('raises the data format of every host', async () => {
     expect(await formats()).not.toContain(5);

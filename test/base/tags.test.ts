@@ -40,6 +40,14 @@ it('knows whether a peer supports a tag only from a current announcement', () =>
   expect(answers()).toEqual(['yes', 'yes', 'unknown']);
 });
 
-it('announces the tags that clients of 0.3 and daemons of 0.5 check', () => {
-  expect(BASELINE_TAGS).toEqual(expect.arrayContaining(['versions/1', 'harden/1']));
+it('announces the tags that clients of 0.3 and daemons of 0.6 check', () => {
+  const checked = [
+    'versions',
+    'channel-tail',
+    'ecdsa-delegate',
+    'ip-root',
+    'key-history',
+    'owned-keys',
+  ];
+  expect(BASELINE_TAGS).toEqual(checked.map((name) => `${name}/1`));
 });

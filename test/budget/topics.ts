@@ -193,7 +193,9 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     via: 'gossip',
     request(n, { mallory }) {
       const timeMs = Math.floor(mallory.node.deps.clock.wallMs());
-      return channelWire.encode({ v: 1, channel: `c${n}`, timeMs, data: random.bytes(8_192) });
+      const sequence = { run: new Uint8Array(8), boot: 1, count: n + 1 };
+      const data = random.bytes(8_192);
+      return channelWire.encode({ v: 1, channel: `c${n}`, timeMs, data, sequence });
     },
   },
   'channel/tail': ask(

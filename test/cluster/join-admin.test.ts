@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
-import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { commitOf, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const JOIN = 'bzzz join INVITATION --admin ada=ada.pub --recovery hosts.txt';
 const BOB = '--admin bob=bob.pub';
@@ -74,21 +74,17 @@ it('tells a waiting host that it has missed a recovery', async () => {
   await reports(machines.get('office'), /recovery since this host was first invited.* empty data/);
 }, 600_000);
 
-it.skipIf(oldReleaseMissing())(
+it.skipIf(oldReleaseMissing(commitOf('0.5.0')))(
   'is never ignored by release 0.5',
   async () => {
-    const { program } = openOldRelease();
+    const { program } = openOldRelease(commitOf('0.5.0'));
     const machines = await founded();
-    const [attic, office] = [machines.get('attic'), machines.get('office')];
-    const failureOf = async (line: string) => (await machines.attempt(line)).failed?.output;
-    for (const host of [attic, office]) {
-      await host.kill('SIGTERM');
-      host.program = program;
-      await host.boot();
-    }
-    expect(await failureOf(`cellar$ ${JOIN} ${BOB}`)).toContain('if that host runs release 0.5');
-    expect(await machines.follow(`cellar$ ${JOIN}`)).toContain('joined cluster lab');
-    expect(await failureOf(`office$ ${JOIN}`)).toContain('daemon is too old');
+    const office = machines.get('office');
+    await office.kill('SIGTERM');
+    office.program = program;
+    await office.boot();
+    const { failed } = await machines.attempt(`office$ ${JOIN}`);
+    expect(failed?.output).toContain('daemon is too old');
     await office.kill();
     await machines.follow(`office$ ${JOIN}`);
     office.spawn();

@@ -17,10 +17,15 @@ const LIBP2P_PROTOCOLS = ['gossip', 'ping'];
 
 /** The recorded messages that neither this version nor the previous release needs. */
 const RETIRED = [
+  "identifier: cluster's ping",
   'identifier: gossip',
   'protocol blocks: data',
+  'protocol blocks: progress',
+  'protocol blocks: proof',
   'protocol blocks: prove',
   'protocol blocks: want',
+  'topic channel: message',
+  'topic storage/push: response',
 ];
 const IN_USE = RECORDED.filter(({ name }) => !RETIRED.includes(name));
 
@@ -41,7 +46,8 @@ describe('the wire samples', () => {
   it('include a response for every topic that has one', () => {
     const incomplete = Object.entries(TOPIC_BUDGETS).filter(([topic, { response }]) => {
       const names = Object.keys(TOPICS[topic] ?? {});
-      return response.bytes > 0 ? !names.includes('response') : names.length === 0;
+      const hasResponse = names.some((name) => name.startsWith('response'));
+      return response.bytes > 0 ? !hasResponse : names.length === 0;
     });
     expect(incomplete.map(([topic]) => topic)).toEqual([]);
   });

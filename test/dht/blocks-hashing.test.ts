@@ -4,7 +4,6 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import * as bytes from '../../src/base/bytes.ts';
 import { nativeSodium } from '../../src/base/native-sodium.ts';
 import { storageProof } from '../../src/dht/blocks/storage-proof.ts';
-import { decodeBlockRequest, encodeBlockFrame } from '../../src/dht/blocks/wire.ts';
 import { type BlockNode, blockCluster, digest, drain, MIB } from './blocks-support.ts';
 import { stopAll } from './support.ts';
 
@@ -93,23 +92,6 @@ it.each([false, true])('notices and repairs a flipped bit (restarted: %s)', asyn
   expect(node.blocks.status().incomplete).toBe(0);
 });
 
-it('accepts the SHA-256 proof of a holder that ignores the request for a MAC', async () => {
-  const node = nodes[1]!;
-  const { serve } = node;
-  onTestFinished(() => {
-    node.serve = serve;
-  });
-  node.serve = (peer, stream) => {
-    const read = async () => {
-      const request = decodeBlockRequest(await stream.read());
-      Reflect.deleteProperty(request, 'mac');
-      return encodeBlockFrame(request);
-    };
-    return serve(peer, { ...stream, read });
-  };
-  expect((await passesOf(() => store(contentOf(4)))).sha256).toBe(5);
-});
-
 it('proves storage with the Poly1305 tag of all blocks', async () => {
   const nonce = new Uint8Array(16).fill(9);
   const list = { size: 11, chunks: ['first', 'second'] };
@@ -124,6 +106,6 @@ it('proves storage with the Poly1305 tag of all blocks', async () => {
     new Uint8Array(12),
     key,
   );
-  const proof = await storageProof('poly1305', nonce, list, async (cid) => Buffer.from(cid));
+  const proof = await storageProof(nonce, list, async (cid) => Buffer.from(cid));
   expect(proof).toEqual(tag);
 });

@@ -323,7 +323,7 @@ describe('a member that claims to hold content', () => {
         await stream.write(encodeBlockFrame(proof()));
       };
     partial.serve = answering(() => ({ t: 'missing', i: 0 }));
-    inventor.serve = answering(() => ({ t: 'proof', hash: new Uint8Array(32).fill(7) }));
+    inventor.serve = answering(() => ({ t: 'mac', hash: new Uint8Array(16).fill(7) }));
     const { root } = await writer.blocks.add([randomContent('all of it', 3 * MIB)]);
     const outcome = await writer.blocks.ensure(root);
     expect([...outcome.holders].sort()).toEqual([writer.id, honest.id].sort());

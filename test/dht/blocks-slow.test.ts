@@ -80,7 +80,7 @@ describe('a holder', () => {
         yield encodeBlockFrame({ t: 'progress', have: 0, bytes });
         if (reports++ < resets) throw new BzzzError('PEER_UNREACHABLE', 'reset');
       }
-      const hash = await storageProof('poly1305', request.nonce!, list, own);
+      const hash = await storageProof(request.nonce!, list, own);
       yield encodeBlockFrame({ t: 'mac', hash: hash! });
     });
     const client = new BlockClient(

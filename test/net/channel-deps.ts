@@ -17,7 +17,6 @@ export const loneChannelDeps = (self: PeerId): ChannelsDeps => ({
     onPeer: () => () => {},
     bootOf: () => undefined,
   },
-  tags: { support: () => 'unknown' },
   members: () => [self],
   nameOf: () => 'ann',
   clockOffsetMs: () => 0,

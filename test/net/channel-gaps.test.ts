@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { DirectHandler } from '../../src/base/ports.ts';
-import { Channels, type ChannelsDeps, channelWire } from '../../src/net/channels.ts';
+import { Channels, type ChannelsDeps } from '../../src/net/channels.ts';
 import { createRng } from '../sim/random.ts';
 import { testClock } from '../support/world.ts';
 import { loneChannelDeps } from './channel-deps.ts';
@@ -18,8 +18,6 @@ class Pair {
   delayMs: () => number | undefined = () => 0;
   /** Decides for each report, and for each response. */
   isReportLost = (): boolean => false;
-  /** Whether Ada behaves like release 0.5. */
-  isOld = false;
   aheadMs = 0;
   /** The number of timers that the hosts have set. */
   timers = 0;
@@ -44,8 +42,9 @@ class Pair {
       gossip: {
         ...deps.gossip,
         subscribe: (_topic, _accept, handler, low) => {
-          this.#onGossip = (body) =>
-            low?.isStale(ADA, body) ? low.onDropped(body) : handler(ADA, body);
+          this.#onGossip = (body) => {
+            if (!low?.isStale(ADA, body)) handler(ADA, body);
+          };
         },
       },
     });
@@ -54,7 +53,7 @@ class Pair {
 
   connect(isConnected = true): void {
     this.#isConnected = isConnected;
-    if (!this.isOld) this.#ada.peerChanged(BEN);
+    this.#ada.peerChanged(BEN);
     this.ben.peerChanged(ADA);
   }
 
@@ -108,7 +107,6 @@ class Pair {
         },
       },
       direct: { ...deps.direct, bootOf: () => (this.#isConnected ? this.#boot : undefined) },
-      tags: { support: () => (this.isOld ? 'no' : 'yes') },
     };
   }
 
@@ -121,10 +119,8 @@ class Pair {
       return response;
     };
     const broadcast = async (_topic: string, body: Uint8Array) => {
-      const { sequence: _, ...unnumbered } = channelWire.decode(body);
-      const sent = this.isOld ? channelWire.encode(unnumbered) : body;
       const delayMs = this.delayMs();
-      if (delayMs !== undefined) this.clock.after(delayMs, () => this.#onGossip?.(sent));
+      if (delayMs !== undefined) this.clock.after(delayMs, () => this.#onGossip?.(body));
       return [BEN];
     };
     return new Channels({
@@ -136,8 +132,8 @@ class Pair {
   }
 }
 
-function connected(isOld = false) {
-  const pair = Object.assign(new Pair(), { isOld });
+function connected() {
+  const pair = new Pair();
   pair.connect();
   return { pair, take: pair.subscribe() };
 }
@@ -240,20 +236,5 @@ describe("a subscriber's host", () => {
       for (let n = 0; n < 260; n++) await pair.publish('x');
       expect(take().slice(0, 2)).toEqual([expected, 'x']);
     }
-  });
-
-  it('warns when a 0.5 sender reconnects, or its message is dropped', async () => {
-    const { pair, take } = connected(true);
-    await pair.publish('one');
-    pair.connect();
-    expect(take()).toEqual(['one']);
-    pair.connect(false);
-    pair.connect();
-    expect(take()).toEqual(['lagged']);
-    await pair.lose();
-    for (const text of ['two', 'three']) await pair.publish(text);
-    pair.aheadMs = 60_000;
-    await pair.publish('stale');
-    expect(take()).toEqual(['lagged', 'two', 'three', 'lagged']);
   });
 });

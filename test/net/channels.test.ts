@@ -45,14 +45,16 @@ const pubsubOf = (node: Node) => node.network.host.services.pubsub;
 const inside = (node: Node) => pubsubOf(node) as unknown as Internals;
 const topicOf = (node: Node): string => protocolNames(node.roster.view.tag).topic('channel');
 
-const wire = (text: string, timeMs: number): Uint8Array =>
-  channelWire.encode({ v: 1, channel: 'deploy', timeMs, data: utf8Bytes(text) });
+/** @param count the message's number in a run that the receiver has not seen yet. */
+function wire(text: string, timeMs: number, count = 1): Uint8Array {
+  const sequence = { run: new Uint8Array(8), boot: 1, count };
+  return channelWire.encode({ v: 1, channel: 'deploy', timeMs, data: utf8Bytes(text), sequence });
+}
 
 /** Starts three connected nodes. */
 async function start(ofCyd: NodeSettings = {}): Promise<readonly [Node, Node, Node]> {
-  const protocols = ['channel-tail/1'];
-  const ada = await lab.start('ada', chain, { protocols });
-  const settings = { protocols, bootstrapPeers: [bootstrapPeerOf(ada)] };
+  const ada = await lab.start('ada', chain);
+  const settings = { bootstrapPeers: [bootstrapPeerOf(ada)] };
   const ben = await lab.start('ben', chain, settings);
   const cyd = await lab.start('cyd', chain, { ...settings, ...ofCyd });
   const nodes = [ada, ben, cyd] as const;
@@ -130,18 +132,15 @@ describe('a channel between nodes', () => {
     expect(await ada.network.gossip.broadcast('announce', new Uint8Array(1))).toContain(ben.peerId);
   });
 
-  it('reports a lost last message, and sends no report to a host without the tag', async () => {
-    const [ada, ben, cyd] = await start({ protocols: [] });
+  it('reports a lost last message', async () => {
+    const [ada, ben] = await start();
     const queue = listen(ben);
-    const request = vi.spyOn(ada.network.direct, 'request');
     await ada.network.channels.publish('deploy', 'one');
     await until('delivery', () => queue.size === 1);
     vi.spyOn(inside(ada), 'sendRpc').mockReturnValue(true);
     expect((await ada.network.channels.publish('deploy', 'lost')).unreachable).toEqual([]);
     await until('a warning', () => queue.size === 2);
     expect(drain(queue)).toMatchObject([{ message: 'one' }, GAP]);
-    const asked = request.mock.calls.filter(([, topic]) => topic === 'channel/tail');
-    expect(asked.map(([peer]) => peer)).not.toContain(cyd.peerId);
   });
 
   it("drops replayed, stale, oversized and removed members' messages", async () => {
@@ -162,7 +161,7 @@ describe('a channel between nodes', () => {
     const { ignored } = counters;
     await relay(ben, ada, late);
     await until('ignored', () => counters.ignored > ignored);
-    // The stale messages leave the first gap, and the removal leaves the second.
+    // The new run leaves the first gap, and the removal leaves the second.
     expect(drain(queue)).toMatchObject([GAP, { message: 'fresh' }, GAP]);
   });
 
@@ -183,7 +182,7 @@ describe('a channel between nodes', () => {
       pubsubOf(cyd).getSubscribers(topicOf(cyd).replace('channel', GOSSIP)).some(Boolean),
     );
     const queue = listen(ada);
-    const bodies = Array.from({ length: 600 }, (_, n) => wire(`${n}`, Date.now()));
+    const bodies = Array.from({ length: 600 }, (_, n) => wire(`${n}`, Date.now(), n + 1));
     const flood = await signed(cyd, 'channel', bodies);
     const important = await signed(cyd, GOSSIP, [utf8Bytes('important')]);
     let forwarded = 0;
@@ -203,7 +202,6 @@ describe('a channel between nodes', () => {
     await until('delivery', () => heard === 1 && delivered() >= 256);
     const seconds = (performance.now() - since) / 1_000;
     expect(delivered()).toBeLessThanOrEqual(256 + 25 * seconds);
-    expect(pushed).toHaveBeenCalledWith(GAP);
     expect(forwarded).toBeGreaterThanOrEqual(100);
     expect(forwarded).toBeLessThanOrEqual(100 + 50 * seconds);
     expect(inside(ada).getScore(ben.peerId)).toBe(0);

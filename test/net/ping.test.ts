@@ -60,24 +60,23 @@ describe('ping', () => {
     await expect(stock.services.ping.ping(address)).resolves.toBeGreaterThanOrEqual(0);
   });
 
-  it('allows a connection four streams under both protocol ids together', async () => {
+  it('allows a connection four streams', async () => {
     const ada = await lab.start('ada', chain);
     const stranger = await bareHost('mallory');
     onTestFinished(() => stranger.stop());
-    const [standard, own] = protocolNames(ada.roster.view.tag).ping;
-    for (const protocol of [standard, own, standard, own]) {
+    const protocol = protocolNames(ada.roster.view.tag).ping;
+    for (let n = 0; n < 4; n++) {
       const stream = await rawStream(stranger, ada, protocol);
       stream.send(new Uint8Array(32));
       await until('the echo', () => stream.readBufferLength === 32);
     }
-    expect(await ended(await rawStream(stranger, ada, standard))).toBe('reset');
+    expect(await ended(await rawStream(stranger, ada, protocol))).toBe('reset');
   });
 
   it('echoes chunks of any size, and closes when the peer does', async () => {
     const { ben, adaId } = await pair();
     const [connection] = ben.network.host.getConnections(adaId);
-    const { prefix } = protocolNames(ben.roster.view.tag);
-    const stream = await connection?.newStream(`/${prefix}/ping/1.0.0`);
+    const stream = await connection?.newStream(protocolNames(ben.roster.view.tag).ping);
     if (stream === undefined) throw new Error('not connected');
     const parts: Uint8Array[] = [];
     stream.addEventListener('message', (event) => void parts.push(event.data.slice()));

@@ -125,7 +125,7 @@ it('accepts a push only if it matches its list, and stores a repeated one once',
   await expect(push(1)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   await expect(push(50_000, contentPin(Uint8Array.of(1)))).rejects.toThrow('does not match');
   const [first, second] = await Promise.all([push(50_000), push(50_000)]);
-  expect([first.t, await push(50_000), second]).toEqual(['proof', first, first]);
+  expect([first.t, await push(50_000), second]).toEqual(['mac', first, first]);
   expect(blocksOf(holder).status().usedBytes - before).toBe(50_000);
 });
 
@@ -137,7 +137,7 @@ it('replicates over a stream if a push is refused', async () => {
 });
 
 it('does not count a holder whose response to a push has a false proof', async () => {
-  vi.spyOn(contentPushRpc, 'call').mockResolvedValue({ t: 'proof', hash: new Uint8Array(32) });
+  vi.spyOn(contentPushRpc, 'call').mockResolvedValue({ t: 'mac', hash: new Uint8Array(16) });
   const blocks = blocksOf(hosts[0]!);
   const { root } = await blocks.add([randomBytes(65_536)]);
   expect((await blocks.ensure(root)).holders).toEqual([hosts[0]!.peerId]);

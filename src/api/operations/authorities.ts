@@ -17,7 +17,7 @@ import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
 import { isLasting } from '../../ca/state/revocations.ts';
 import type { Entry } from '../../ca/types.ts';
-import { CONSTRAINT_ENCODINGS, type ConstraintEncoding } from '../../ca/x509/name-constraints.ts';
+import { CONSTRAINT_ENCODINGS } from '../../ca/x509/name-constraints.ts';
 import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
@@ -56,17 +56,6 @@ export const READS_CA = {
   target: caTarget,
   users: NAMED_KEY,
 } as const;
-
-/**
- * A member that has not announced itself counts as upgraded, so that an offline host does not spoil
- * a root. If it does run 0.5, it ignores that root until it is upgraded.
- */
-export function constraintEncoding({ roster, network }: Node): ConstraintEncoding {
-  const isOld = [...roster.view.members.keys()].some(
-    (peer) => network.announcer.latest(peer) && !network.tags.supports(peer, 'ip-root/1'),
-  );
-  return isOld ? 'legacy' : 'standard';
-}
 
 export function authorityView({ state }: Authority): s.AuthorityView {
   const { key, chain, lists, inventory, isWaiting } = state;
@@ -145,13 +134,14 @@ const getAuthority = operation({
   trust: 'confirmed',
   response: s.authority.extend({
     constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
-      description: 'Encoding of the name constraints in a new root: `legacy` while a host runs 0.5',
+      description:
+        'Encoding of the name constraints in a new root. Always `standard` since release 0.7.',
     }),
   }),
   async run({ node }, call) {
     const view = authorityView(await calledAuthority(node, call));
     const isConstrained = view.ca.kind === 'x509' && view.ca.nameConstraints !== undefined;
-    return { ...view, ...(isConstrained && { constraintEncoding: constraintEncoding(node) }) };
+    return { ...view, ...(isConstrained && { constraintEncoding: 'standard' as const }) };
   },
 });
 

@@ -39,7 +39,7 @@ import type { Node } from '../../node/node.ts';
 import { createCaRequest } from '../../schemas/ca-requests.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
-import { authorityOf, authorityView, calledAuthority, constraintEncoding } from './authorities.ts';
+import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
 import { resolvePeers } from './keys.ts';
 
 const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
@@ -234,7 +234,7 @@ const init = operation({
     const authority = await authorityOf(node, keyId);
     // A logged-in client of 0.5 verifies the root, and would reject the CA that it just created.
     const isOldClient = accepted ? accepted === 'legacy' : loginNameOf(caller) !== undefined;
-    const encoding = isOldClient ? 'legacy' : constraintEncoding(node);
+    const encoding = isOldClient ? 'legacy' : 'standard';
     await signFirstMessages(
       context,
       authority,

@@ -8,7 +8,6 @@ import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { MIN_BYTES_PER_SECOND, type ProgressDeadline } from '../../base/progress-deadline.ts';
 import type { HoldOptions, HoldResult } from './client.ts';
-import { type BlockList, blockOffset } from './list.ts';
 
 /** An attempt that ends sooner says nothing about the rate. */
 const MIN_RATE_SAMPLE_MS = 5_000;
@@ -29,7 +28,8 @@ const rateOf = (reason: unknown): number | undefined =>
 type OnReport = NonNullable<HoldOptions['onProgress']>;
 
 interface Hold {
-  readonly blocks: BlockList;
+  /** The content's size in bytes. */
+  readonly size: number;
   /** False during a repair, which has its own retries. */
   readonly isWrite: boolean;
   readonly send: (signal: AbortSignal, onProgress: OnReport) => Promise<HoldResult>;
@@ -46,9 +46,8 @@ interface Hold {
 export async function followHold(
   clock: Clock,
   limit: ProgressDeadline,
-  { blocks, isWrite, send, onBytes, onSlow }: Hold,
+  { size, isWrite, send, onBytes, onSlow }: Hold,
 ): Promise<HoldResult> {
-  const { size } = blocks;
   const startedAt = clock.now();
   let received = 0;
   let hasReported = false;
@@ -62,9 +61,9 @@ export async function followHold(
     limit.advance(more);
     onBytes(received);
   };
-  const onProgress: OnReport = ({ have, bytes }) => {
+  const onProgress: OnReport = ({ bytes }) => {
     hasReported = true;
-    advanceTo(bytes ?? blockOffset(blocks, have));
+    advanceTo(bytes);
   };
   const hold = async (): Promise<HoldResult> => {
     try {

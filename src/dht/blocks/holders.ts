@@ -18,7 +18,7 @@ import type { BlockCounters } from './counters.ts';
 import { followHold } from './follow-hold.ts';
 import { type BlockList, chunkSize, decodeBlockList } from './list.ts';
 import { PeerDeadlines } from './peer-deadlines.ts';
-import { NONCE_BYTES, type Proof, storageProof } from './storage-proof.ts';
+import { NONCE_BYTES, storageProof } from './storage-proof.ts';
 
 export interface HoldersOptions {
   /** How long to wait for slow members after a quorum holds the content, in ms. */
@@ -92,7 +92,7 @@ const idleMsFor = (bytes: number): number => 15_000 + bytes / 1_024;
 interface HolderCheck {
   /** Set if each member must send a proof of storage. */
   readonly nonce: Uint8Array | undefined;
-  verify(peer: PeerId, proof: Proof | undefined, signal: AbortSignal): Promise<boolean>;
+  verify(peer: PeerId, proof: Uint8Array | undefined, signal: AbortSignal): Promise<boolean>;
 }
 
 /** A block to request from holders. With a `tail`, only that part is requested. */
@@ -153,7 +153,7 @@ export class Holders {
         clock,
         this.#deadlines.start(peer, idleMs, until),
         {
-          blocks,
+          size,
           isWrite: known === undefined,
           send: (signal, onProgress) =>
             client.hold(peer, list, signal, { size, nonce, content, onProgress }),
@@ -200,18 +200,13 @@ export class Holders {
   #createCheck({ check, own }: HolderSearch, blocks: BlockList): HolderCheck {
     const { client, random } = this.#deps;
     const nonce = check === 'all' ? random.bytes(NONCE_BYTES) : undefined;
-    const prove = (scheme: Proof['scheme']) =>
-      nonce && storageProof(scheme, nonce, blocks, own).catch(() => undefined);
     // Computed while the members fetch. If this node cannot read its replica, it checks samples.
-    const expected = prove('poly1305');
-    let expectedSha256: typeof expected;
+    const expected = nonce && storageProof(nonce, blocks, own).catch(() => undefined);
     // All holders are asked for the same blocks, so that this node reads its own replica only once.
     let picked: Promise<readonly Sample[]> | undefined;
     const verify: HolderCheck['verify'] = async (peer, proof, signal) => {
-      const isSha256 = proof?.scheme === 'sha256';
-      if (isSha256) expectedSha256 ??= prove('sha256');
-      const hash = await (isSha256 ? expectedSha256 : expected);
-      if (hash !== undefined) return proof !== undefined && equalBytes(proof.hash, hash);
+      const hash = await expected;
+      if (hash !== undefined) return proof !== undefined && equalBytes(proof, hash);
       let received = 0;
       const onBlock = (): void => void received++;
       picked ??= this.#samples(blocks, check === 'ends' ? own : undefined);

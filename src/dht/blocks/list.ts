@@ -120,7 +120,7 @@ export function requireList(root: string, list: Uint8Array | undefined): Uint8Ar
 }
 
 /** The number of bytes before the block at `index`. */
-export function blockOffset({ size, chunks }: BlockList, index: number): number {
+function blockOffset({ size, chunks }: BlockList, index: number): number {
   const hasLargeBlocks = chunks.length < messageBlockCount(size);
   const large = hasLargeBlocks ? Math.max(0, index - SMALL_BLOCKS) : 0;
   return Math.min(size, (index - large) * LIMITS.chunkBytes + large * LIMITS.largeChunkBytes);

@@ -218,16 +218,16 @@ export class BlockServer {
   }
 
   async #prove(
-    { nonce, mac }: HoldRequest,
+    { nonce }: HoldRequest,
     list: BlockList,
     signal: AbortSignal,
   ): Promise<BlockResponse> {
     if (nonce === undefined) return { t: 'held' };
-    const hash = await storageProof(mac ? 'poly1305' : 'sha256', nonce, list, (cid) => {
+    const hash = await storageProof(nonce, list, (cid) => {
       signal.throwIfAborted();
       return this.#deps.load(cid);
     });
-    return hash === undefined ? { t: 'missing', i: 0 } : { t: mac ? 'mac' : 'proof', hash };
+    return hash === undefined ? { t: 'missing', i: 0 } : { t: 'mac', hash };
   }
 
   async #sendBlocks(

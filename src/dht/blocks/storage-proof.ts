@@ -12,36 +12,22 @@
  * @module
  */
 import { createHash } from 'node:crypto';
-import { type Hasher, universalHash } from '../../base/universal-hash.ts';
+import { universalHash } from '../../base/universal-hash.ts';
 import { recycle } from './block-buffers.ts';
 import type { BlockList } from './list.ts';
 
 export const NONCE_BYTES = 16;
-
-/** Release 0.5 has only `sha256`, which can be removed in the release after 0.6. */
-export type ProofScheme = 'poly1305' | 'sha256';
-
-export interface Proof {
-  readonly scheme: ProofScheme;
-  readonly hash: Uint8Array;
-}
-
-function hasherFor(scheme: ProofScheme, nonce: Uint8Array): Hasher {
-  const seeded = createHash('sha256').update(nonce);
-  return scheme === 'sha256' ? seeded : universalHash(seeded.digest());
-}
 
 /**
  * @param load reads a block from disk by its CID, into a buffer that the caller then owns.
  * @returns undefined if a block is missing.
  */
 export async function storageProof(
-  scheme: ProofScheme,
   nonce: Uint8Array,
   list: BlockList,
   load: (cid: string) => Promise<Uint8Array | undefined>,
 ): Promise<Uint8Array | undefined> {
-  const hash = hasherFor(scheme, nonce);
+  const hash = universalHash(createHash('sha256').update(nonce).digest());
   for (const cid of list.chunks) {
     const block = await load(cid);
     if (block === undefined) return undefined;

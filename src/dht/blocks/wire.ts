@@ -8,10 +8,9 @@
  * <- {t: "raw"} RAW...
  *
  * -> {t: "hold", list, words?, nonce?, mac?}    asks the receiver to fetch and pin content
- * <- {t: "progress", have, bytes?}              the blocks stored and the bytes received so far
+ * <- {t: "progress", have, bytes}               the blocks stored and the bytes received so far
  * <- {t: "held"}  or  {t: "refused", code}
- * <- {t: "proof", hash}                         in place of `held`, for a nonce (storage-proof.ts)
- * <- {t: "mac", hash}                           the faster proof, if `mac` was set
+ * <- {t: "mac", hash}                           in place of `held`, for a nonce (storage-proof.ts)
  * <- {t: "missing", i: 0}                       in place of a proof, if a block cannot be read
  * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
@@ -22,7 +21,7 @@
  * ```
  *
  * RAW stands for the bytes of one block, in frames without any encoding. An empty frame ends the
- * response: the sender lacks the block. Release 0.5 ignores `mac` and `bytes`.
+ * response: the sender lacks the block.
  *
  * Content of a single block may be *pushed* instead: one direct request carries the block along with
  * the fields of `hold`, and gets the same final response. That avoids opening any stream.
@@ -67,6 +66,7 @@ const wanted = z.array(wireObject({ cid: blockLink, from: offset })).min(1);
 const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(statement).max(LIMITS.statementsPerContent);
 
+/** Release 0.6 sends another proof without it. It can be removed in the release after 0.7. */
 const mac = z.literal(true).exactOptional();
 
 const requestSchema = z.discriminatedUnion('t', [
@@ -83,13 +83,12 @@ const requestSchema = z.discriminatedUnion('t', [
 
 const responseSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('raw') }),
-  // `i` is unused, but release 0.5 requires it.
-  wireObject({ t: z.literal('missing'), i: field.uint }),
-  wireObject({ t: z.literal('progress'), have: field.uint, bytes: field.uint.exactOptional() }),
+  // Only release 0.6 requires `i` and `have`. They can be removed in the release after 0.7.
+  wireObject({ t: z.literal('missing'), i: field.uint.exactOptional() }),
+  wireObject({ t: z.literal('progress'), have: field.uint.exactOptional(), bytes: field.uint }),
   wireObject({ t: z.literal('held') }),
   wireObject({ t: z.literal('refused'), code: field.text(64) }),
   wireObject({ t: z.literal('gone'), words }),
-  wireObject({ t: z.literal('proof'), hash: field.bytes(32) }),
   wireObject({ t: z.literal('mac'), hash: field.bytes(TAG_BYTES) }),
   wireObject({ t: z.literal('busy') }),
 ]);
@@ -111,12 +110,11 @@ export type BlockRequest =
 
 export type BlockResponse =
   | { readonly t: 'raw' }
-  | { readonly t: 'missing'; readonly i: number }
-  | { readonly t: 'progress'; readonly have: number; readonly bytes?: number }
+  | { readonly t: 'missing'; readonly i?: number }
+  | { readonly t: 'progress'; readonly have?: number; readonly bytes: number }
   | { readonly t: 'held' }
   | { readonly t: 'refused'; readonly code: string }
   | { readonly t: 'gone'; readonly words: readonly Uint8Array[] }
-  | { readonly t: 'proof'; readonly hash: Uint8Array }
   | { readonly t: 'mac'; readonly hash: Uint8Array }
   | { readonly t: 'busy' };
 

@@ -4,20 +4,16 @@
  * change counts at its uncompressed size, which leaves a margin for differences between hosts.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
-import type { TagSupport } from '../../base/tags.ts';
-import type { RosterView } from '../../roster/types.ts';
 import { sameHolders } from '../key-config.ts';
 import { dkgPeers } from '../proposal.ts';
 import type { KeyConfig, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
 import type { DecodedChange } from './consents.ts';
 import { certificateFull, compressedBytes, MAX_CHANGES } from './encoding.ts';
 import { appliedChanges, currentLink, firstLink, type KeyHistory, keyOf } from './history.ts';
-import { canOmitLink } from './link.ts';
 import type { RecoveryPlan } from './recovery.ts';
 
 /** Estimated upper bound on the size of a signed statement, excluding its curve points. */
@@ -46,12 +42,6 @@ interface CertifiedKey {
   readonly certificate: Uint8Array;
   readonly changeCount: number;
   readonly isCompacted: boolean;
-}
-
-export interface CapacityDeps {
-  readonly roster: () => Pick<RosterView, 'members'>;
-  readonly tags: TagSupport;
-  readonly nameOf?: (peer: PeerId) => string;
 }
 
 /** The space that can never be freed: the first link, the changes and their confirmations. */
@@ -112,17 +102,12 @@ export function historyUsage({
  * @throws TOO_LARGE.
  */
 export function checkReshareFits(
-  entry: CertifiedKey,
+  { key, state }: CertifiedKey,
   { proposal, envelope }: SignedProposal<ReshareProposal>,
-  deps: CapacityDeps,
 ): void {
-  const { key, state } = entry;
   const link = envelope.length + dkgPeers(proposal).length * statementBytes(proposal);
   const change = sameHolders(proposal, key) ? 0 : reshareChangeBytes(key, envelope.length);
   if (permanentBytes(state) + link + change > USABLE_BYTES) throw certificateFull(key);
-  const replacesLatest = canOmitLink(state.links.at(-2)?.signed.proposal, key, proposal);
-  const freed = replacesLatest ? currentLink(state).bytes.length : 0;
-  checkMembersCanRead(entry, link + change - freed, deps);
 }
 
 /**
@@ -131,43 +116,18 @@ export function checkReshareFits(
  * @throws TOO_LARGE.
  */
 export function checkRulesFit(
-  entry: CertifiedKey,
+  { key, state, changeCount }: CertifiedKey,
   { body, terms: config }: DecodedChange,
-  deps: CapacityDeps,
 ): void {
   if (config === null) return;
-  const { key, state, changeCount } = entry;
   const addedBytes = body.length + key.threshold * CONSENT_BYTES;
   const totalBytes = permanentBytes(state) + addedBytes;
   if (changeCount + 1 >= MAX_CHANGES || totalBytes > USABLE_BYTES) throw certificateFull(key);
-  checkMembersCanRead(entry, addedBytes, deps);
   if (!sameHolders(config, key)) return;
   if (changeCount < MAX_RULE_CHANGES && totalBytes <= ruleCapacity(config)) return;
   throw new BzzzError('TOO_LARGE', `key ${key.name} has no room for this rule change`, {
     why: 'the remaining space in the key certificate is reserved for refreshing the key and replacing its holders',
     hint: 'create a new key with these rules; this key keeps working under its current rules',
-    details: { keyId: key.keyId },
-  });
-}
-
-/**
- * Refuses the change that would compact a certificate while a connected member runs release 0.5.
- * An offline member does not count, because it may be the lost host that the change replaces.
- * @throws TOO_LARGE.
- */
-function checkMembersCanRead(
-  { key, certificate, isCompacted }: CertifiedKey,
-  addedBytes: number,
-  { roster, tags, nameOf = String }: CapacityDeps,
-): void {
-  if (isCompacted || certificate.length + addedBytes <= USABLE_BYTES) return;
-  const outdated = [...roster().members.keys()].filter(
-    (peer) => tags.support(peer, 'key-history/1') === 'no',
-  );
-  if (outdated.length === 0) return;
-  throw new BzzzError('TOO_LARGE', `key ${key.name} has too many changes for release 0.5`, {
-    why: 'the key certificate must be compacted, and release 0.5 cannot read the result',
-    hint: `upgrade ${outdated.map((peer) => nameOf(peer)).join(', ')}, and try again`,
     details: { keyId: key.keyId },
   });
 }

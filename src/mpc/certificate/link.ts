@@ -235,7 +235,7 @@ type Holders = Pick<KeyConfig, 'threshold' | 'parties'>;
  * share holder of the first link signed the last link, and the middle link has the same holders as
  * one of its neighbours.
  */
-export function canOmitLink(
+function canOmitLink(
   first: Holders | undefined,
   middle: Holders | undefined,
   last: DkgProposal,

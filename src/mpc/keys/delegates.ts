@@ -15,7 +15,7 @@ interface Holders extends Pick<KeyInfo, 'name' | 'threshold'> {
 export const isDelegate = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId, role }) => peerId === peer && role === 'delegate');
 
-/** Release 0.5 refuses to create such a key, and to change its rules. */
+/** The holders of such a key need data format 5. */
 export const hasEcdsaDelegate = ({ suite, parties }: Pick<KeyInfo, 'suite' | 'parties'>): boolean =>
   isEcdsaSuite(suite) && parties.some(({ role }) => role === 'delegate');
 

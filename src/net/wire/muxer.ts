@@ -27,16 +27,12 @@ const MAX_WINDOW_BYTES = 1_048_576;
 const HEADER_BYTES = 12;
 /** The first four bytes of a header: version 0, type "window update", no flags. */
 const PLAIN_WINDOW_UPDATE = 0x00_01_00_00;
-/** Version 0, type "ping", flag ACK. */
-const PONG = 0x00_02_00_02;
 const STREAM_ID_OFFSET = 4;
 const DELTA_OFFSET = 8;
 
 /** The members of yamux's muxer that its package does not declare. */
 interface YamuxMuxer extends StreamMuxer {
   ping(): Promise<number>;
-  /** -1 while it is unknown. */
-  getRTT(): number;
   /** Handles bytes from the connection. An error closes the connection. */
   onData(bytes: unknown): void;
   /** The buffer has the start of an incomplete frame. */
@@ -81,7 +77,8 @@ export const muxer: ReturnType<typeof yamux> = (...args) => {
     dropLateFrames(connection);
     copyQueuedFrames(connection);
     mergeWindowUpdates(connection, created);
-    growWindows(connection, internals);
+    // Windows grow only once the round-trip time is known.
+    internals.ping().catch((error: Error) => connection.abort(error));
     return created;
   };
   return factory;
@@ -115,23 +112,6 @@ function copyQueuedFrames(connection: MessageStream): void {
   const send = connection.send.bind(connection);
   // A data frame is a list of two buffers, so `subarray` copies it.
   connection.send = (frame) => send(connection.writableNeedsDrain ? frame.subarray() : frame);
-}
-
-/**
- * Release 0.5 does not pace its transfers (pacer.ts), so a larger window would only delay its
- * heartbeats. It never pings either, so windows grow only after the peer's ping.
- */
-function growWindows(connection: MessageStream, created: YamuxMuxer): void {
-  const send = connection.send.bind(connection);
-  const rtt = created.getRTT.bind(created);
-  let hasPeerPinged = false;
-  connection.send = (frame) => {
-    hasPeerPinged ||=
-      frame.byteLength === HEADER_BYTES && Buffer.from(frame.subarray()).readUInt32BE() === PONG;
-    return send(frame);
-  };
-  created.getRTT = () => (hasPeerPinged ? rtt() : -1);
-  created.ping().catch((error: Error) => connection.abort(error));
 }
 
 function mergeWindowUpdates(connection: MessageStream, created: StreamMuxer): void {

@@ -26,11 +26,8 @@ export interface ProtocolNames {
   readonly relay: string;
   /** Members only: gossipsub. The library enables its 1.1 and 1.2 features only for the standard id. */
   readonly gossip: string;
-  /**
-   * Open to any peer: ping. Release 0.5 sends with the cluster's id, which can be removed in the
-   * release after 0.6.
-   */
-  readonly ping: readonly [standard: string, own: string];
+  /** Open to any peer: ping. */
+  readonly ping: string;
   /**
    * The prefix of identify, which is open to any peer that knows the tag. The standard id is not
    * served, because the response would tell every scanner the tag, the release and the addresses.
@@ -55,7 +52,7 @@ export function protocolNames(tag: string): ProtocolNames {
     blocks: `/${prefix}/blocks/1`,
     relay: `/${prefix}/relay/1`,
     gossip: '/meshsub/1.2.0',
-    ping: ['/ipfs/ping/1.0.0', `/${prefix}/ping/1.0.0`],
+    ping: '/ipfs/ping/1.0.0',
     mdns: `_bzzz-${tag}._udp.local`,
     topic: (name) => `/${prefix}/${name}/1`,
   };

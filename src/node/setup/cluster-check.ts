@@ -100,11 +100,9 @@ export class ClusterCheck implements JoinVetting {
       found = decodeSignedList(await fetchList(hash), this.#expected.list.clusterId);
       if (found.hash !== hash) throw new BzzzError('BAD_MESSAGE', 'received the wrong access list');
     } catch (thrown) {
-      // Release 0.5 cannot decode the request.
       if (!isInviter || toBzzzError(thrown).code !== 'BAD_MESSAGE') throw thrown;
       return this.#refuse({
         text: 'its access list is not the one that `bzzz init` creates from --admin, and the inviting host did not send it',
-        ifMistaken: 'if that host runs release 0.5, upgrade it and repeat `bzzz join`',
       });
     }
     const difference = listDifference(this.#expected.list, found);

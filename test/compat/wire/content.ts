@@ -57,8 +57,8 @@ export const topics: Record<string, Samples> = {
       contentPushRpc.request.encode,
       contentPushRpc.request.decode,
     ),
-    response: sample(
-      { t: 'proof', hash: bytes(32) },
+    'response with a MAC': sample(
+      { t: 'mac', hash: bytes(16) },
       contentPushRpc.response.encode,
       contentPushRpc.response.decode,
     ),
@@ -194,11 +194,9 @@ export const protocols: Record<string, Samples> = {
     ...variants('t', encodeBlockFrame, decodeBlockResponse, [
       { t: 'raw' },
       { t: 'missing', i: 1 },
-      { t: 'progress', have: 2 },
       { t: 'held' },
       { t: 'refused', code: 'BUSY' },
       { t: 'gone', words: [bytes(8)] },
-      { t: 'proof', hash: bytes(32) },
       { t: 'mac', hash: bytes(16) },
       { t: 'busy' },
     ]),

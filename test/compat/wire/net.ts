@@ -222,7 +222,6 @@ export const topics: Record<string, Samples> = {
     ),
   },
   channel: {
-    message: coded(channelWire, { v: 1, channel: 'deploy', timeMs, data: utf8Bytes('web 1.4') }),
     'message, numbered': coded(channelWire, {
       v: 1,
       channel: 'deploy',
@@ -331,14 +330,13 @@ export const protocols: Record<string, Samples> = {
   },
 };
 
-const { topic: gossipTopic, gossip, ping: pingIds, ...names } = protocolNames(chain.view.tag);
+const { topic: gossipTopic, gossip, ping: pingId, ...names } = protocolNames(chain.view.tag);
 
 /** Two hosts must agree on these before they can exchange any message. */
 const identifiers = {
   ...names,
   'standard gossip': gossip,
-  'standard ping': pingIds[0],
-  "cluster's ping": pingIds[1],
+  'standard ping': pingId,
   topic: gossipTopic('announce'),
   kad: kadInit(chain.view.tag, []).protocol!,
 };

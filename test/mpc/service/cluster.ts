@@ -175,8 +175,6 @@ export class TestCluster {
   discoveryError: string | undefined;
   /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
-  /** Hosts that announce no feature tags, like the previous release. */
-  readonly outdated = new Set<PeerId>();
   /** Hosts that have raised their data format for an ECDSA key with a delegate. */
   readonly raisedFormat = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
@@ -301,10 +299,6 @@ export class TestCluster {
         isReady: (peer) => !this.unready.has(peer),
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
         addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
-      },
-      tags: {
-        supports: (peer) => !this.outdated.has(peer),
-        support: (peer) => (this.outdated.has(peer) ? 'no' : 'yes'),
       },
       keystore,
       protection,

@@ -31,7 +31,6 @@ let a: TestNode, b: TestNode, c: TestNode, d: TestNode, e: TestNode;
 let initial: KeyEntry;
 let earlySignature: unknown;
 let firstReshare: ReturnType<typeof currentLink>;
-let refusal: unknown;
 
 const signAgain = async ({ party }: TestNode) =>
   (await party.sign({ key, message: utf8Bytes('early'), fresh: false }, forever())).signature;
@@ -59,9 +58,6 @@ beforeAll(async () => {
     );
   }
   await converged([a, b]);
-  fixture.cluster.outdated.add(e.peerId);
-  refusal = await reshare(a, d).catch((error) => error);
-  fixture.cluster.outdated.clear();
   for (const second of [d, b, d]) await reshare(a, second);
 }, 300_000);
 afterAll(() => fixture.cluster.stop());
@@ -175,13 +171,13 @@ it('is refused if it expands beyond its limits', () => {
   expect(decoding(encode({ v: 3, links, changes: [] }))).toThrow(/links are too large/);
 });
 
-it('is kept from release 0.5', async () => {
-  expect(refusal).toMatchObject({ code: 'TOO_LARGE', hint: `upgrade ${e.peerId}, and try again` });
-  const pull = async (request: Uint8Array) =>
-    wire.readCertsResponse(await e.deps.direct.request(d.peerId, TOPICS.certificates, request))
-      .certificates;
-  expect(await pull(wire.certsRequest([]))).toEqual([]);
-  expect(await pull(wire.certsRequest([], undefined, true))).toHaveLength(1);
+it('is sent to a peer, which raises its data format before it stores it', async () => {
+  const response = await e.deps.direct.request(
+    d.peerId,
+    TOPICS.certificates,
+    wire.certsRequest([]),
+  );
+  expect(wire.readCertsResponse(response).certificates).toHaveLength(1);
 
   const [kv, raiseFormat] = [memoryKeyValue(), vi.fn(async () => {})];
   const ring = await returning(kv, raiseFormat);

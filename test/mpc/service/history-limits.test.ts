@@ -51,7 +51,6 @@ async function fill({ nodes }: KeyFixture, check: typeof checkRulesFit): Promise
       check(
         createEntry({ ...state, changes, config: keyConfigOf(info) }, entryAt(nodes[0])),
         decodeChange(change.body),
-        nodes[0].deps,
       );
       changes.push(change);
       info = withKeyConfig(info, config);
@@ -104,7 +103,6 @@ it('the last changes by number are reserved for three reshares and the retiremen
     checkRulesFit(
       { ...entry, changeCount },
       createChange(entry.key, changeCount, edit && { ...keyConfigOf(entry.key), ...edit }),
-      node.deps,
     );
   expect(check(251, { policy: 'approve' })).not.toThrow();
   expect(check(252, { policy: 'approve' })).toThrow(/no room/);

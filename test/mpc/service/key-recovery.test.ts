@@ -154,7 +154,7 @@ describe('the command', () => {
     await expect(consent(a, [a, c])).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
   });
 
-  it('works when the history has no room for a refresh', async () => {
+  it('works when the certificate is almost full', async () => {
     const { cluster, a, b, c } = await start(3, { suite: 'ed25519' });
     await cluster.kill(c);
     await cluster.kill(b);
@@ -166,10 +166,6 @@ describe('the command', () => {
       await a.deps.keyring.addChange(info.keyId, consented(info, changeCount, config, [a, b]));
     }
     for (const node of [b, c]) await cluster.boot(node);
-    cluster.outdated.add(c.peerId);
-    await expect(a.party.changeKey({ key }, forever())).rejects.toMatchObject({
-      code: 'TOO_LARGE',
-    });
     expect(await recover(a, b)).toEqual(['waiting', 'done']);
     await sign(a, 'hello');
   });

@@ -262,7 +262,7 @@ describe('a joining host', () => {
         pin: async () => void pins.push('pin'),
       },
     );
-    /** Without a list, the peer answers like release 0.5. */
+    /** Without a list, the peer rejects the request. */
     const vet = (sent?: SignedList, { peerId } = founder) =>
       check.vet({
         peerId,

@@ -12,7 +12,6 @@ import {
   requireListsToGuard,
   requireListsToReceive,
 } from '../../changes/same-list.ts';
-import { hasEcdsaDelegate } from '../../keys/delegates.ts';
 import { checkKeygen } from '../../policy/policy.ts';
 import type { Plan } from '../../runtime/plan.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
@@ -21,7 +20,6 @@ import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
 import { admitOwnership } from './admit.ts';
 import type { DkgContext } from './context.ts';
-import { requireDelegateSupport } from './delegate-support.ts';
 import { enrollmentRequest, hasMembersFor } from './enrollments.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planKey } from './plan-key.ts';
@@ -83,7 +81,6 @@ export async function runKeygen(
   const taken = (name: string): boolean => isNameTaken(name, context);
   const { proposal } = plan.signed;
   const parties = proposal.parties.map(({ peerId }) => peerId);
-  if (hasEcdsaDelegate(proposal)) await requireDelegateSupport(proposal, context.deps, signal);
   if (proposal.guard) await requireListsToGuard(proposal, undefined, context.deps);
   else if (hasInheritedList(context.deps)) await requireListsToReceive(parties, context.deps);
   await admitOwnership(proposal, plan.body.evidence, context.deps);

@@ -1,6 +1,5 @@
 /** ECDSA keys with a delegate, whose operator supplies the share for each signature. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { CHANGE_TOPIC } from '../../../../../src/mpc/changes/wire.ts';
 import { keyFromJson } from '../../../../../src/mpc/keys/key-package.ts';
 import { SigningSessions } from '../../../../../src/mpc/protocols/sign/sessions.ts';
 import type { OtSetup } from '../../../../../src/threshold/dkls/ot-setup.ts';
@@ -40,7 +39,6 @@ describe('an ECDSA key with a delegate', { timeout: 120_000 }, () => {
   }, 120_000);
   afterEach(() => {
     lab.cheats.clear();
-    lab.cluster.outdated.clear();
     vi.restoreAllMocks();
   });
   afterAll(() => lab.cluster.stop());
@@ -144,25 +142,14 @@ describe('an ECDSA key with a delegate', { timeout: 120_000 }, () => {
     }
   });
 
-  it('is not created while any member runs release 0.5', async () => {
-    lab.cluster.outdated.add(lab.node(3).peerId);
-    const request = { name: 'early', suite: 'ecdsa-p256', threshold: 2, composition };
-    await expect(a.party.createKey(request, forever())).rejects.toMatchObject(hinting('upgrade'));
-  });
-
   it('prevents a downgrade of its holders only', () => {
     expect(lab.cluster.raisedFormat).toEqual(new Set([a.peerId, b.peerId, delegate.peerId]));
   });
 
-  it('changes its rules without sending the votes to release 0.5', async () => {
-    const { outdated, net } = lab.cluster;
-    outdated.add(lab.node(3).peerId);
-    net.frames.length = 0;
+  it('changes its rules', async () => {
     const request = { key: KEY, limits: { perMinute: 500 } };
     await Promise.all([a, b].map(({ party }) => party.changeRules(request, forever())));
-    const receivers = net.frames.flatMap(({ topic, to }) => (topic === CHANGE_TOPIC ? [to] : []));
-    expect(receivers).toContain(delegate.peerId);
-    expect(receivers).not.toContain(lab.node(3).peerId);
+    await until('the new rules', () => keyAt(delegate).limits?.perMinute === 500);
   });
 
   it('can be imported, with the delegate as a necessary signer', async () => {
