@@ -3,7 +3,6 @@
  * encoding and sort order everywhere.
  * @module
  */
-// Node before 20.12 has no `hash` export. The client's launcher adds it to the default export.
 import crypto from 'node:crypto';
 import { varint } from 'multiformats';
 import { base32 } from 'multiformats/bases/base32';
@@ -49,12 +48,16 @@ export const utf8Bytes = (text: string): Uint8Array => utf8.encode(text);
 export const varintBytes = (n: number): Uint8Array =>
   varint.encodeTo(n, new Uint8Array(varint.encodingLength(n)));
 
+/** The client package supports Node 20.11, which lacks `crypto.hash`. */
+const hashOnce: (name: string, data: Uint8Array | string, encoding: 'binary' | 'hex') => string =
+  crypto.hash ?? ((name, data, encoding) => crypto.createHash(name).update(data).digest(encoding));
+
 /** A string is hashed as UTF-8. */
 export const sha256 = (data: Uint8Array | string): Uint8Array =>
-  fromBinary(crypto.hash('sha256', data, 'binary'));
+  fromBinary(hashOnce('sha256', data, 'binary'));
 
 export const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
-  fromBinary(crypto.hash('sha512', bytes, 'binary'));
+  fromBinary(hashOnce('sha512', bytes, 'binary'));
 
 /** A digest is cheaper to receive as a string than as a `Buffer`, which is outside V8's heap. */
 function fromBinary(text: string): Uint8Array<ArrayBuffer> {
@@ -92,7 +95,7 @@ function hashParts(parts: readonly HashPart[], encoding: 'binary' | 'hex'): stri
     end = joined.writeUInt32BE(length, end) + length;
   }
   const input = new Uint8Array(joined.buffer, joined.byteOffset, end);
-  const digest = crypto.hash('sha256', input, encoding);
+  const digest = hashOnce('sha256', input, encoding);
   input.fill(0);
   return digest;
 }

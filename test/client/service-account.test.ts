@@ -14,13 +14,14 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { clientBundle, clientOutput } from '../../scripts/client-bundle.mjs';
 import { formatToken } from '../../src/base/token-text.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
+import { node20 } from '../support/oldest-node.ts';
 import { ServedDaemon } from './served-daemon.ts';
 
 /** A uid without a passwd entry. */
@@ -30,11 +31,6 @@ const AS_USER = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'
 const succeeds = ([program = '', ...args]: readonly string[]): boolean =>
   spawnSync(program, args, { cwd: '/' }).status === 0;
 
-/** npm puts the pinned runtime ahead of the machine's own Node. */
-const node20 = (process.env.PATH ?? '')
-  .split(delimiter)
-  .map((dir) => join(dir, 'node'))
-  .find((path) => spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout?.startsWith('v20.'));
 if (node20 === undefined) console.warn('skipped: the client on Node 20: none is on the PATH');
 const node = node20 ?? process.execPath;
 

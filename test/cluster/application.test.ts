@@ -2,7 +2,7 @@
  * Follows "Build an application" outside the checkout, with the packed client, and on Node 20 if this
  * machine has it. The administrator is logged out from `user add` until the handover.
  */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import { parseEther, parseTransaction, recoverTransactionAddress } from 'viem';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bzzzPath, projectRoot, run, until } from '../support/cluster.ts';
+import { node20 } from '../support/oldest-node.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 
@@ -22,11 +23,8 @@ const home = mkdtempSync(join(tmpdir(), 'bzzz-'));
 const app = join(home, 'wallet');
 /** A copy of the example whose `bzzz-client` is stepped-client.mjs. */
 const stepped = join(app, 'stepped');
-const node20 = (process.env.PATH ?? '')
-  .split(delimiter)
-  .find((dir) => String(spawnSync(join(dir, 'node'), ['--version']).stdout).startsWith('v20.'));
 const env = {
-  PATH: [dirname(bzzzPath), node20 ?? dirname(process.execPath), process.env.PATH].join(delimiter),
+  PATH: [dirname(bzzzPath), dirname(node20 ?? process.execPath), process.env.PATH].join(delimiter),
   HOME: home,
   TMPDIR: home,
   XDG_STATE_HOME: join(home, 'state'),

@@ -1,5 +1,5 @@
 /** `bzzz agent --transit` from the packed client, on Node 20 if this machine has it. */
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -7,17 +7,13 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Cluster, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
+import { node20 } from '../support/oldest-node.ts';
 import { lacks } from '../support/programs.ts';
 import { askAgent, type RunningAgent, startAgent } from '../support/transit-agent.ts';
 import { Users } from '../support/users.ts';
 
 const PATH = process.env.PATH ?? '';
-const NODE =
-  PATH.split(':')
-    .map((dir) => join(dir, 'node'))
-    .find((path) =>
-      spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout?.startsWith('v20.'),
-    ) ?? process.execPath;
+const NODE = node20 ?? process.execPath;
 const SERVE = 'bzzz agent --transit --listen 127.0.0.1:0';
 const plaintext = 'c2VjcmV0';
 

@@ -169,7 +169,11 @@ export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
   // Most requests end before the first poll, and then the command never loads node:crypto.
   let hash: string | undefined;
   const messageHash = (): string =>
-    (hash ??= process.getBuiltinModule('node:crypto').hash('sha256', message));
+    (hash ??= process
+      .getBuiltinModule('node:crypto')
+      .createHash('sha256')
+      .update(message)
+      .digest('hex'));
   const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash();
   const printer = new ApprovalPrinter(context);
   const running = whileRunning(context, client, 'the signature', request, isOwn, printer);
