@@ -1,6 +1,8 @@
 /** The size and contents of the client's browser bundle. */
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { BzzzError as PlainError } from '../../src/client/browser/plain-errors.ts';
 import { browserFiles } from './browser-files.ts';
 
 it('the browser bundle is at most 22 KiB compressed and contains no Node code', async () => {
@@ -15,4 +17,17 @@ it('the browser bundle is at most 22 KiB compressed and contains no Node code', 
   const text = [...chunks.values()].map(({ code }) => code).join('\n');
   expect(text).not.toMatch(/["'`]node:|\bBuffer\b|\bprocess\./);
   expect(text).not.toMatch(/missing: /);
+});
+
+it("the browser's error class has the methods of the one that it replaces", () => {
+  const methodsOf = ({ prototype }: { readonly prototype: object }): string[] =>
+    Object.entries(Object.getOwnPropertyDescriptors(prototype))
+      .flatMap(([name, { value }]) => (typeof value === 'function' ? [name] : []))
+      .sort();
+  expect(methodsOf(PlainError)).toEqual(methodsOf(BzzzError));
+  const error = new PlainError('NO_QUORUM', 'too few', { details: { version: 1 } });
+  expect(error.withDetails({ request: 'ab' })).toMatchObject({
+    code: 'NO_QUORUM',
+    details: { version: 1, request: 'ab' },
+  });
 });

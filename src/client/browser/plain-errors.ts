@@ -25,6 +25,16 @@ export class BzzzError extends Error {
     this.details = options.details ?? {};
   }
 
+  withDetails(details: ErrorDetails): BzzzError {
+    const { code, message, why = '', hint, cause } = this;
+    return new BzzzError(code, message, {
+      why,
+      hint,
+      cause,
+      details: { ...this.details, ...details },
+    });
+  }
+
   toShape(): full.ErrorShape {
     const { code, message, why = '', hint, details } = this;
     return { code, message, why, try: hint, details };
