@@ -80,6 +80,8 @@ export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'upd
   readonly isSticky?: boolean;
   /** Aborted by `close`. Every running call listens to it. */
   readonly closed?: AbortController;
+  /** Shows a warning to the user. In a browser, only the call's result has it. */
+  readonly warn?: (text: string) => void;
 }
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
@@ -144,6 +146,7 @@ export class Client implements Connector {
       isHybrid,
       hasFallenBack: () => this.#status.hasFallenBack,
       reconnectMs: this.#reconnectMs,
+      warn: (text) => platform.warn?.(text),
     });
   }
 

@@ -21,11 +21,12 @@ import {
 import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
-  cannotReadConsistently,
   chooseWriteError,
   isHostError,
   isLagging,
   isUnavailable,
+  lastResponse,
+  needsOtherHost,
   shouldFailOver,
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
@@ -198,6 +199,8 @@ export class Dispatcher {
     if (updating) await this.#waitFor(updating, call);
     let error: BzzzError;
     const failures: BzzzError[] = [];
+    const reported = (last: BzzzError): BzzzError =>
+      call.kind === 'write' ? chooseWriteError(last, failures) : last;
     for (let round = 0, retries = 0; ; round++) {
       const errors: BzzzError[] = [];
       const attempt = await this.#round(call, end, expiry, errors);
@@ -209,7 +212,7 @@ export class Dispatcher {
       error = attempt.error;
       if (!shouldFailOver(call.kind, error)) {
         if (!isUnavailable(error) && error.code !== 'INTERRUPTED') report('responded');
-        throw error;
+        throw reported(error);
       }
       if (attempt.allRefused && !report('refused')) break;
       // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
@@ -220,7 +223,7 @@ export class Dispatcher {
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
     if (isUnavailable(error)) report('failed');
-    throw call.kind === 'write' ? chooseWriteError(error, failures) : error;
+    throw reported(error);
   }
 
   /**
@@ -311,7 +314,7 @@ export class Dispatcher {
       errors.push(error);
       if (
         !shouldFailOver(kind, error) &&
-        !cannotReadConsistently(call.path, error) &&
+        !needsOtherHost(kind, call.path, error) &&
         !anyHost?.isRefusal(call.method, call.path, error)
       ) {
         this.#stayWith(index, first);
@@ -323,9 +326,7 @@ export class Dispatcher {
 
   #errorOf(errors: readonly BzzzError[]): BzzzError {
     const { hosts, anyHost } = this.#deps;
-    // A host error only means that one host could not serve the call. Do not let it replace an
-    // error about the request itself.
-    const last = errors.findLast((one) => !isHostError(one)) ?? errors.at(-1);
+    const last = lastResponse(errors);
     const isChosen = anyHost !== undefined && last !== undefined && last.code !== 'INTERRUPTED';
     const error = isChosen ? anyHost.choose(errors) : (last ?? noHostError(hosts));
     return error.code === 'DAEMON_UNREACHABLE' ? (this.busy ?? error) : error;

@@ -27,6 +27,8 @@ export interface QueuedWrite {
   /** The idempotency key: 16 bytes in hex. */
   readonly request: string;
   readonly ifVersion?: number;
+  /** The write stays queued until it has reached this acknowledgment level. @default one */
+  readonly ack?: 'local' | 'one' | 'quorum';
   /** The size of the content in bytes. */
   readonly size: number;
   /** When the write was queued, in ISO 8601. */

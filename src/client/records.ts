@@ -75,13 +75,14 @@ export interface RecordsDeps {
   readonly isHybrid: boolean;
   /** Whether the client is currently working offline. */
   readonly hasFallenBack: () => boolean;
+  readonly warn: (text: string) => void;
 }
 
 type Put = Routes['POST /v1/records/put']['result'];
 type Found = Routes['GET /v1/records/get']['result'];
 type Metadata = Omit<Download, 'size' | 'chunks'>;
 type SomeVersion = Pick<Found, 'version'>;
-type WriteRequest = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVersion'>;
+type WriteRequest = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVersion' | 'ack'>;
 
 /** The flags of content that a daemon has just confirmed. */
 const CONFIRMED = { stale: false, queued: false } as const;
@@ -103,6 +104,9 @@ const INLINE_BYTES = 32_768;
 
 /** Exceeds the 10 s that a daemon waits for the other hosts to erase purged content. */
 const PURGE_WAIT_MS = 15_000;
+
+const QUEUED_CONDITION =
+  "a queued write with ifVersion can still fail with CONFLICT; to get its result, use backend 'real' without optimistic";
 
 const stillQueued = (address: string): BzzzError =>
   new BzzzError('TIMEOUT', `an earlier write to ${address} is still in the outbox`, {
@@ -134,7 +138,7 @@ export class Records {
       idleClock,
       hosts: deps.dispatcher.hosts.map(({ id }) => id),
       send: async (write, content, signal) => {
-        const call = this.#writeCall(write, content, { ack: 'one', signal });
+        const call = this.#writeCall({ ack: 'one', ...write }, content, { signal });
         // With this header, the daemon also enforces the restrictions of the token that queued the
         // write.
         const queuedBy = isForeign(write, tokens) ? write.tokens?.join() : undefined;
@@ -196,9 +200,15 @@ export class Records {
     // Validate here, because a queued write reaches a daemon only later, and earlier releases may
     // not check the address.
     requireExactAddress(given);
-    const { optimistic = false, ifVersion, request = toHex(this.#deps.random(16)) } = options;
+    const { optimistic = false, ifVersion, ack, request = toHex(this.#deps.random(16)) } = options;
     const address = await this.#expandSelf(given, options);
-    const write = { action, address, request, ...(ifVersion === undefined ? {} : { ifVersion }) };
+    const write = {
+      action,
+      address,
+      request,
+      ...(ifVersion === undefined ? {} : { ifVersion }),
+      ...(ack === undefined ? {} : { ack }),
+    };
     const queue = 'size' in content ? undefined : () => this.#queue(write, content);
     if (optimistic && queue) return queue();
     await this.outbox.load();
@@ -400,16 +410,11 @@ export class Records {
     content: Uint8Array | Blob,
     options: UploadOptions,
   ): Call<Written> {
-    const { action, address, request, ifVersion } = write;
+    const { action, address, request, ifVersion, ack } = write;
     const isBlob = 'size' in content;
     const size = isBlob ? content.size : content.length;
     const isLong = !isBlob && size > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
-    const {
-      signal,
-      ack,
-      onProgress,
-      timeoutMs = isBlob ? IDLE_MS : this.#deps.timeoutMs,
-    } = options;
+    const { signal, onProgress, timeoutMs = isBlob ? IDLE_MS : this.#deps.timeoutMs } = options;
     const canonical = canonicalAddress(address) ?? address;
     // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
     // it before writing.
@@ -523,9 +528,12 @@ export class Records {
   }
 
   async #queue(write: WriteRequest, content: Uint8Array): Promise<Written> {
+    const isConditional = write.ifVersion !== undefined;
+    // Warn first. If the program's handler throws, the call fails, so nothing must be queued.
+    if (isConditional) this.#deps.warn(QUEUED_CONDITION);
     const { id, address } = await this.outbox.add(write, content);
     this.#watchers.emit({ kind: 'queued', address, id });
-    return { queued: true, id, address };
+    return { queued: true, id, address, ...(isConditional && { warnings: [QUEUED_CONDITION] }) };
   }
 
   async #queuedContent({ id, action, address }: QueuedWrite): Promise<Content | undefined> {

@@ -8,7 +8,8 @@
  * | the host is unavailable: no connection, `DRAINING`, `BUSY`, ...   | try the next host    |
  * | it reaches too few peers: `TIMEOUT`, `SESSION_EXPIRED`, ...       | try the next host    |
  * | the key's policy does not accept requests from this host          | try the next host    |
- * | it cannot serve a consistent read                                 | try the next host    |
+ * | it is cut off or not a member: `NO_QUORUM`, `NOT_A_MEMBER`, ...   | try each host once   |
+ * | it is too old for a consistent read                               | try each host once   |
  * | any other                                                         | throw to the caller  |
  *
  * | call    | retried                                                                      |
@@ -16,7 +17,7 @@
  * | `read`  | always                                                                       |
  * | `sign`  | always: identical requests have the same id and join the running session     |
  * | `write` | always: `request` is its idempotency key                                     |
- * | `other` | only if nothing was sent                                                     |
+ * | `other` | only if nothing was sent, or a host that is cut off has refused to start it  |
  *
  * A login has the same rights on every host, so it also tries the others once after a refusal that
  * may be particular to one host.
@@ -90,21 +91,71 @@ const INDEFINITE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 export const isOutcomeUnknown = ({ code, details }: BzzzError): boolean =>
   typeof details.sent === 'boolean' ? details.sent : INDEFINITE.has(code);
 
+/** Refusals that hold for every attempt of a write, because they concern its input or its address. */
+const CONCLUSIVE: readonly ErrorCode[] = ['CONFLICT', 'GONE', 'BAD_REQUEST', 'INVALID_ADDRESS'];
+
 /**
- * Chooses the error to report for a write. A host that could not serve a retry knows nothing about
- * an earlier attempt, so its error must not hide that the outcome is unknown.
+ * Chooses the error to report for a write. A host that refuses a retry for a reason of its own knows
+ * nothing about an earlier attempt, so its error must not hide that the outcome is unknown.
  */
-export const chooseWriteError = (last: BzzzError, attempts: readonly BzzzError[]): BzzzError =>
-  isTransient(last) && !isOutcomeUnknown(last)
-    ? (attempts.findLast(isOutcomeUnknown) ?? last)
-    : last;
+export function chooseWriteError(last: BzzzError, attempts: readonly BzzzError[]): BzzzError {
+  const { code, details } = last;
+  const isStored = code === 'TOO_LARGE' && details.version !== undefined;
+  if (code === 'INTERRUPTED' || CONCLUSIVE.includes(code) || isStored || isOutcomeUnknown(last))
+    return last;
+  return attempts.findLast(isOutcomeUnknown) ?? last;
+}
+
+/** Whether too few hosts were connected to start a session, and no operator is deciding on it. */
+const isShortage = ({ code, details }: BzzzError): boolean =>
+  (code === 'INSUFFICIENT_PARTIES' || code === 'INSUFFICIENT_PERSISTENT_PARTIES') &&
+  !details.waitingFor?.length;
+
+/** Whether the host lacked the peers that the request needs. Other hosts may still have them. */
+const isCutOff = (error: BzzzError): boolean =>
+  error.code === 'NO_QUORUM' ||
+  error.code === 'NO_LEADER' ||
+  (error.code === 'NOT_FOUND' && error.details.certain === false) ||
+  isShortage(error);
+
+/** Whether the host, or one that the request names, was removed or has not been admitted yet. */
+const isNotMember = ({ code }: BzzzError): boolean =>
+  code === 'NOT_A_MEMBER' || code === 'REMOVED_FROM_ROSTER';
+
+/**
+ * Chooses the error to report after all hosts of a client without a login have failed. An error
+ * that only means that one host could not serve the call must not replace one about the request.
+ */
+export function lastResponse(errors: readonly BzzzError[]): BzzzError | undefined {
+  const responses = errors.filter((one) => !isHostError(one));
+  const last = responses.findLast((one) => !isNotMember(one)) ?? responses.at(-1) ?? errors.at(-1);
+  const isFinal = (one: BzzzError): boolean => isCutOff(one) && !isTransient(one);
+  return last && isUnavailable(last) ? (errors.findLast(isFinal) ?? last) : last;
+}
 
 // In the following functions, a path may have a query string.
 
-/** Whether a host could not serve a consistent read because it is cut off or runs an old release. */
-export const cannotReadConsistently = (path: string, error: BzzzError): boolean =>
-  /[?&]consistent=/.test(path) &&
-  (error.code === 'NO_QUORUM' || error.code === 'NOT_SUPPORTED' || rejectsConsistent(error));
+/**
+ * The calls of kind `other` that have the same effect on every member. The rest, such as
+ * `POST /v1/leave` or the repair of a share, could act on the wrong host after a failover.
+ */
+const FOR_ANY_MEMBER =
+  /^\/v1\/(sign|decrypt(\/age)?|channels\/publish|ca\/[^/]+\/certificates|keys(\/[^/]+\/(refresh|reshare|rules))?)(\?|$)/;
+
+/**
+ * Whether a running host could not serve a call that the others may serve: it is cut off from them,
+ * it is not a member, or it is too old for a consistent read. Unlike a transient error, this does
+ * not cause another round.
+ */
+export function needsOtherHost(kind: CallKind, path: string, error: BzzzError): boolean {
+  if (isDenied(error)) return false;
+  // After NO_QUORUM or NO_LEADER, such a call may have taken effect.
+  if (kind === 'other')
+    return FOR_ANY_MEMBER.test(path) && (isNotMember(error) || isShortage(error));
+  const isTooOld =
+    /[?&]consistent=/.test(path) && (error.code === 'NOT_SUPPORTED' || rejectsConsistent(error));
+  return isCutOff(error) || isNotMember(error) || isTooOld;
+}
 
 /** Whether a request makes the holders of a key sign or decrypt. */
 export const isKeyOperation = (method: string, path: string): boolean =>
@@ -193,7 +244,7 @@ export function mostTelling(errors: readonly BzzzError[]): BzzzError {
   const rank = (error: BzzzError): number => {
     if (error.code === 'DAEMON_UNREACHABLE') return 3;
     if (isUnavailable(error)) return 2;
-    return isRequesterRejected(error) || error.details.sent === false ? 1 : 0;
+    return isRequesterRejected(error) || isNotMember(error) || error.details.sent === false ? 1 : 0;
   };
   const [best] = errors.toSorted((a, b) => rank(a) - rank(b));
   if (best !== undefined && (errors.length === 1 || rank(best) < 3)) return best;
@@ -227,5 +278,5 @@ export const UNTIL_HOLDERS: typeof ANY_HOST = {
   isRefusal: (method, path, error) =>
     routeOf(method, path) === 'GET /v1/keys/{name}' ||
     (isKeyOperation(method, path) && failedBeforeHolders(error)),
-  choose: (errors) => mostTelling(errors.slice(-1)),
+  choose: (errors) => errors.findLast(isShortage) ?? mostTelling(errors.slice(-1)),
 };

@@ -128,6 +128,7 @@ export interface ReadOptions extends CallOptions {
 export interface WriteOptions extends CallOptions {
   /** Return as soon as the write is durable in the outbox, and deliver it in the background. */
   readonly optimistic?: boolean;
+  /** A queued write stays in the outbox until it has reached this level. */
   readonly ack?: 'local' | 'one' | 'quorum';
   /**
    * Compare-and-swap: write only if this is the newest version. 0 means that no version may exist.
@@ -159,7 +160,13 @@ export type Written =
   | ({ readonly queued: false } & Omit<Routes['POST /v1/records/put']['result'], 'pin'> & {
         readonly pin: string | null;
       })
-  | { readonly queued: true; readonly id: string; readonly address: string };
+  | {
+      readonly queued: true;
+      readonly id: string;
+      readonly address: string;
+      /** Present for a write with `ifVersion`, which is checked only on delivery. */
+      readonly warnings?: readonly string[];
+    };
 
 export interface Content {
   readonly address: string;

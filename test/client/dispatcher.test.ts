@@ -1,11 +1,11 @@
-/** What the dispatcher reports about the reachability of hosts and the outcome of a write. */
+/** When the dispatcher fails over, and what it reports about hosts and the outcome of a write. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, it } from 'vitest';
-import { BzzzError } from '../../src/base/errors.ts';
+import { describe, expect, it } from 'vitest';
+import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import { Dispatcher } from '../../src/client/dispatcher.ts';
 import { MockHost } from '../../src/client/mock.ts';
 import type { ReachabilityEvent } from '../../src/client/reachability.ts';
-import type { CallKind } from '../../src/client/retry-policy.ts';
+import { ANY_HOST, type CallKind, UNTIL_HOLDERS } from '../../src/client/retry-policy.ts';
 import { testClock } from '../support/world.ts';
 import { clientFixture, TestHost } from './support.ts';
 
@@ -57,3 +57,110 @@ it('reports an unknown outcome and the key if a retry of a write is refused', as
   const again = bzzz.put(address, 'x', { ifVersion: 0, request: String(error.details.request) });
   expect(await during(again)).toMatchObject({ version: 1 });
 });
+
+const PAGE = 'ucxl://shared:notes@lab:t/page';
+const failure = (code: ErrorCode, details = {}): BzzzError =>
+  new BzzzError(code, code, { details });
+const UNREACHABLE = failure('DAEMON_UNREACHABLE', { sent: false });
+const SILENT = failure('TIMEOUT', { silent: true, sent: true });
+const UNCERTAIN = failure('NOT_FOUND', { certain: false });
+
+describe.each([
+  ['tokens', undefined],
+  ['a login', ANY_HOST],
+])('with %s', (_, anyHost) => {
+  it.each<[CallKind, string, (ErrorCode | BzzzError | 'ok')[], ErrorCode | 'ok']>([
+    ['write', '/v1/records/put', ['NO_QUORUM', 'NOT_A_MEMBER', 'REMOVED_FROM_ROSTER', 'ok'], 'ok'],
+    ['write', '/v1/records', [UNCERTAIN, 'ok'], 'ok'],
+    ['read', '/v1/records/get', [UNCERTAIN, 'REMOVED_FROM_ROSTER', 'NO_QUORUM', 'ok'], 'ok'],
+    ['read', '/v1/leader', ['NO_LEADER', 'ok'], 'ok'],
+    ['sign', '/v1/sign', ['REMOVED_FROM_ROSTER', 'NOT_A_MEMBER', 'ok'], 'ok'],
+    ['sign', '/v1/ca/web/revoke', ['NO_QUORUM', 'ok'], 'ok'],
+    ['other', '/v1/keys', ['INSUFFICIENT_PERSISTENT_PARTIES', 'NOT_A_MEMBER', 'ok'], 'ok'],
+    ['other', '/v1/sign?fresh=1', ['INSUFFICIENT_PARTIES', 'ok'], 'ok'],
+    ['other', '/v1/ca/web/certificates', ['INSUFFICIENT_PARTIES', 'ok'], 'ok'],
+    ['other', '/v1/channels/publish', ['REMOVED_FROM_ROSTER', 'ok'], 'ok'],
+    // No other host can do better, or a repetition is not safe.
+    ['read', '/v1/records/get', ['NOT_FOUND', 'ok'], 'NOT_FOUND'],
+    ['other', '/v1/records/purge', ['NO_QUORUM', 'ok'], 'NO_QUORUM'],
+    ['other', '/v1/roster/demote', ['NO_LEADER', 'ok'], 'NO_LEADER'],
+    ['other', '/v1/keys/k/repair', ['INSUFFICIENT_PARTIES', 'ok'], 'INSUFFICIENT_PARTIES'],
+    // A host that could not serve the call does not hide what another host found.
+    ['read', '/v1/records/get', [UNCERTAIN, SILENT], 'NOT_FOUND'],
+    ['read', '/v1/records/get', ['NOT_A_MEMBER', 'NO_QUORUM', 'NOT_A_MEMBER'], 'NO_QUORUM'],
+    ['other', '/v1/keys', ['INSUFFICIENT_PARTIES', UNREACHABLE], 'INSUFFICIENT_PARTIES'],
+    // The outcome of a write stays unknown, unless a refusal holds for every attempt.
+    ['write', '/v1/records/put', ['NO_QUORUM', 'NO_QUORUM'], 'NO_QUORUM'],
+    ['write', '/v1/records/put', ['NO_QUORUM', UNREACHABLE], 'NO_QUORUM'],
+    ['write', '/v1/records/put', ['NO_QUORUM', 'NOT_A_MEMBER'], 'NO_QUORUM'],
+    ['write', '/v1/records/put', ['NO_QUORUM', 'UNAUTHORISED'], 'NO_QUORUM'],
+    ['write', '/v1/records/put', ['NO_QUORUM', 'TOO_LARGE'], 'NO_QUORUM'],
+    ['write', '/v1/records', [SILENT, 'NOT_FOUND'], 'TIMEOUT'],
+    ['write', '/v1/records/put', ['NO_QUORUM', 'CONFLICT', 'ok'], 'CONFLICT'],
+    ['write', '/v1/records/put', [SILENT, 'GONE'], 'GONE'],
+    ['write', '/v1/records/put', ['NO_QUORUM', 'INTERRUPTED'], 'INTERRUPTED'],
+    ['write', '/v1/records/put', ['NOT_A_MEMBER', 'TOO_LARGE'], 'TOO_LARGE'],
+  ])('a call of kind %s to %s (case %#)', async (kind, path, responses, outcome) => {
+    expect(await dispatch(anyHost, kind, path, responses)).toBe(outcome);
+  });
+
+  it('never asks another host to leave', async () => {
+    const responses = ['REMOVED_FROM_ROSTER', 'ok'] as const;
+    expect(await dispatch(anyHost, 'other', '/v1/leave', responses)).toBe('REMOVED_FROM_ROSTER');
+  });
+});
+
+it('a token file decrypts through another host, unless an operator is deciding', async () => {
+  const decrypt = (...responses: (BzzzError | 'ok')[]) =>
+    dispatch(UNTIL_HOLDERS, 'other', '/v1/decrypt', responses);
+  const cutOff = failure('INSUFFICIENT_PARTIES', { waitingFor: [] });
+  expect(await decrypt(cutOff, failure('REMOVED_FROM_ROSTER'), 'ok')).toBe('ok');
+  expect(await decrypt(cutOff, UNREACHABLE)).toBe(cutOff.code);
+  expect(await decrypt(cutOff.withDetails({ waitingFor: ['h2'] }), 'ok')).toBe(cutOff.code);
+});
+
+/** Runs a call on hosts that give these responses, in order. @returns `ok` or the error code. */
+function dispatch(
+  anyHost: typeof ANY_HOST | undefined,
+  kind: CallKind,
+  path: string,
+  responses: readonly (ErrorCode | BzzzError | 'ok')[],
+): Promise<string> {
+  const clock = testClock();
+  const hosts = responses.map((_, i) => new TestHost(`${i}`, new MockHost(clock)));
+  const closed = new AbortController().signal;
+  const deps = { hosts, anyHost, clock, closed, jitter: () => 0, report: () => true };
+  const attempt = async ({ id }: { readonly id: string }): Promise<string> => {
+    const response = responses[Number(id)] ?? 'INTERNAL';
+    if (response === 'ok') return response;
+    throw typeof response === 'string' ? failure(response) : response;
+  };
+  const method = kind === 'read' ? 'GET' : 'POST';
+  return new Dispatcher({ retryAttempts: 0, isSticky: true }, deps)
+    .run({ kind, method, path, timeoutMs: 5_000, attempt })
+    .catch((error: BzzzError) => error.code);
+}
+
+it.each([{ ifVersion: 0 }, { ack: 'quorum' }] as const)(
+  'sends a write with %o to each host once, with the same key, until one has a quorum',
+  async (options) => {
+    const { bzzz, hosts, during } = clientFixture(3);
+    const keys: (string | null)[] = [];
+    let failures = 3;
+    for (const host of hosts) {
+      host.injectError = ({ path }) => {
+        keys.push(new URLSearchParams(path.split('?')[1]).get('request'));
+        return failures-- > 0 ? failure('NO_QUORUM') : undefined;
+      };
+    }
+    const error = await during(bzzz.put(PAGE, 'x', options).catch((thrown) => thrown));
+    const { request } = error.details;
+    expect([error.code, keys]).toEqual(['NO_QUORUM', Array(3).fill(request)]);
+    expect(hosts.map(({ requests }) => requests.length)).toEqual([1, 1, 1]);
+    failures = 2;
+    expect(await during(bzzz.put(PAGE, 'x', { ...options, request }))).toMatchObject({
+      version: 1,
+    });
+    expect(keys).toEqual(Array(6).fill(request));
+  },
+);

@@ -1,11 +1,13 @@
-/** Several programs that share one outbox, as browser tabs do. */
+/** The options of queued writes, and several programs that share one outbox, as browser tabs do. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
+import { connect } from '../../src/client/node/connect.ts';
 import { Outbox } from '../../src/client/outbox.ts';
 import { testClock } from '../support/world.ts';
 import { fakeBrowser } from './fake-browser.ts';
+import { clientFixture } from './support.ts';
 
 it('two programs deliver their combined writes in order, each once', async () => {
   const clock = testClock();
@@ -44,4 +46,51 @@ it('two programs deliver their combined writes in order, each once', async () =>
   expect(sent).toEqual(addresses);
   expect(await programs[0]?.list()).toEqual([]);
   for (const one of programs) await one.close();
+});
+
+const PAGE = 'ucxl://shared:notes@lab:t/page';
+
+it('a queued write stays until it has reached its ack, also in the next program', async () => {
+  const first = clientFixture(1);
+  for (const host of first.hosts) host.mode = 'down';
+  await first.during(first.bzzz.put(PAGE, 'x', { ack: 'quorum' }));
+  await first.during(first.bzzz.rm(PAGE, { ack: 'local' }));
+  await first.during(first.bzzz.put(PAGE, 'y'));
+  await first.during(first.bzzz.close());
+
+  const { bzzz, hosts, during, advance } = clientFixture(1, {}, first.store);
+  const levels = new Set<string | null>();
+  let hasQuorum = false;
+  for (const host of hosts) {
+    host.injectError = ({ path }) => {
+      const ack = new URLSearchParams(path.split('?')[1]).get('ack');
+      levels.add(ack);
+      return ack === 'quorum' && !hasQuorum ? new BzzzError('NO_QUORUM', 'too few') : undefined;
+    };
+  }
+  const settled = bzzz.settled();
+  await advance(3_000);
+  expect((await bzzz.pending()).map(({ refused }) => refused)).toEqual([null, null, null]);
+  hasQuorum = true;
+  expect(await during(settled)).toBe(true);
+  expect([...levels]).toEqual(['quorum', 'local', 'one']);
+});
+
+it('queuing a conditional write warns', async () => {
+  const warnings: string[] = [];
+  const bzzz = connect({ backend: 'mock', onWarning: (text) => warnings.push(text) });
+  await bzzz.put(PAGE, 'written', { ifVersion: 0 });
+  expect(await bzzz.put(PAGE, 'plain', { optimistic: true })).not.toHaveProperty('warnings');
+  expect(warnings).toEqual([]);
+  const queued = await bzzz.rm(PAGE, { ifVersion: 2, optimistic: true });
+  expect(warnings).toEqual([expect.stringContaining('CONFLICT')]);
+  expect(queued).toMatchObject({ queued: true, warnings });
+  await bzzz.close();
+
+  const offline = clientFixture(1);
+  for (const host of offline.hosts) host.mode = 'down';
+  expect(await offline.during(offline.bzzz.put(PAGE, 'x', { ifVersion: 0 }))).toMatchObject({
+    queued: true,
+    warnings,
+  });
 });

@@ -63,13 +63,23 @@ function withPlaceholders(route: string, input: object): readonly [route: string
   return [declared, { ...given, ...input }];
 }
 
+function warnOncePerText(): (text: string) => void {
+  const warned = new Set<string>();
+  return (text) => {
+    if (!warned.has(text)) process.emitWarning(text, 'BzzzWarning');
+    warned.add(text);
+  };
+}
+
 export class ClusterClient extends Client {
   readonly #options: Options;
   readonly #platform: Platform;
-  readonly #warned = new Set<string>();
+  readonly #warn: (text: string) => void;
 
   constructor(options: Options, platform: Platform) {
-    super(options, platform);
+    const warn = options.onWarning ?? warnOncePerText();
+    super(options, { ...platform, warn });
+    this.#warn = warn;
     this.#options = options;
     this.#platform = platform;
   }
@@ -280,14 +290,7 @@ export class ClusterClient extends Client {
         return ids && clientsOf(this.#hosts.filter(({ peerId = '' }) => ids.includes(peerId)));
       },
       allHosts: () => clientsOf(host ? [host] : this.#hosts),
-      warn: (text) => this.#warn(text),
+      warn: this.#warn,
     };
-  }
-
-  #warn(text: string): void {
-    const { onWarning } = this.#options;
-    if (onWarning !== undefined) onWarning(text);
-    else if (!this.#warned.has(text)) process.emitWarning(text, 'BzzzWarning');
-    this.#warned.add(text);
   }
 }

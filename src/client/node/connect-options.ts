@@ -28,7 +28,10 @@ export interface ConnectOptions extends ConnectorOptions {
    * confirms it, or has confirmed the same key before. Exports, encryption and changes always need that. @default false
    */
   readonly requireQuorum?: boolean | undefined;
-  /** Called for an unconfirmed response or a risky new key. @default process.emitWarning, once per text */
+  /**
+   * Called for an unconfirmed response, a risky new key or a queued conditional write.
+   * @default process.emitWarning, once per text
+   */
   readonly onWarning?: ((text: string) => void) | undefined;
   /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
