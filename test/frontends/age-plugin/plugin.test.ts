@@ -82,7 +82,8 @@ const SKIPPED = `-> msg\n${unpaddedBase64('cannot use this identity: no')}\n`;
 it.each([
   ['REFUSED_BY_POLICY', { rule: 'retired' }, false],
   ['REFUSED_BY_POLICY', { rule: 'approval', waitingFor: [] }, false],
-  ['INSUFFICIENT_PARTIES', {}, false],
+  ['INSUFFICIENT_PARTIES', { waitingFor: ['attic'] }, false],
+  ['INSUFFICIENT_PARTIES', { waitingFor: [] }, true],
   ['TIMEOUT', {}, false],
   ['BAD_REQUEST', {}, false],
   ['REFUSED_BY_POLICY', { rule: 'stopped' }, true],
