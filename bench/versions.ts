@@ -60,7 +60,7 @@ async function measure(folder: string, count: number): Promise<void> {
   const { peerId } = one.host.signer;
   const follow = async (host: TestHost, way: string, differences: number): Promise<void> => {
     lan.bytes.clear();
-    const ms = await timed(() => host.exchange.antiEntropy.sync(peerId));
+    const ms = await timed(async () => void (await host.exchange.antiEntropy.sync(peerId)));
     const fetched = lan.bytes.get(TOPICS.get) ?? 0;
     const found = [...lan.bytes.values()].reduce((sum, bytes) => sum + bytes, -fetched);
     if (toHex(host.store.hash) !== toHex(one.host.store.hash)) throw new Error('they differ');

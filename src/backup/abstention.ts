@@ -9,6 +9,7 @@
  *   contradict them (invariants E3 and E8 in docs/internals/invariants.md). No other host can
  *   reconstruct them. Once the node has been demoted and restarted, it can safely be promoted
  *   again.
+ * - The node is a learner until it has copied the stored files from the other members.
  *
  * Backing up the votes would not help, because the backup would still lack the later ones. Starting
  * in a much higher term would prevent conflicting votes, but not conflicting acceptances.
@@ -23,6 +24,7 @@ import type { KeyValue, Logger } from '../base/ports.ts';
 import type { RestoreStage } from '../net/announcement.ts';
 import { storedChain } from '../roster/rollback.ts';
 import type { RosterService } from '../roster/service.ts';
+import { MARK_UNSYNCED } from '../ucxl/versions/quorum/sync-state.ts';
 
 const MARKER = 'restored';
 /**
@@ -42,7 +44,9 @@ const schema = z.strictObject({ v: z.literal(1), createdAtMs: field.uint });
  * @param node the store's `node` namespace.
  */
 export const markRestored = (node: KeyValue, createdAtMs: number): Promise<void> =>
-  node.put(MARKER, encode({ v: 1, createdAtMs }), { sync: true });
+  node.batch([{ type: 'put', key: MARKER, value: encode({ v: 1, createdAtMs }) }, MARK_UNSYNCED], {
+    sync: true,
+  });
 
 /**
  * Whether a restored node must abstain. A sole voter need not, because no other voter has seen its

@@ -196,6 +196,7 @@ const TABLE = {
   'access-no-listener': { severity: 'note', clusterWide: true },
   'addresses-omitted': { severity: 'note' },
   'fixed-timing': { severity: 'note' },
+  learner: { severity: 'note' },
   'not-ready': { severity: 'note', releasedBare: true },
   'approval-pending': { severity: 'note' },
   'no-leader': { severity: 'note', clusterWide: true, notify: 'each', releasedBare: true },

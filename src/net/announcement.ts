@@ -17,6 +17,7 @@ import type { Signer } from '../base/ports.ts';
 import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
 import { MAX_PROGRAMS, PROGRAM_NAME, type Programs } from '../election/placement.ts';
+import type { LearnerProgress } from '../roster/quorums.ts';
 import { ROLES, type Role } from '../roster/types.ts';
 
 /**
@@ -75,6 +76,8 @@ export interface Announcement {
   readonly backupMissing?: true;
   /** The host abstains from elections because it was restored from a backup. */
   readonly restored?: RestoreStage;
+  /** Set while the host is a learner. */
+  readonly learner?: LearnerProgress;
   /** Set if the host sends notifications. */
   readonly notify?: NotifyState;
   /** Set if the host has an access list. It changes with the list and with the API address. */
@@ -122,6 +125,7 @@ const schema = wireObject({
   backupOutdated: z.literal(true).exactOptional(),
   backupMissing: z.literal(true).exactOptional(),
   restored: z.enum(['voter', 'demoted']).exactOptional(),
+  learner: wireObject({ done: field.uint, total: field.uint }).exactOptional(),
   notify: wireObject({ receiver: field.text(64), sinceMs: field.uint }).exactOptional(),
   access: field.text(64).exactOptional(),
   programs: wireObject({ ready: programNames, failed: programNames }).exactOptional(),

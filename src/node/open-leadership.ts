@@ -25,7 +25,9 @@ export async function openLeadership(
     store: store.root.sub('endorsements'),
     clock,
     log: logOf('roster'),
-    wouldPlan: (change) => settings.current.autoPromote && wouldPlan({ roster, network }, change),
+    wouldPlan: (change) =>
+      settings.current.autoPromote &&
+      wouldPlan({ roster, network, transfer: records.transfer }, change),
     hasAccessList: (hash) => isInChain(accessLists.replica, { hash }),
     wakeElection: () => void (isElecting && leadership.election.wake()),
   });

@@ -3,7 +3,9 @@
  * on each host.
  * @module
  */
+
 import type { JSX } from 'preact';
+import { learnerText } from '../base/learner-text.ts';
 import { HostLink } from './cluster.tsx';
 import { ago, type Label, type NameLookup, neededText, type Overview, span } from './labels.ts';
 import { Badge, Card } from './layout.tsx';
@@ -36,6 +38,7 @@ function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly
     self ? 'this host' : (address ?? ''),
     leads ? `leader for ${span(leader.since, at)}` : '',
     voter && hosts.some((one) => !one.voter) ? 'voter' : '',
+    host.learner ? learnerText(host.learner) : '',
     role === 'persistent' ? '' : role,
     host.version === null || host.version === version ? '' : `version ${host.version}`,
     rttMs === null ? '' : `${rttMs.toFixed(1)} ms round trip`,

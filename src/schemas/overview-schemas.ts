@@ -11,6 +11,10 @@ import { healthStatus } from '../dht/health.ts';
 import { REQUEST_FORMS } from '../formats/types.ts';
 import { details } from '../mpc/api/responses.ts';
 
+export const learner = z.strictObject({ done: count, total: count }).optional().meta({
+  description: 'Present while the host is a learner: the bytes that it has copied, and their total',
+});
+
 export const overviewQuery = z.strictObject({ find: text(128).optional() });
 
 const host = z.strictObject({
@@ -19,6 +23,7 @@ const host = z.strictObject({
   self: z.boolean(),
   role: z.string(),
   voter: z.boolean(),
+  learner,
   state: z.enum(['ready', 'not ready', 'away']),
   address: z.string().nullable().meta({ description: 'IP address or DNS name, if known' }),
   version: z.string().nullable(),

@@ -28,6 +28,7 @@ import { DATA_KINDS, REFUSAL_REASONS } from '../dht/refusal.ts';
 import { jobField } from '../election/jobs/types.ts';
 import { LEVELS, REACHES } from '../net/diagnostics/types.ts';
 import { ROLES } from '../roster/types.ts';
+import { learner } from './overview-schemas.ts';
 import { recoveryListRequest } from './recovery-schemas.ts';
 
 const role = z.enum(ROLES);
@@ -79,6 +80,7 @@ export const status = z.strictObject({
   hardened,
   /** null until the node is admitted. */
   role: role.nullable(),
+  learner,
   ready: z.boolean(),
   draining: z.boolean(),
   epoch: count,
@@ -284,6 +286,7 @@ export const peer = z.strictObject({
   addrs: z.array(z.string()),
   role,
   voter: z.boolean(),
+  learner,
   ready: z.boolean(),
   connected: z.boolean(),
   rttMs: z.number().nullable(),

@@ -16,6 +16,7 @@ import type { Node } from '../node/node.ts';
 import { peerOf } from '../roster/endorsement-rules.ts';
 import type { Change } from '../roster/entry.ts';
 import { pendingText } from '../roster/pending-change.ts';
+import type { LearnerProgress } from '../roster/quorums.ts';
 import type {
   LeaderResponse,
   PeerResponse,
@@ -58,6 +59,12 @@ const capabilitiesOf = (announcement: Announcement | undefined): readonly string
   return [...suites, ...protocols];
 };
 
+/** A member's progress as it last announced it, if it is a learner. */
+export const learnerOf = (node: Node, peer: PeerId): LearnerProgress | undefined =>
+  peer === node.roster.self
+    ? node.learner
+    : node.network.announcer.latest(peer)?.announcement.learner;
+
 /** Describes all members other than this host. */
 export function peersOf({ network, roster, leadership, deps }: Node): readonly PeerResponse[] {
   const { isEnabled } = leadership;
@@ -80,6 +87,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
       addrs: peer.addrs,
       role: member.role,
       voter: member.voter,
+      ...(announcement?.learner && { learner: announcement.learner }),
       ready: isReady(peer),
       connected,
       rttMs: peer.rttMs,

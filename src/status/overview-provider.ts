@@ -55,6 +55,7 @@ export function overviewProvider(
       find,
       uptimeMs: deps.clock.now() - node.startedAt,
       unready: node.unready(),
+      learner: node.learner,
       roster: rosterOf(node),
       peers: peersOf(node),
       leader: leaderIfAny(node),

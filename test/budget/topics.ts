@@ -574,9 +574,13 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     },
     storedBytes: 4_096,
   },
-  'versions/new': ask(fork, () => versions.encodePushResponse(many(1_024, () => 'early')), {
-    storedBytes: 4_096,
-  }),
+  'versions/new': ask(
+    fork,
+    () => versions.encodePushResponse({ taken: many(1_024, () => 'early') }),
+    {
+      storedBytes: 4_096,
+    },
+  ),
   'versions/follow': ask(
     (n) => versions.encodeFeedRequest({ life: null, from: n, hash: hash(n) }),
     (n) =>
@@ -626,6 +630,16 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         proposal: { version: versions.decodePush(fork(n, ...rest)).versions[0]! },
       }),
     () => versions.encodeAcceptResponse('no'),
+  ),
+  'versions/transfer': ask(
+    () => versions.transferRpc.request.encode({ after: '' }),
+    () =>
+      versions.transferRpc.response.encode({
+        status: { epoch: 1_000, members: 1_000, voters: 1_000 },
+        bytes: 2 ** 40,
+        open: 256,
+        page: { ballots: many(256, () => ({ at: 'ucxl://shared:a@b:c/d', seq: 9, promised: 9 })) },
+      }),
   ),
 };
 

@@ -345,6 +345,11 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'occupies at most 1,024 ballots, and the others can still write',
   ],
   [
+    ['versions/transfer'],
+    'ucxl/versions/member-changes',
+    'sends ballots in pages of a bounded size',
+  ],
+  [
     ['mpc/session'],
     'mpc/sessions/store',
     'P3: bounds notes, chains and sessions, but always leaves room for the final event',

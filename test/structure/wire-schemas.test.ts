@@ -76,6 +76,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/roster/store.ts',
     'src/storage/host-keys.ts',
     'src/storage/pending-setup.ts',
+    'src/ucxl/versions/quorum/sync-state.ts',
     'src/ucxl/versions/store/admission.ts',
     'src/ucxl/versions/store/content-store.ts',
     'src/ucxl/versions/erase/purges.ts',

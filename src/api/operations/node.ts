@@ -93,6 +93,7 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
     clusterId: view.clusterId,
     hardened: view.hardenedAt !== undefined,
     role: view.members.get(self)?.role ?? null,
+    ...(node.learner && { learner: node.learner }),
     ready: node.unready().length === 0,
     draining: node.draining,
     epoch: view.epoch,

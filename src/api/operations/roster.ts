@@ -9,10 +9,13 @@ import { type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { learnerText } from '../../base/learner-text.ts';
+import { pause } from '../../base/pause.ts';
+import { haveVotersSynced } from '../../node/leader-tasks/voters.ts';
 import type { Node } from '../../node/node.ts';
 import { listToInherit } from '../../node/users/lists.ts';
 import * as s from '../../schemas/schemas.ts';
-import { rosterOf } from '../../status/member-views.ts';
+import { learnerOf, rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { checkOperator, rosterApprovalRoutes } from './roster-approvals.ts';
@@ -29,6 +32,30 @@ function requireConnected({ roster, network }: Node, peer: PeerId): void {
   throw new BzzzError('PEER_UNREACHABLE', `${peer} is not connected`, {
     why: 'promoting an offline host could cause a loss of quorum',
     hint: 'start the daemon on that host first; run `bzzz peers` to see which hosts are online',
+  });
+}
+
+/** How long a promotion waits for hosts to sync. A host with few files needs a fraction of this. */
+const CATCH_UP = { waitMs: 10_000, pollMs: 100 } as const;
+
+/**
+ * Delays a promotion as the leader delays its own, but only for a while.
+ * @throws BUSY if the host is still a learner then.
+ */
+async function awaitCaughtUp(node: Node, peer: PeerId, signal: AbortSignal): Promise<void> {
+  const { roster, network, records, deps } = node;
+  if (roster.view.members.get(peer)?.voter !== false || !records.transfer.isEnabled) return;
+  const observed = { roster, network, transfer: records.transfer };
+  for (const endMs = deps.clock.now() + CATCH_UP.waitMs; deps.clock.now() < endMs; ) {
+    if (await haveVotersSynced(observed, { kind: 'promote', peer })) return;
+    await pause(deps.clock, CATCH_UP.pollMs, signal);
+    signal.throwIfAborted();
+  }
+  const progress = learnerOf(node, peer);
+  if (progress === undefined) return;
+  throw new BzzzError('BUSY', `cannot promote ${network.names.reference(peer)} yet`, {
+    why: `it is ${learnerText(progress)}`,
+    hint: 'try again when `bzzz peers` no longer shows the host as a learner',
   });
 }
 
@@ -69,9 +96,10 @@ const promoteMember = operation({
   audit: 'roster.promote',
   body: s.memberRequest,
   response: s.changed,
-  run: async ({ node }, { body, grant, caller }) => {
+  run: async ({ node }, { body, grant, caller, signal }) => {
     const peer = resolvePeer(node, body.peer);
     requireConnected(node, peer);
+    await awaitCaughtUp(node, peer, signal);
     return { epoch: await applyChange(node, grant, caller, 'promote', peer) };
   },
 });

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { learnerPercent } from '../../base/learner-text.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
@@ -66,7 +67,7 @@ async function peers(context: Context, { can }: { readonly can?: string }): Prom
           context.id(p.peerId),
           p.name ?? '',
           p.role,
-          p.voter ? 'yes' : '',
+          p.learner ? `learner ${learnerPercent(p.learner)}%` : p.voter ? 'yes' : '',
           p.connected ? (p.ready ? 'ready' : 'connected') : 'offline',
           p.rttMs === null ? '' : `${p.rttMs.toFixed(1)}ms`,
           number(p.term),

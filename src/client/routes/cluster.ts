@@ -10,6 +10,7 @@ export interface ClusterRoutes {
       addrs: string[];
       role: Role;
       voter: boolean;
+      learner?: { done: number; total: number };
       ready: boolean;
       connected: boolean;
       rttMs: number | null;

@@ -30,6 +30,7 @@ export interface NodeRoutes {
           clusterId: string;
           hardened?: boolean;
           role: Role | null;
+          learner?: { done: number; total: number };
           ready: boolean;
           draining: boolean;
           epoch: number;
@@ -81,6 +82,7 @@ export interface NodeRoutes {
           clusterId: null;
           hardened?: boolean;
           role: Role | null;
+          learner?: { done: number; total: number };
           ready: boolean;
           draining: boolean;
           epoch: number;
@@ -177,6 +179,7 @@ export interface NodeRoutes {
         self: boolean;
         role: string;
         voter: boolean;
+        learner?: { done: number; total: number };
         state: 'ready' | 'not ready' | 'away';
         address: string | null;
         version: string | null;

@@ -5,12 +5,15 @@
  * long enough. It runs when the roster, a connection or an announcement changes, and rarely
  * otherwise.
  *
+ * A learner is never promoted, and each change waits until the hosts have synced for the last one.
+ *
  * In a hardened cluster, every endorser checks the leader's plan with {@link wouldPlan}.
  * @module
  */
 
 import { millis, type PeerId, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { Wakeup } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
 import { type LeaderTask, type Progress, sleepInTask } from '../../election/leader-task.ts';
@@ -20,7 +23,9 @@ import type { ElectionService } from '../../election/service.ts';
 import type { Network } from '../../net/network.ts';
 import { isSameSubject } from '../../roster/endorsement-rules.ts';
 import { type Change, majority } from '../../roster/entry.ts';
+import { overlapsMajorities } from '../../roster/quorums.ts';
 import type { RosterService } from '../../roster/service.ts';
+import type { StateTransfer } from '../../ucxl/versions/quorum/state-transfer.ts';
 import type { VoterRanking } from './voter-ranking.ts';
 
 export interface VotersTaskOptions {
@@ -33,6 +38,7 @@ export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
+  readonly transfer: Pick<StateTransfer, 'isSynced' | 'isEnabled'>;
   /**
    * Whether a majority of the current voters has the latest table of background jobs. The voters
    * may change only then, or jobs could be lost.
@@ -79,7 +85,9 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
           const change = options.autoPromote() ? nextChange(deps) : undefined;
           if (
             change !== undefined &&
+            (await isHandedOver(deps, change, progress)) &&
             deps.jobsReplicated() &&
+            isStillPlanned(deps, change) &&
             (await propose(change, deps, progress))
           ) {
             fastUntil = millis(clock.now() + FAST_PERIOD_MS);
@@ -99,10 +107,44 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
   };
 }
 
-type Observed = Pick<VotersTaskDeps, 'roster' | 'network'>;
+type Observed = Pick<VotersTaskDeps, 'roster' | 'network' | 'transfer'>;
 
 /** Returns the next voter change, if one is needed. */
 const nextChange = (deps: Observed): Change | undefined => planVoters(voterFacts(deps));
+
+const isStillPlanned = (deps: Observed, change: Change): boolean => {
+  const planned = nextChange(deps);
+  return planned !== undefined && isSameSubject(planned, change);
+};
+
+function isHandedOver(deps: Observed, change: Change, progress: Progress): Promise<boolean> {
+  progress(LIMITS.directRequestMs);
+  return haveVotersSynced(deps, change);
+}
+
+/**
+ * Whether the voters after a change can decide writes without the earlier ones, whichever minority
+ * of them fails. That needs a synced host in every majority. A new voter must be synced itself.
+ */
+export async function haveVotersSynced(
+  { roster, network, transfer }: Observed,
+  change: Change,
+): Promise<boolean> {
+  if (change.kind !== 'promote' && change.kind !== 'demote') return true;
+  const added = change.kind === 'promote' ? [change.peer] : [];
+  const voters = [...roster.view.voters.filter((voter) => voter !== change.peer), ...added];
+  const online = [roster.self, ...network.direct.connected()];
+  const synced = new Set<PeerId>();
+  const isEnough = (): boolean =>
+    added.every((peer) => synced.has(peer)) && overlapsMajorities(voters, synced);
+  const enough = Promise.withResolvers<void>();
+  const ask = async (peer: PeerId): Promise<void> => {
+    if (online.includes(peer) && (await transfer.isSynced(peer))) synced.add(peer);
+    if (isEnough()) enough.resolve();
+  };
+  await Promise.race([enough.promise, Promise.all(voters.map(ask))]);
+  return isEnough();
+}
 
 /**
  * Whether this host sees the need for a change that the leader has planned. Either host may prefer
@@ -122,7 +164,7 @@ export function wouldPlan(deps: Observed, change: Change): boolean {
   return planned !== undefined && isSameSubject(planned, change);
 }
 
-function voterFacts({ roster, network }: Observed): VoterFacts {
+function voterFacts({ roster, network, transfer }: Observed): VoterFacts {
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
@@ -130,6 +172,8 @@ function voterFacts({ roster, network }: Observed): VoterFacts {
   const raisesQuorum = majority(view.voters.length + 1) > majority(view.voters.length);
   const isEligible = (peer: PeerId): boolean =>
     (peer === roster.self || network.announcer.isReady(peer)) &&
+    // A host that does not replicate is no source, so its learners could wait forever.
+    !(transfer.isEnabled && peers.get(peer)?.announcement?.learner !== undefined) &&
     !(raisesQuorum && peers.get(peer)?.announcement?.restored !== undefined);
   return {
     self: roster.self,

@@ -29,7 +29,7 @@ export interface MemberBackendsOptions {
 }
 
 export interface MemberBackendsDeps {
-  readonly roster: Pick<RosterService, 'view' | 'onChange'>;
+  readonly roster: Pick<RosterService, 'view' | 'status' | 'onChange'>;
   readonly direct: Pick<Direct, 'connected' | 'onPeer'>;
   readonly clock: Clock;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
@@ -74,8 +74,9 @@ export class MemberBackends implements SwitchedComponent {
 
   /** Whether this host and its connected members form a majority. */
   get hasMajority(): boolean {
-    const all = this.#deps.roster.view.members.size;
-    return this.#deps.direct.connected().length + 1 >= majority(all);
+    const { roster, direct } = this.#deps;
+    const all = roster.view.members.size;
+    return roster.status === 'member' && direct.connected().length + 1 >= majority(all);
   }
 
   /** Describes the number of connected members, for error messages. */

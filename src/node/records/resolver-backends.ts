@@ -30,6 +30,7 @@ import { LATEST } from '../../ucxl/temporal.ts';
 import type { HistoryEntry } from '../../ucxl/versions/queries/history.ts';
 import type { Navigation } from '../../ucxl/versions/queries/navigate.ts';
 import type { CatchUp } from '../../ucxl/versions/quorum/catch-up.ts';
+import type { ReadResult } from '../../ucxl/versions/quorum/quorum-read.ts';
 import type { VersionAntiEntropy } from '../../ucxl/versions/sync/anti-entropy.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
@@ -44,7 +45,7 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   readonly exchange: {
     readonly isEnabled: boolean;
     readonly antiEntropy: Pick<VersionAntiEntropy, 'checkForGap'>;
-    readonly catchUp: Pick<CatchUp, 'forRead'>;
+    readonly catchUp: Pick<CatchUp, 'forRead' | 'writeBack'>;
   };
 }
 
@@ -130,9 +131,11 @@ export class ResolverBackends {
       try {
         if (backend === 'real' && usesVersions()) {
           const isLatest = isLocal !== undefined && target.temporal.form === 'latest';
-          await exchange.catchUp.forRead(at, isLatest ? 'latest' : 'history');
+          const quorum = await exchange.catchUp.forRead(at, isLatest ? 'latest' : 'history');
           freshness = { consistent: true };
-        } else if (this.#checkForGap() && usesVersions()) {
+          return await this.#writingBack(target, quorum, work(target, backend, freshness));
+        }
+        if (this.#checkForGap() && usesVersions()) {
           freshness = { caughtUp: backend === 'hybrid' && (await this.#tryQuorumRead(at)) };
         }
         return await work(target, backend, freshness);
@@ -147,6 +150,23 @@ export class ResolverBackends {
       }
     };
     return this.backends.serve(at, read, isLocal ?? (() => true), consistent ? 'real' : undefined);
+  }
+
+  /** Holds back a result, or the news of a deletion, until every later quorum read will include it. */
+  async #writingBack<T>(
+    target: ConcreteAddress,
+    quorum: ReadResult,
+    result: Promise<T>,
+  ): Promise<T> {
+    const [outcome] = await Promise.allSettled([result]);
+    if (outcome.status === 'fulfilled' || toBzzzError(outcome.reason).code === 'GONE') {
+      await this.#deps.exchange.catchUp
+        .writeBack(series(target), quorum)
+        .catch((thrown: unknown) => {
+          throw toBzzzError(thrown).code === 'NO_QUORUM' ? this.#noQuorum(target) : thrown;
+        });
+    }
+    return result;
   }
 
   /** A host that is stale anyway responds at once, and marks its result. */
@@ -172,12 +192,19 @@ export class ResolverBackends {
     });
   }
 
+  get #quorumProblem(): string {
+    const { exchange, roster } = this.#deps;
+    if (roster.status !== 'member') return 'this host is not a member of the cluster';
+    if (!exchange.isEnabled) return 'the sync backend of this host is local (BZZZ_SYNC_BACKEND)';
+    const state = `this host is ${this.backends.connectivity}`;
+    return this.backends.hasMajority
+      ? `${state}, of which some are slow or still copying data`
+      : state;
+  }
+
   #noQuorum(target: ConcreteAddress): BzzzError {
-    const state = this.#deps.exchange.isEnabled
-      ? `this host is ${this.backends.connectivity}`
-      : 'the sync backend of this host is local (BZZZ_SYNC_BACKEND)';
     return new BzzzError('NO_QUORUM', `cannot read ${format(target)}: too few hosts responded`, {
-      why: `a consistent read requires a majority of the hosts, and ${state}`,
+      why: `a consistent read requires a majority of the hosts, and ${this.#quorumProblem}`,
       hint: 'try again or use another host; an ordinary read returns the local copy, which may be out of date',
     });
   }

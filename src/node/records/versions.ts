@@ -9,10 +9,12 @@ import type { PeerId } from '../../base/brands.ts';
 import type { DiskReserve } from '../../base/disk-reserve.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
+import type { TagSupport } from '../../base/tags.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
 import { quotasOf } from '../../dht/capacity.ts';
 import type { PeerSpace } from '../../dht/peer-space.ts';
+import { configurationsOf } from '../../roster/quorums.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
@@ -21,6 +23,7 @@ import { Eraser, type OtherCopies } from '../../ucxl/versions/erase/eraser.ts';
 import { Purges } from '../../ucxl/versions/erase/purges.ts';
 import { type RetentionRule, VersionRetention } from '../../ucxl/versions/erase/retention.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
+import { SyncState } from '../../ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../ucxl/versions/store/content-store.ts';
 import { VersionStore } from '../../ucxl/versions/store/store.ts';
 import { verifyVersions } from '../../ucxl/versions/store/version.ts';
@@ -37,6 +40,7 @@ export interface VersionStorage {
   readonly wantList: WantList;
   readonly purges: Purges;
   readonly ballots: BallotStore;
+  readonly syncState: SyncState;
   readonly reserve: DiskReserve;
   /** The database namespace that holds all of this state. */
   readonly kv: KeyValue;
@@ -44,11 +48,13 @@ export interface VersionStorage {
 
 /**
  * @param kv a namespace that nothing else uses.
+ * @param node the namespace of the rows that describe this host.
  * @param boot the number of this run.
  * @throws DISK_FAILED; BAD_MESSAGE if the data is corrupt.
  */
 export async function openVersionStorage(
   kv: KeyValue,
+  node: KeyValue,
   roster: RosterService,
   random: Random,
   settings: LiveSettings,
@@ -80,7 +86,9 @@ export async function openVersionStorage(
   const wantList = await WantList.open({ kv, store, contents });
   const purges = await Purges.open({ kv, store, contents, nextTurn, boot });
   const ballots = await BallotStore.open(kv, clock.now());
-  return { kv, store, contents, wantList, purges, ballots, reserve };
+  const epoch = roster.status === 'member' ? roster.view.epoch : 0;
+  const syncState = await SyncState.open(node, epoch);
+  return { kv, store, contents, wantList, purges, ballots, syncState, reserve };
 }
 
 export interface VersionNetworkDeps {
@@ -94,6 +102,7 @@ export interface VersionNetworkDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly direct: Direct;
+  readonly tags: TagSupport;
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
@@ -135,8 +144,8 @@ export function createVersions(deps: VersionNetworkDeps) {
     log,
     refused,
     signer,
-    voters,
-    members,
+    roster: () => configurationsOf(roster.chain),
+    tags: deps.tags,
     verifyAhead: verifyVersions,
     mustAbstain: () => deps.isRestored,
     onRollback: (peer) => diskRollbacks.noticed(peer),
@@ -148,6 +157,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     },
   });
   choice.onChange(() => exchange.resume());
+  roster.onChange(() => exchange.transfer.wake());
   const writer = new VersionWriter({
     ...storage,
     exchange,

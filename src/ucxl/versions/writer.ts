@@ -55,7 +55,13 @@ export interface VersionWriterDeps {
   readonly peerSpace?: PeerSpace;
   readonly exchange: Pick<
     Exchange,
-    'pusher' | 'replicates' | 'reservations' | 'proposer' | 'catchUp' | 'hasNonVoters'
+    | 'pusher'
+    | 'replicates'
+    | 'reservations'
+    | 'proposer'
+    | 'catchUp'
+    | 'isVoteEnough'
+    | 'beginWrite'
   >;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
@@ -109,6 +115,8 @@ export interface WriteResult extends WriteOutcome {
 const STRAGGLER_WAIT_MS = 200;
 /** How long to wait for replicas of a stale write, which has already waited for a majority once. */
 const STALE_WAIT_MS = 1_000;
+/** How long to keep pushing a version if the roster changed during its write. */
+const ROSTER_WAIT_MS = 2_000;
 
 /** The bytes that a typical version counts against its author's quota. */
 export const RECORD_BYTES = 1_100;
@@ -176,7 +184,7 @@ export class VersionWriter {
     if (ifVersion === undefined) return (await quorum.read(at)).ofMembers ? 'current' : 'stale';
     const seq = (await store.latest(address))?.seq ?? 0;
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
-    if (seq > ifVersion || (seq === ifVersion && !exchange.hasNonVoters)) return 'local';
+    if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough)) return 'local';
     const { ofVoters } = await quorum.read(at);
     const latest = await store.latest(address);
     const missing = ifVersion - (latest?.seq ?? 0);
@@ -380,9 +388,8 @@ export class VersionWriter {
     isReplicated: boolean,
   ): Promise<WriteOutcome> {
     const { exchange, signer, clock, members, peerSpace } = this.#deps;
-    const all = members();
-    const need = quorumSizes(all.length, all.length);
-    const holders = [signer.peerId];
+    const holders = new Set([signer.peerId]);
+    const quorum = exchange.beginWrite();
     const votes: PeerId[] = [];
     const refused: Refusal[] = [];
     const needs = needsOf(content);
@@ -397,23 +404,31 @@ export class VersionWriter {
     const end = (ms: number): void => {
       if (!timer.isPending) timer.set(ms, () => enough.resolve());
     };
-    const onAck: AckListener = (peer, { lacksContent, isConfirmed }) => {
-      if (!lacksContent) holders.push(peer);
-      if (isConfirmed && voters?.includes(peer)) votes.push(peer);
-      if (isWon() && meets(outcomeOf(need, signer.peerId, holders).ack, 'quorum'))
-        end(STRAGGLER_WAIT_MS);
+    const onAck: AckListener = (peer, { lacksContent, isConfirmed, status }) => {
+      if (!lacksContent) {
+        holders.add(peer);
+        quorum.add(peer, status);
+      }
+      if (isConfirmed && voters?.includes(peer) && !votes.includes(peer)) votes.push(peer);
+      if (isWon() && quorum.isComplete) end(STRAGGLER_WAIT_MS);
     };
     if (isReplicated) {
       const pushed = exchange.pusher.push(version, content, onAck, (one) => refused.push(one));
       if (optimistic === true && voters === undefined) end(0);
       if (isUnordered) end(STALE_WAIT_MS);
       await Promise.race([pushed, enough.promise]);
+      if (optimistic !== true && !isUnordered && quorum.hasRosterChanged)
+        await quorum.complete(version, content, ROSTER_WAIT_MS, onAck);
     } else if (exchange.replicates(version.at)) {
       // The sync that followed the switch to the network may have missed this version.
       void exchange.pusher.push(version, content, () => {});
     }
     timer.clear();
-    const outcome = outcomeOf(need, signer.peerId, [...holders]);
+    const all = members();
+    const need = quorumSizes(all.length, all.length);
+    // After a change of the roster, a quorum can be larger than a majority.
+    const sizes = quorum.isComplete ? need : { ...need, quorum: Number.POSITIVE_INFINITY };
+    const outcome = outcomeOf(sizes, signer.peerId, [...holders]);
     const refusals = refused.length === 0 ? [] : ((await peerSpace?.explain(refused, needs)) ?? []);
     peerSpace?.requireReplicable('records', refusals, required, {
       ...outcome,
@@ -438,7 +453,7 @@ export class VersionWriter {
       'NO_QUORUM',
       `version ${version.seq} was stored, but only reached acknowledgment level ${outcome.ack}`,
       {
-        why: `the version is on ${holders.length} of ${all.length} hosts, and will be replicated to the others later`,
+        why: `the version is on ${holders.size} of ${all.length} hosts, and will be replicated to the others later`,
         hint: 'start more hosts, or specify a lower level with --ack',
         details: { ...outcome, required, version: version.seq },
       },

@@ -50,6 +50,8 @@ const pin = cid.toString();
 const versions = [bytes(9)];
 const contents = [bytes(8)];
 
+const syncStatus = { epoch: 7, members: 5, voters: 6, restored: true } as const;
+
 export const topics: Record<string, Samples> = {
   'storage/push': {
     request: sample(
@@ -71,9 +73,42 @@ export const topics: Record<string, Samples> = {
       wire.decodePush,
     ),
     response: sample(
-      ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'],
+      { taken: ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] },
       wire.encodePushResponse,
       wire.decodePushResponse,
+    ),
+    'response-with-status': sample(
+      { taken: ['added'], status: syncStatus },
+      wire.encodePushResponse,
+      wire.decodePushResponse,
+    ),
+  },
+  'versions/transfer': {
+    request: sample(
+      { after: '' },
+      wire.transferRpc.request.encode,
+      wire.transferRpc.request.decode,
+    ),
+    response: sample(
+      {
+        status: syncStatus,
+        bytes: 4_096,
+        open: 2,
+        isDisabled: true,
+        page: {
+          ballots: [
+            {
+              at: 'ucxl://shared:a@b:c/d',
+              seq: 2,
+              promised: 3,
+              accepted: { round: 2, proposal: { version: bytes(8), content: bytes(4) } },
+            },
+          ],
+          next: 'ucxl://shared:a@b:c/d',
+        },
+      },
+      wire.transferRpc.response.encode,
+      wire.transferRpc.response.decode,
     ),
   },
   'versions/follow': {

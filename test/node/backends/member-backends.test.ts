@@ -25,7 +25,11 @@ function setup(backend: Backend) {
           return () => {};
         },
       },
-      roster: { view: { members: { size: 3 } }, onChange: () => () => {} } as never,
+      roster: {
+        status: 'member',
+        view: { members: { size: 3 } },
+        onChange: () => () => {},
+      } as never,
       emit: (kind, data) => void events.push(`${kind} ${data.component}`),
     },
   );

@@ -28,7 +28,7 @@ function setup(backend: Backend, isHeard = true) {
     announcements: { has: () => false } as never,
     resolver: resolver as never,
     direct: { connected: () => [], onPeer: () => () => {} },
-    roster: { view: { members: { size: 5 } }, onChange: () => () => {} } as never,
+    roster: { status: 'member', view: { members: { size: 5 } }, onChange: () => () => {} } as never,
     exchange: {
       isEnabled: true,
       antiEntropy: { checkForGap: () => false },
@@ -36,7 +36,9 @@ function setup(backend: Backend, isHeard = true) {
         async forRead(at) {
           asked.push(at);
           if (!isHeard) throw new BzzzError('NO_QUORUM', 'too few hosts responded');
+          return { ofMembers: true, ofVoters: true, holdersOf: () => new Map() };
         },
+        writeBack: async () => {},
       },
     },
   });

@@ -1,6 +1,8 @@
 /** Consistent reads, reads after a stall, and conflicts, on three hosts in memory. */
 import { describe, expect, it } from 'vitest';
 import type { Millis } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { contentPin } from '../../../src/base/codec.ts';
 import { stallCount, watchStalls } from '../../../src/base/stall-detector.ts';
 import type { Backend } from '../../../src/base/switch.ts';
 import { ResolverBackends } from '../../../src/node/records/resolver-backends.ts';
@@ -41,7 +43,7 @@ async function setup(backend: Backend = 'hybrid') {
     emit: () => {},
     announcements: { has: () => false } as never,
     direct: { connected: () => a.exchange.syncPeers(), onPeer: () => () => {} },
-    roster: { view: { members: { size: 3 } } } as never,
+    roster: { status: 'member', view: { members: { size: 3 } } } as never,
   });
   const read = (options = {}, at = PAGE) => lan.runUntilSettled(reads.open(at, options));
   const stall = (): void => {
@@ -52,6 +54,21 @@ async function setup(backend: Backend = 'hybrid') {
 }
 
 describe('a consistent read', () => {
+  it.each([
+    ['version', { pin: contentPin(utf8Bytes('own')), size: 3, content: utf8Bytes('own') }],
+    ['deletion', { pin: null, size: 0 }],
+  ])('A12: returns a %s only once a quorum has it', async (_, input) => {
+    const { lan, a, b, read, apart } = await setup();
+    await lan.syncAll();
+    await apart(() => a.writer.write(parseSeries(PAGE), { ...input, type: 'text/plain' }));
+    lan.cut = (_from, _to, topic) => topic === TOPICS.push;
+    await expect(read(CONSISTENT)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    lan.cut = () => false;
+    const outcome = await read(CONSISTENT).catch(({ details }) => details);
+    expect(outcome).toMatchObject({ version: 3 });
+    expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3 });
+  });
+
   it.each(['mock', 'hybrid'] as const)('overrides the backend %s', async (backend) => {
     const { read } = await setup(backend);
     expect(await read()).toMatchObject({ version: 1 });

@@ -9,10 +9,12 @@ import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store
 import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
+import { SyncState } from '../../../src/ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
+import { memoryKeyValue } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
@@ -109,6 +111,7 @@ export class Process implements DiskUser {
     const purges = world.hasPurges && (await Purges.open({ kv, store, contents, nextTurn }));
     const purging = purges ? { purges } : {};
     const log = this.#logger();
+    const voters = world.hosts.map(({ id }) => id);
     const exchange = new Exchange({
       ...purging,
       signer,
@@ -125,8 +128,10 @@ export class Process implements DiskUser {
       mustAbstain: () => false,
       onRollback: () => {},
       verifyAhead: nextTurn,
-      voters: () => world.hosts.map(({ id }) => id),
-      members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
+      roster: () => [{ voters, members: voters.filter((id) => host.knows(id)) }],
+      // The roster never changes here. test/ucxl/versions/member-changes.test.ts covers that.
+      syncState: await SyncState.open(memoryKeyValue(), 0),
+      tags: { support: () => 'yes' },
       forked: (one, other) => checker.checkFork(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });

@@ -346,7 +346,7 @@ describe('the quota for contents', () => {
     lan.clock.advance(DAY_MS + 1);
     await retain(lan, ann);
     const { bytes } = ann.contents.usage;
-    expect(wire.decodePushResponse(await push(ann, [version], ['old']))).toEqual(['bare']);
+    expect(wire.decodePushResponse(await push(ann, [version], ['old'])).taken).toEqual(['bare']);
     expect(ann.contents.usage.bytes).toBe(bytes);
   });
 });

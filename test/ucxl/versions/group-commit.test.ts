@@ -183,7 +183,7 @@ describe('within one commit', () => {
     const versions = [...orphans, other].map(({ version }) => version.envelope);
     const push = encodePush({ versions, contents: ['shared', 'unreferenced'].map(utf8Bytes) });
     const response = await lan.ask(a.signer.peerId, b, TOPICS.push, push);
-    expect(decodePushResponse(response)).toEqual(['early', 'early', 'added']);
+    expect(decodePushResponse(response).taken).toEqual(['early', 'early', 'added']);
     expect(await b.contents.has(pinOf('shared'))).toBe(true);
     await expectUsage(b, 6 + 256);
   });

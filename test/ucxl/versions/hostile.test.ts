@@ -215,7 +215,7 @@ describe('an invalid version', () => {
     const { envelope } = signVersion(liar, CLUSTER, { ...body, ...change });
     const push = encodePush({ versions: [envelope], contents: [] });
     const response = lan.ask(liar.peerId, host, TOPICS.push, push);
-    expect(decodePushResponse(await response)).toEqual(['refused']);
+    expect(decodePushResponse(await response).taken).toEqual(['refused']);
     expect(host.refused).toHaveLength(1);
     expect(await host.store.latest(parseSeries(PAGE))).toBeUndefined();
   });

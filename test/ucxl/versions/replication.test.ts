@@ -21,7 +21,7 @@ async function putAlone(lan: TestLan, host: TestHost, text: string, at = PAGE) {
   return version;
 }
 
-const follow = (host: TestHost, other: TestHost): Promise<void> =>
+const follow = (host: TestHost, other: TestHost): Promise<boolean> =>
   host.exchange.antiEntropy.sync(other.signer.peerId);
 
 describe('a corrupt version', () => {
@@ -94,7 +94,7 @@ describe('a corrupt version', () => {
     bad[bad.length - 1]! ^= 0xff;
     const push = encodePush({ versions: [bad, new Uint8Array(80), good], contents: [] });
     const tell = async (from: TestHost) =>
-      decodePushResponse(await lan.ask(from.signer.peerId, b, TOPICS.push, push));
+      decodePushResponse(await lan.ask(from.signer.peerId, b, TOPICS.push, push)).taken;
     expect(await tell(c)).toEqual(['refused', 'refused', 'added']);
     expect(b.refused).toEqual([]);
     expect(await tell(a)).toEqual(['refused', 'refused', 'known']);

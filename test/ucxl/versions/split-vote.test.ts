@@ -56,7 +56,8 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
           return encodeReserveResponse(await vote(peer, self, decodeReserveRequest(body)));
         },
       },
-      voters: () => voters,
+      roster: () => [{ members: voters, voters }],
+      status: () => ({ epoch: 0, members: 0, voters: 0 }),
       timeoutMs: () => TIMEOUT_MS,
       ingest: async () => {},
       open: () => Promise.reject(new Error('no voter returns a proposal')),

@@ -12,10 +12,12 @@ import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
 import { DEFAULT_QUOTAS } from '../../../src/dht/capacity.ts';
+import { type Configurations, currentOf } from '../../../src/roster/quorums.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
+import { SyncState } from '../../../src/ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/store/version.ts';
@@ -106,6 +108,10 @@ export class TestLan {
   cut: (from: PeerId, to: PeerId, topic?: string) => boolean = () => false;
   /** The voters in a host's roster. By default all members, including one that is restarting. */
   voters: (self?: PeerId) => readonly PeerId[] = () => [...this.#members].sort();
+  /** A host's roster. By default it has a single epoch. */
+  roster: (self: PeerId) => Configurations = (self) => [
+    { members: [...this.#members], voters: this.voters(self) },
+  ];
   /** Delays each request and each response. */
   latency: (to: PeerId) => Promise<void> = async () => {};
   /** Identities that are not in the roster. */
@@ -175,8 +181,9 @@ export class TestLan {
       roundTrip: () => null,
       bufferBytes,
       reserve,
-      voters: () => this.voters(self),
-      members: () => [...this.#members],
+      roster: () => this.roster(self),
+      syncState: await SyncState.open(disk.sub('node'), 0),
+      tags: { support: () => 'yes' },
       forked: (one, other) => forks.push([one.id, other.id]),
       refused: (_peer, reason) => refused.push(reason),
       onRollback: (peer) => rollbacks.push(peer),
@@ -210,7 +217,7 @@ export class TestLan {
       signer,
       clusterId: CLUSTER,
       clock: this.clock,
-      members: () => [self, ...others()],
+      members: () => currentOf(this.roster(self)).members,
       ...(rate === undefined ? {} : { rate }),
     });
     const kill = (): void => {
@@ -273,6 +280,7 @@ export class TestLan {
           if (signer === host.signer || this.cut(host.signer.peerId, signer.peerId)) continue;
           await host.exchange.antiEntropy.sync(signer.peerId);
         }
+        await host.exchange.transfer.sync(new AbortController().signal);
       }
     }
   }

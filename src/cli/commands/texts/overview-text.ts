@@ -8,6 +8,7 @@ import { loginCaller } from '../../../access/types.ts';
 import { callerText, requesterText } from '../../../base/caller-text.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
+import { learnerPercent } from '../../../base/learner-text.ts';
 import { unidentifiedWarning } from '../../../base/named-token.ts';
 import type { SessionResponse } from '../../../mpc/api/responses.ts';
 import {
@@ -187,7 +188,7 @@ function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns:
   const hostRows = hosts.map((host) => [
     `${nameOf(host.peerId)}${host.self ? ' (this host)' : ''}`,
     stateText(host.state),
-    host.role,
+    host.learner ? `${host.role}, learner ${learnerPercent(host.learner)}%` : host.role,
     host.version ?? '',
     host.rttMs === null ? '' : `${host.rttMs.toFixed(1)}ms`,
     host.lastSeen === null ? 'not yet' : `${since(host.lastSeen)} ago`,

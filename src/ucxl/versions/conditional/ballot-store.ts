@@ -72,6 +72,10 @@ export class BallotStore {
     return [...this.#open.values()];
   }
 
+  get size(): number {
+    return this.#open.size;
+  }
+
   has(at: string): boolean {
     return this.#open.has(at);
   }

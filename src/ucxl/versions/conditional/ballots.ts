@@ -14,6 +14,9 @@
  *
  * A voter promises each round only once, so at most one writer gets a majority for it. Rounds
  * therefore need no writer ID.
+ *
+ * After a change of the voters, the promises must also overlap the majorities of the earlier voters,
+ * until a host that has copied their ballots is among them (roster/quorums.ts).
  * @module
  */
 import type { Version } from '../store/version.ts';
@@ -45,6 +48,18 @@ export const acceptProposal = <P>(
   accepted: Accepted<P>,
 ): Ballot<P> | undefined =>
   accepted.round >= ballot.promised ? { promised: accepted.round, accepted } : undefined;
+
+/**
+ * Combines a ballot with another host's, after a change of the voters. A later writer then learns
+ * from this host what it would have learned from the other.
+ * @returns undefined if that adds nothing.
+ */
+export function mergeBallots<P>(own: Ballot<P>, other: Ballot<P>): Ballot<P> | undefined {
+  const isNewer = (other.accepted?.round ?? 0) > (own.accepted?.round ?? 0);
+  if (!isNewer && other.promised <= own.promised) return undefined;
+  const accepted = isNewer ? other.accepted : own.accepted;
+  return { promised: Math.max(own.promised, other.promised), ...(accepted && { accepted }) };
+}
 
 /** Returns the proposal that a writer must make, given the promises of a majority. */
 export function proposalFor<P>(own: P, earlier: readonly Accepted<P>[]): P {

@@ -6,6 +6,7 @@
 import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { Origin } from '../store/quota.ts';
 import type { VersionStore } from '../store/store.ts';
 import { openVersion } from '../store/version.ts';
 import type { WireProposal } from '../sync/wire.ts';
@@ -23,19 +24,23 @@ export const toWire = ({ version, content }: Proposal): WireProposal => ({
   ...(content && { content }),
 });
 
-/** @throws BAD_MESSAGE; BUSY if this host cannot store the version now; DISK_FAILED. */
+/**
+ * @param origin selects the quota.
+ * @throws BAD_MESSAGE; BUSY if this host cannot store the version now; DISK_FAILED.
+ */
 export async function openProposal(
   { clusterId, store, backfill }: ProposalDeps,
   from: PeerId,
   { version: envelope, content }: WireProposal,
+  origin: Origin = 'author',
 ): Promise<Proposal> {
   const version = openVersion(clusterId, envelope);
   if (content !== undefined && contentPin(content) !== version.pin)
     throw new BzzzError('BAD_MESSAGE', 'the proposed content does not match its version');
-  let admission = await store.check(version, 'author');
+  let admission = await store.check(version, origin);
   if (admission.state === 'early') {
     await backfill(from, version.parents);
-    admission = await store.check(version, 'author');
+    admission = await store.check(version, origin);
   }
   if (admission.state === 'refused') throw admission.reason;
   if (admission.state === 'early')

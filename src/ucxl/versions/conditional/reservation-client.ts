@@ -15,6 +15,12 @@ import { BzzzError, errorText } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Direct, Env } from '../../../base/ports.ts';
 import { majority } from '../../../roster/entry.ts';
+import {
+  type Configurations,
+  currentOf,
+  isReadQuorum,
+  type SyncStatus,
+} from '../../../roster/quorums.ts';
 import type { Version } from '../store/version.ts';
 import {
   type AcceptAnswer,
@@ -37,7 +43,8 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   /** Casts this host's own vote, without the network. */
   readonly voter: Pick<ReservationVoter, 'vote' | 'accept' | 'confirms'>;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
-  readonly voters: () => readonly PeerId[];
+  readonly roster: () => Configurations;
+  readonly status: () => SyncStatus;
   /** The request timeout for a peer. */
   readonly timeoutMs: (peer: PeerId) => number;
   /** Verifies and stores the versions that a voter returned. */
@@ -114,7 +121,8 @@ export class ReservationClient {
   async reserve(version: Claim, options: ReserveOptions): Promise<ReserveResult> {
     const { clock, timeoutMs } = this.#deps;
     const { isReplicated, round, signal } = options;
-    const voters = this.#deps.voters();
+    const roster = this.#deps.roster();
+    const { voters } = currentOf(roster);
     // Without a reachable majority, the votes only explain the error, and should leave no ballots.
     const canWin = this.#reachable(voters, isReplicated).length >= majority(voters.length);
     let request = {
@@ -122,19 +130,18 @@ export class ReservationClient {
       ...(canWin && round !== undefined && { round }),
     };
     // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
-    let { votes, responses } = await this.#askAll(voters, request, options, isReserved);
+    let { votes, responses } = await this.#askAll(roster, request, options, isReserved);
     const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
-    for (let attempt = 0; clock.now() < deadline && shouldRetry(voters, votes); attempt++) {
+    for (let attempt = 0; clock.now() < deadline && shouldRetry(roster, votes); attempt++) {
       // A request without a round yields to writers, one of which may be completing a proposal.
       if (request.round === undefined) break;
       if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
       if (signal?.aborted === true) break;
       request = { ...request, round: nextRound(request.round, votes) };
-      ({ votes, responses } = await this.#askAll(voters, request, options, isYes));
+      ({ votes, responses } = await this.#askAll(roster, request, options, isYes));
     }
-    const granting = [...votes.values()].filter(isYes);
-    if (granting.length >= majority(voters.length)) {
-      const accepted = granting.flatMap((vote) => vote.accepted ?? []);
+    if (isQuorum(roster, votes, isYes)) {
+      const accepted = [...votes.values()].filter(isYes).flatMap((vote) => vote.accepted ?? []);
       return { state: 'granted', voters, round: request.round ?? 0, accepted, responses };
     }
     this.release(version, isReplicated);
@@ -148,7 +155,7 @@ export class ReservationClient {
     }
     const claimed = [...votes.values()].find(({ answer }) => answer === 'claimed');
     if (claimed !== undefined && canWin) return { state: 'claimed', by: claimed.by };
-    if (isReplicated) throw reservationError(version, voters, votes);
+    if (isReplicated) throw reservationError(version, roster, votes);
     throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
       hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
@@ -176,14 +183,16 @@ export class ReservationClient {
     };
     const counts = { yes: 0, no: 0, other: 0 };
     const { promise, resolve } = Promise.withResolvers<'chosen' | 'lost' | 'unknown'>();
-    const requests = [...responses.keys()].map(async (peer) => {
-      const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
-      // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
-      counts[answer ?? 'no']++;
-      if (counts.yes >= need) resolve('chosen');
-      if (counts.other > voters.length - need) resolve('lost');
-      if (counts.no > voters.length - need) resolve('unknown');
-    });
+    const requests = voters
+      .filter((peer) => responses.has(peer))
+      .map(async (peer) => {
+        const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
+        // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
+        counts[answer ?? 'no']++;
+        if (counts.yes >= need) resolve('chosen');
+        if (counts.other > voters.length - need) resolve('lost');
+        if (counts.no > voters.length - need) resolve('unknown');
+      });
     void Promise.all(requests).then(() => resolve('unknown'));
     return promise;
   }
@@ -200,9 +209,15 @@ export class ReservationClient {
 
   /** Releases the reservation of a version that will not be published. */
   release(version: Claim, isReplicated: boolean): void {
-    const voters = this.#deps.voters();
-    const request = { ...requestFor(version, voters), ends: true };
-    for (const voter of this.#reachable(voters, isReplicated)) void this.#ask(voter, request);
+    const roster = this.#deps.roster();
+    const request = { ...requestFor(version, currentOf(roster).voters), ends: true };
+    for (const voter of this.#toAsk(roster, isReplicated)) void this.#ask(voter, request);
+  }
+
+  /** The reachable voters, and then the former ones whose ballots may not have been copied yet. */
+  #toAsk(roster: Configurations, isReplicated: boolean): readonly PeerId[] {
+    const former = roster.slice(this.#deps.status().voters).flatMap(({ voters }) => voters);
+    return this.#reachable([...new Set([...currentOf(roster).voters, ...former])], isReplicated);
   }
 
   #reachable(voters: readonly PeerId[], isReplicated: boolean): readonly PeerId[] {
@@ -212,19 +227,19 @@ export class ReservationClient {
   }
 
   /**
-   * Asks all reachable voters, and returns as soon as a majority agrees. If a majority has become
+   * Asks all reachable voters, and returns as soon as a quorum agrees. If a majority has become
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
    */
   async #askAll(
-    voters: readonly PeerId[],
+    roster: Configurations,
     request: ReserveRequest,
     { isReplicated, signal }: ReserveOptions,
     agrees: (vote: Vote) => boolean,
   ): Promise<Poll> {
     const votes = new Map<PeerId, Vote>();
     const { promise, resolve } = Promise.withResolvers<void>();
-    const queried = this.#reachable(voters, isReplicated);
-    const need = majority(voters.length);
+    const queried = this.#toAsk(roster, isReplicated);
+    const need = majority(currentOf(roster).voters.length);
     const pending = new Set(queried);
     const check = (): void => {
       const yes = count(votes, agrees);
@@ -232,7 +247,13 @@ export class ReservationClient {
       const first = queried.find((voter) => pending.has(voter) || votes.has(voter));
       const isFirstKnown = next !== first || count(votes, isOther) > 0;
       const isRefused = votes.size > yes && yes + pending.size < need && isFirstKnown;
-      if (yes >= need || isRefused || pending.size === 0 || signal?.aborted === true) resolve();
+      if (
+        isQuorum(roster, votes, agrees) ||
+        isRefused ||
+        pending.size === 0 ||
+        signal?.aborted === true
+      )
+        resolve();
     };
     check();
     const responses = new Map(queried.map((voter) => [voter, this.#ask(voter, request)]));
@@ -256,7 +277,9 @@ export class ReservationClient {
       direct.request(peer, TOPICS.reserve, encodeReserveRequest(request), timeoutMs(peer));
     try {
       const { accepted, ...vote } =
-        peer === self ? await voter.vote(self, request) : decodeReserveResponse(await send());
+        peer === self
+          ? { status: this.#deps.status(), ...(await voter.vote(self, request)) }
+          : decodeReserveResponse(await send());
       if (accepted === undefined) return vote;
       const proposal = await open(peer, accepted.proposal);
       if (proposal.version.at !== request.at || proposal.version.seq !== request.seq)
@@ -283,11 +306,20 @@ const isReserved = ({ answer }: Vote): boolean => answer === 'yes' || answer ===
 const count = (votes: Votes, matches: (vote: Vote) => boolean): number =>
   [...votes.values()].filter(matches).length;
 
+function isQuorum(roster: Configurations, votes: Votes, agrees: (vote: Vote) => boolean): boolean {
+  const agreeing = [...votes].filter(([, vote]) => agrees(vote));
+  return isReadQuorum(
+    roster,
+    'voters',
+    new Map(agreeing.map(([peer, { status }]) => [peer, status])),
+  );
+}
+
 /** Whether this host only needs a higher round, or has won the tie-break of a split vote. */
-function shouldRetry(voters: readonly PeerId[], votes: Votes): boolean {
-  const need = majority(voters.length);
-  if (count(votes, isYes) >= need) return false;
-  if (count(votes, isReserved) >= need) return true;
+function shouldRetry(roster: Configurations, votes: Votes): boolean {
+  const { voters } = currentOf(roster);
+  if (isQuorum(roster, votes, isYes)) return false;
+  if (isQuorum(roster, votes, isReserved)) return true;
   const [first, ...rest] = voters.flatMap((voter) => votes.get(voter) ?? []);
   const isContested = rest.some(({ answer }) => answer === 'claimed') && !rest.some(isOther);
   return isContested && first !== undefined && isReserved(first);
@@ -310,11 +342,20 @@ const requestFor = (
   ends: false,
 });
 
-function reservationError({ at }: Claim, voters: readonly PeerId[], votes: Votes): BzzzError {
+function reservationError({ at }: Claim, roster: Configurations, all: Votes): BzzzError {
+  const { voters } = currentOf(roster);
+  const votes = new Map([...all].filter(([peer]) => voters.includes(peer)));
   const countOf = (answer: Vote['answer']): number =>
     count(votes, (vote) => vote.answer === answer);
   const [yes, need] = [count(votes, isReserved), majority(voters.length)];
   const details = { agreed: yes, need, voters };
+  if (yes >= need && !isQuorum(roster, all, isReserved)) {
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
+      why: 'the voters have changed, and have not copied the data of the earlier voters yet',
+      hint: 'try again in a moment; if this persists, start or remove the offline hosts',
+      details,
+    });
+  }
   if (yes >= need) {
     return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: 'the voters have promised the next version to another writer',

@@ -7,8 +7,8 @@
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
-import { taggedHashHex } from '../../../base/bytes.ts';
-import { BzzzError, errorText } from '../../../base/errors.ts';
+import { compareText, taggedHashHex } from '../../../base/bytes.ts';
+import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { memoizeWeak } from '../../../base/memoize.ts';
 import type { Env } from '../../../base/ports.ts';
@@ -18,13 +18,22 @@ import { areDuplicates, openVersion, type Version } from '../store/version.ts';
 import {
   type AcceptAnswer,
   type Accepted,
+  type BallotPage,
   MAX_HEADS,
+  MAX_PAGE_BALLOTS,
   type ReserveRequest,
   type ReserveResponse,
+  type WireBallot,
   type WireProposal,
 } from '../sync/wire.ts';
 import type { BallotStore } from './ballot-store.ts';
-import { acceptProposal, type Ballot, type Proposal, promiseRound } from './ballots.ts';
+import {
+  acceptProposal,
+  type Ballot,
+  mergeBallots,
+  type Proposal,
+  promiseRound,
+} from './ballots.ts';
 import { toWire } from './proposals.ts';
 import {
   localStatusOf,
@@ -56,6 +65,8 @@ export interface ReservationVoterDeps extends Pick<Env, 'clock' | 'log'> {
  * write.
  */
 const MAX_RESERVATIONS = 4_096;
+/** A page of ballots is closed at this size, so that it suits a slow link. */
+const MAX_PAGE_BYTES = 131_072;
 
 /** The key includes the voter set, so reservations made before the voters changed do not count. */
 const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
@@ -176,12 +187,62 @@ export class ReservationVoter {
         round,
         proposal: toWire(proposal),
       });
-      if (next === undefined) return 'no';
+      // Check the voters again. Once they have changed, others may have copied the ballots.
+      if (next === undefined || voters !== hashOfVoters(this.#deps.voters())) return 'no';
       const now = clock.now();
       // The writer gets the reservation even if it lost this vote, so that it can be confirmed.
       this.#step(keyOf(voters, at, parents[0]), { type: 'claim', by, id, status: 'new', now });
       await ballots.set({ at, seq, owner: author, sinceMs: now }, next).finally(onAccepted);
       return 'yes';
+    });
+  }
+
+  /**
+   * Returns the ballots of the addresses that sort after `after`, for a state transfer.
+   * @throws DISK_FAILED.
+   */
+  async page(after: string): Promise<BallotPage> {
+    const open = this.#deps.ballots.all.filter(({ at }) => at > after);
+    const ballots: WireBallot[] = [];
+    let bytes = 0;
+    for (const { at, seq } of open.sort((a, b) => compareText(a.at, b.at))) {
+      if (ballots.length === MAX_PAGE_BALLOTS || bytes >= MAX_PAGE_BYTES)
+        return { ballots, next: ballots.at(-1)?.at ?? after };
+      const ballot = await this.#queue.run(at, () => this.#deps.ballots.get(at, seq));
+      const { version, content } = ballot.accepted?.proposal ?? {};
+      bytes += at.length + (version?.length ?? 0) + (content?.length ?? 0);
+      ballots.push({ at, seq, ...ballot });
+    }
+    return { ballots };
+  }
+
+  /**
+   * Merges another host's ballot into this host's. The caller has copied that host's versions, so a
+   * ballot for a later number is too new to need a transfer.
+   * @param open validates the accepted proposal.
+   * @throws the errors of `open`; BAD_MESSAGE; BUSY; DISK_FAILED.
+   */
+  async adopt(
+    from: PeerId,
+    { at, seq, ...theirs }: WireBallot,
+    open: (proposal: WireProposal) => Promise<Proposal>,
+  ): Promise<void> {
+    const { store, ballots, clock, onAccepted } = this.#deps;
+    const isNext = async (): Promise<boolean> =>
+      seq === 1 + ((await store.latest(parseSeries(at)))?.seq ?? 0);
+    if (!(await isNext())) return;
+    const proposed = theirs.accepted && (await open(theirs.accepted.proposal)).version;
+    if (proposed !== undefined && (proposed.at !== at || proposed.seq !== seq))
+      throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
+    await this.#queue.run(at, async () => {
+      const next = (await isNext()) ? mergeBallots(await ballots.get(at, seq), theirs) : undefined;
+      if (next === undefined) return;
+      const owner = this.#proposalIn(next)?.version.author ?? from;
+      await ballots.set({ at, seq, owner, sinceMs: clock.now() }, next).catch((thrown: unknown) => {
+        // A full table evicts bare promises anyway, so one that does not fit need not be kept.
+        if (next.accepted !== undefined || toBzzzError(thrown).code !== 'BUSY') throw thrown;
+      });
+      if (next.accepted !== undefined) onAccepted();
     });
   }
 

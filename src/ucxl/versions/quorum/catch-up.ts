@@ -3,8 +3,8 @@
  * replaced disk.
  *
  * Until the host has caught up, it backfills an address from other members before it writes there,
- * and before it agrees to a compare-and-swap that expects the address to be empty. It has caught up
- * once it has fully synced with either:
+ * and before it agrees to a compare-and-swap that expects the address to be empty. A learner
+ * (state-transfer.ts) has not caught up. Any other member has, once it has fully synced with either:
  *
  * - enough other members to intersect every majority, or
  * - enough members to form a majority with itself, provided that 5 s have passed since the start
@@ -25,21 +25,22 @@
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { majority } from '../../../roster/entry.ts';
+import { currentOf } from '../../../roster/quorums.ts';
 import { isShared } from '../../agents.ts';
 import { parseSeries } from '../../parse.ts';
+import type { ContentStore } from '../store/content-store.ts';
 import type { Version } from '../store/version.ts';
 import type { VersionAntiEntropy } from '../sync/anti-entropy.ts';
 import type { PullReplicatorDeps } from '../sync/pull-replicator.ts';
 import type { ReceiveBuffer } from '../sync/receive-buffers.ts';
 import { syncDisabled, VersionSyncClient } from '../sync/sync-client.ts';
 import { MAX_WANTS } from '../sync/wire.ts';
-import { hasAll, QuorumReader, type ReadScope } from './quorum-read.ts';
+import { hasAll, QuorumReader, type ReadResult, type ReadScope } from './quorum-read.ts';
+import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
 
-export interface CatchUpDeps extends Omit<PullReplicatorDeps, 'fetcher'> {
-  readonly self: PeerId;
-  readonly members: () => readonly PeerId[];
-  /** The voters: the members that decide conditional (compare-and-swap) writes by majority vote. */
-  readonly voters: () => readonly PeerId[];
+export interface CatchUpDeps extends Omit<PullReplicatorDeps, 'fetcher'>, QuorumWriteDeps {
+  readonly isLearner: () => boolean;
+  readonly contents: Pick<ContentStore, 'get'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'syncedCount' | 'hasSynced' | 'untried'>;
 }
 
@@ -95,13 +96,18 @@ export class CatchUp {
 
   /** Whether this host has every version that a majority had at the time of its syncs. */
   get isDone(): boolean {
-    const { members, antiEntropy } = this.#deps;
-    const all = members();
+    const { self, isLearner, antiEntropy } = this.#deps;
+    const all = this.#members;
+    if (!all.includes(self) || isLearner()) return false;
     if (all.length < 2) return true;
-    this.#isDone ||= this.hasSyncedQuorum(all);
+    this.#isDone ||= this.#hasSyncedQuorum(all);
     if (this.#isDone) return true;
     const hasTried = antiEntropy.untried <= (this.#isInGrace ? 0 : 1);
     return this.#isSettled && hasTried && antiEntropy.syncedCount + 1 >= majority(all.length);
+  }
+
+  get #members(): readonly PeerId[] {
+    return currentOf(this.#deps.roster()).members;
   }
 
   get #isInGrace(): boolean {
@@ -113,7 +119,7 @@ export class CatchUp {
   }
 
   /** Whether this host has synced with enough of `hosts` to intersect every majority of them. */
-  hasSyncedQuorum(hosts: readonly PeerId[]): boolean {
+  #hasSyncedQuorum(hosts: readonly PeerId[]): boolean {
     const others = this.#othersOf(hosts);
     return (
       others.filter((peer) => this.#deps.antiEntropy.hasSynced(peer)).length >=
@@ -131,7 +137,7 @@ export class CatchUp {
    */
   async forWrite(at: string): Promise<void> {
     if (!this.#deps.isEnabled() || this.isDone) return;
-    const others = this.#othersOf(this.#deps.members());
+    const others = this.#othersOf(this.#members);
     const { syncedCount, failed } = await this.#fetchHeads(
       at,
       others,
@@ -148,21 +154,43 @@ export class CatchUp {
    * Fetches every version of an address that a majority has acknowledged.
    * @throws NO_QUORUM if too few hosts respond.
    */
-  async forRead(at: string, scope?: ReadScope): Promise<void> {
-    if (this.#deps.isEnabled() || this.#deps.members().length < 2) {
-      const { ofMembers, ofVoters } = await this.quorum.read(at, scope);
-      if (ofMembers && (ofVoters || !isShared(parseSeries(at)))) return;
+  async forRead(at: string, scope?: ReadScope): Promise<ReadResult> {
+    if (this.#deps.isEnabled() || this.#members.length < 2) {
+      const result = await this.quorum.read(at, scope);
+      if (result.ofMembers && (result.ofVoters || !isShared(parseSeries(at)))) return result;
     }
     throw new BzzzError('NO_QUORUM', 'too few hosts responded');
   }
 
+  /**
+   * The write-back phase of ABD: ensures that a quorum has this host's latest version, so that no
+   * later read misses it. Call it after reading from the store, which may have changed since
+   * `forRead`. It sends nothing if a quorum listed that version.
+   * @throws NO_QUORUM; DISK_FAILED.
+   */
+  async writeBack(at: string, read: ReadResult): Promise<void> {
+    const { store, contents } = this.#deps;
+    const latest = await store.latest(parseSeries(at));
+    if (latest === undefined) return;
+    const write = new QuorumWrite(this.#deps, read.holdersOf(latest.id));
+    const version = write.isComplete ? undefined : await store.version(latest.id);
+    if (version !== undefined) {
+      const content = version.pin === null ? undefined : await contents.get(version.pin);
+      await write.complete(version, content, CLIENT_TIMEOUT_MS, (peer, { status }) =>
+        write.add(peer, status),
+      );
+    }
+    if (!write.isComplete) throw new BzzzError('NO_QUORUM', 'too few hosts stored the version');
+  }
+
   /** Whether this host has the versions that a majority of the voters has at an address. */
   async forVote(at: string): Promise<boolean> {
-    const { voters, syncPeers, log } = this.#deps;
-    const others = this.#othersOf(voters());
+    const { roster, syncPeers, log } = this.#deps;
+    const { voters } = currentOf(roster());
+    const others = this.#othersOf(voters);
     // With no peer connected, the vote can only be for this host's own write. That is harmless,
     // because one vote is not a majority.
-    if (others.length === 0 || syncPeers().length === 0 || this.hasSyncedQuorum(voters()))
+    if (others.length === 0 || syncPeers().length === 0 || this.#hasSyncedQuorum(voters))
       return true;
     try {
       const { syncedCount } = await this.#fetchHeads(
@@ -193,7 +221,7 @@ export class CatchUp {
     need: number,
     ms: number,
   ): Promise<FetchResult> {
-    const members = new Set(this.#deps.members());
+    const members = new Set(this.#members);
     let proof: Version | undefined;
     const first = await this.#fetchFrom(at, others, need, ms, (version, from) => {
       const { author } = version;

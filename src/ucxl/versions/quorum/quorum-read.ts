@@ -3,7 +3,8 @@
  * use it, and so do quorum writes, which must be numbered above every earlier one.
  *
  * A write is acknowledged by a majority of the members, but a conditional write by a majority of
- * the voters, so a read tries to reach both.
+ * the voters, so a read tries to reach both. After a change of the roster, a majority may not be
+ * enough (roster/quorums.ts).
  *
  * Requests are hedged. A read asks only the peers that completed the previous one, and turns to
  * the others if one of those fails or is slow.
@@ -12,12 +13,20 @@
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { errorText } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { majority } from '../../../roster/entry.ts';
+import {
+  type Configurations,
+  currentOf,
+  isReadQuorum,
+  notAhead,
+  type Responders,
+  type SyncStatus,
+} from '../../../roster/quorums.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { SyncDeps } from '../sync/sync-client.ts';
 import {
   decodeListResponse,
   encodeListRequest,
+  type ListResponse,
   MAX_COPIES,
   MAX_HEADS,
   TOPICS,
@@ -26,8 +35,8 @@ import {
 export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct'> {
   readonly self: PeerId;
   readonly store: Pick<VersionStore, 'has'>;
-  readonly members: () => readonly PeerId[];
-  readonly voters: () => readonly PeerId[];
+  readonly roster: () => Configurations;
+  readonly status: () => SyncStatus;
   /** Fetches versions and their ancestors from a peer, for at most `ms`. */
   readonly backfill: (peer: PeerId, ids: readonly VersionId[], ms: number) => Promise<void>;
   /** Whether this host has completed its first syncs. */
@@ -42,6 +51,11 @@ export interface Majorities {
   readonly ofVoters: boolean;
 }
 
+export interface ReadResult extends Majorities {
+  /** Returns the peers that listed a version among their heads. */
+  holdersOf(id: VersionId): Responders;
+}
+
 /**
  * The heads are enough to find the `latest` version. The `history` also has branches that end in a
  * copy of a retried write, and a peer must scan the address to list those.
@@ -51,10 +65,10 @@ export type ReadScope = 'latest' | 'history';
 const TIMEOUT_MS = LIMITS.directRequestMs;
 const HEDGE_MS = 100;
 /**
- * A host that has not caught up also waits this long for the peers beyond a majority. It may be one
- * of several new hosts, which together are a majority that has no versions yet.
+ * A host that has not caught up also waits this long for the peers beyond a majority. Its disk may
+ * be an older copy, which no peer has told it yet.
  */
-const NEW_HOST_WAIT_MS = 500;
+const STARTUP_WAIT_MS = 500;
 
 export class QuorumReader {
   readonly #deps: QuorumReaderDeps;
@@ -66,10 +80,13 @@ export class QuorumReader {
   }
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
-  async read(at: string, scope: ReadScope = 'latest'): Promise<Majorities> {
-    const { self, clock, direct, hasCaughtUp, isConnecting } = this.#deps;
+  async read(at: string, scope: ReadScope = 'latest'): Promise<ReadResult> {
+    const { self, roster, status, clock, direct, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
-    const synced = new Set([self]);
+    const synced = new Map<PeerId, SyncStatus | undefined>();
+    const heads = new Map<PeerId, readonly VersionId[]>();
+    const holdersOf = (id: VersionId): Responders =>
+      new Map([...synced].filter(([peer]) => heads.get(peer)?.includes(id)));
     const asked = new Set<PeerId>();
     let pending = 0;
     let wake = (): void => {};
@@ -77,7 +94,11 @@ export class QuorumReader {
       if (asked.has(peer)) return;
       asked.add(peer);
       pending++;
-      if (await this.#fetch(peer, at, scope)) synced.add(peer);
+      const response = await this.#fetch(peer, at, scope);
+      if (response !== undefined) {
+        synced.set(peer, response.status);
+        heads.set(peer, response.ids);
+      }
       pending--;
       wake();
     };
@@ -85,15 +106,17 @@ export class QuorumReader {
     for (const peer of direct.connected()) if (isNew || this.#fastest.has(peer)) void ask(peer);
     for (;;) {
       const elapsedMs = clock.now() - startMs;
-      const reached = this.#majoritiesIn(synced);
+      const counted = notAhead(roster(), synced.set(self, status()));
+      const reached = { ...this.#majoritiesIn(counted), holdersOf };
       if (reached.ofMembers && reached.ofVoters) {
-        if (!isNew) this.#fastest = new Set(synced);
-        if (!isNew || pending === 0 || elapsedMs >= NEW_HOST_WAIT_MS) return reached;
+        if (!isNew) this.#fastest = new Set(counted.keys());
+        if (!isNew || pending === 0 || elapsedMs >= STARTUP_WAIT_MS) return reached;
       }
       if (elapsedMs >= TIMEOUT_MS) return reached;
       if (pending === 0 || elapsedMs >= HEDGE_MS)
         for (const peer of direct.connected()) void ask(peer);
-      if (pending === 0 && !isConnecting()) return reached;
+      // A peer that is ahead counts once this host has received the new roster entries.
+      if (pending === 0 && counted.size === synced.size && !isConnecting()) return reached;
       const next = Promise.withResolvers<void>();
       wake = next.resolve;
       const cancel = clock.after(HEDGE_MS, wake);
@@ -102,30 +125,30 @@ export class QuorumReader {
     }
   }
 
-  #majoritiesIn(synced: ReadonlySet<PeerId>): Majorities {
-    const includesMajority = (hosts: readonly PeerId[]): boolean =>
-      hosts.filter((host) => synced.has(host)).length >= majority(hosts.length);
-    const members = this.#deps.members();
+  #majoritiesIn(responders: Responders): Majorities {
+    const roster = this.#deps.roster();
+    const { members } = currentOf(roster);
+    const isMember = members.includes(this.#deps.self);
     return {
-      ofMembers: members.length < 2 || includesMajority(members),
-      ofVoters: members.length < 2 || includesMajority(this.#deps.voters()),
+      ofMembers: isMember && isReadQuorum(roster, 'members', responders),
+      ofVoters: isMember && (members.length < 2 || isReadQuorum(roster, 'voters', responders)),
     };
   }
 
-  /** @returns whether all of the peer's heads are stored here. */
-  async #fetch(peer: PeerId, at: string, scope: ReadScope): Promise<boolean> {
+  /** @returns the peer's response, if all of its heads are now stored here. */
+  async #fetch(peer: PeerId, at: string, scope: ReadScope): Promise<ListResponse | undefined> {
     const { direct, backfill, log } = this.#deps;
     try {
       const copies = scope === 'history';
       const body = encodeListRequest({ bytes: [], after: null, at, ...(copies && { copies }) });
-      const response = await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS);
-      const ids = decodeListResponse(response).ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
-      if (await hasAll(this.#deps.store, ids)) return true;
+      const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
+      const ids = response.ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
+      if (await hasAll(this.#deps.store, ids)) return { ...response, ids };
       await backfill(peer, ids, TIMEOUT_MS);
-      return await hasAll(this.#deps.store, ids);
+      return (await hasAll(this.#deps.store, ids)) ? { ...response, ids } : undefined;
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
-      return false;
+      return undefined;
     }
   }
 }

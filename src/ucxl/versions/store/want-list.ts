@@ -41,6 +41,7 @@ export interface Want {
 const CURSOR_KEY = 'w';
 /** Key prefixes of active wants, by priority, and of deferred wants. */
 const [ACTIVE, DEFERRED] = [['w/0/', 'w/1/'], 'w/2/'] as const;
+const ALL = 'w/';
 const rowSchema = z.strictObject({ pin: z.string(), by: field.peerId });
 const ROW_BYTES = 256;
 /** Rows per database batch. */
@@ -142,6 +143,18 @@ export class WantList {
       }
     }
     return wants;
+  }
+
+  /** Yields all wants in batches, including the deferred ones. */
+  async *batches(size: number): AsyncGenerator<readonly Want[]> {
+    let wants: Want[] = [];
+    for await (const [key, row] of this.#deps.kv.entries(ALL)) {
+      wants.push({ key, ...decode('missing content row', rowSchema, row, ROW_BYTES) });
+      if (wants.length < size) continue;
+      yield wants;
+      wants = [];
+    }
+    if (wants.length > 0) yield wants;
   }
 
   /**

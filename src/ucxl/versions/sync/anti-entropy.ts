@@ -19,6 +19,7 @@ import { backoff } from '../../../base/backoff.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { coarseClock } from '../../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
+import { unlessAborted } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { stallCount } from '../../../base/stall-detector.ts';
@@ -56,7 +57,7 @@ export class VersionAntiEntropy {
   readonly #replicator: PullReplicator;
   readonly #queue = new SerialQueue();
   /** Syncs that are queued but have not started. */
-  readonly #queued = new Map<PeerId, Promise<void>>();
+  readonly #queued = new Map<PeerId, Promise<boolean>>();
   readonly #scheduled = new Map<PeerId, { readonly at: number; readonly cancel: Cancel }>();
   /** Connected peers whose last sync was complete. */
   readonly #inSync = new Set<PeerId>();
@@ -170,9 +171,10 @@ export class VersionAntiEntropy {
 
   /**
    * Queues a sync with a peer and waits for it.
+   * @returns whether it reached the end of the peer's feed.
    * @throws the errors of `PullReplicator.run`.
    */
-  sync(peer: PeerId): Promise<void> {
+  sync(peer: PeerId): Promise<boolean> {
     const queued = this.#queued.get(peer);
     if (queued !== undefined) return queued;
     const result = this.#queue.run(() => {
@@ -183,9 +185,21 @@ export class VersionAntiEntropy {
     return result;
   }
 
-  async #sync(peer: PeerId): Promise<void> {
+  /**
+   * Copies every version that a peer has now.
+   * @throws if one is still missing here.
+   */
+  async pullAll(peer: PeerId, signal: AbortSignal): Promise<void> {
+    const isComplete = await unlessAborted(signal, this.sync(peer));
+    const quotaError = this.#replicator.quotaErrorFor(peer);
+    if (quotaError !== undefined) throw quotaError;
+    if (!isComplete)
+      throw new BzzzError('BUSY', `some versions of ${peer} could not be stored yet`);
+  }
+
+  async #sync(peer: PeerId): Promise<boolean> {
     const { clock, store, syncPeers } = this.#deps;
-    if (this.#isStopped || !syncPeers().includes(peer)) return;
+    if (this.#isStopped || !syncPeers().includes(peer)) return false;
     const run = new AbortController();
     this.#current = { peer, end: run };
     const timeout = new BzzzError('TIMEOUT', `version sync with ${peer} timed out after 1 minute`);
@@ -195,6 +209,7 @@ export class VersionAntiEntropy {
     let isComplete = false;
     try {
       isComplete = await this.#replicator.run(peer, run.signal);
+      return isComplete;
     } finally {
       cancel();
       if (isComplete) this.#everSynced.add(peer);

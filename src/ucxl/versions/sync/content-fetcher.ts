@@ -13,7 +13,7 @@ import { contentPin } from '../../../base/codec.ts';
 import type { DiskReserve } from '../../../base/disk-reserve.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { pause } from '../../../base/pause.ts';
+import { pause, unlessAborted } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { progressDeadline } from '../../../base/progress-deadline.ts';
 import { fanOut } from '../../../dht/kad/fan-out.ts';
@@ -108,6 +108,25 @@ export class SmallContentFetcher {
       .finally(() => {
         this.#work = undefined;
       });
+  }
+
+  /**
+   * Fetches every missing content that a peer has.
+   * @returns false if this host has no space for one.
+   * @throws the errors of `VersionSyncClient.get`; DISK_FAILED.
+   */
+  async fetchAllFrom(peer: PeerId, signal: AbortSignal): Promise<boolean> {
+    const { wantList, contents } = this.#deps;
+    // The background fetch does most of the work, and spreads it over all peers.
+    await unlessAborted(signal, this.#work ?? Promise.resolve());
+    await wantList.scan();
+    let hasFit = true;
+    for await (const wants of wantList.batches(MAX_WANTS)) {
+      const missing = await this.#stillMissing(wants);
+      const left = await unlessAborted(signal, this.#fetchWithTimeout(peer, missing));
+      hasFit &&= left.every(({ by }) => this.#hasDiskRoom && contents.hasCapacity(by));
+    }
+    return hasFit;
   }
 
   /** Call when the disk has room again. */

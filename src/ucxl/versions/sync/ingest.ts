@@ -37,6 +37,11 @@ export interface IngesterDeps {
    */
   readonly requestSync: (member: PeerId) => void;
   /**
+   * Fetches the missing parents of pushed versions at once. Returns undefined if they can be left to
+   * the next sync. A learner cannot wait for that, because the writer may need its acknowledgment.
+   */
+  readonly fetchParents: (from: PeerId, ids: readonly VersionId[]) => Promise<void> | undefined;
+  /**
    * Reports equivocation: one author signed two versions with the same address and sequence number.
    */
   readonly forked: (one: Version, other: Version) => void;
@@ -67,14 +72,16 @@ export class Ingester {
     from: PeerId,
     { versions: envelopes, contents }: Push,
   ): Promise<readonly PushStatus[]> {
-    const { confirms, requestSync } = this.#deps;
+    const { confirms, requestSync, fetchParents } = this.#deps;
     // Other threads take twice the CPU time, so they are not worth it for a push of usual size.
     const versions = await this.#verifyEach(envelopes, envelopes.length > MAX_PUSH_VERSIONS, from);
     const byPin = new Map(contents.map((bytes) => [contentPin(bytes), bytes]));
-    const arrivals = await this.add(versions.filter(isReadable), from, 'replication', byPin);
-    if (envelopes.length === 0 || arrivals.some(({ admission }) => admission.state === 'early')) {
-      requestSync(from);
-    }
+    const add = () => this.add(versions.filter(isReadable), from, 'replication', byPin);
+    let arrivals = await add();
+    const parents = arrivals.filter(isEarly).flatMap(({ version }) => version.parents);
+    const fetched = parents.length === 0 ? undefined : fetchParents(from, parents);
+    if (fetched !== undefined) arrivals = await fetched.then(add);
+    if (envelopes.length === 0 || arrivals.some(isEarly)) requestSync(from);
     const results = new Map(arrivals.map(({ version, admission }) => [version, admission]));
     return Promise.all(
       versions.map(async (version) => {
@@ -155,6 +162,8 @@ export class Ingester {
     });
   }
 }
+
+const isEarly = ({ admission }: Arrival): boolean => admission.state === 'early';
 
 const isReadable = (version: Version | undefined): version is Version => version !== undefined;
 

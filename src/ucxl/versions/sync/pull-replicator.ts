@@ -23,6 +23,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { equalBytes, toHex } from '../../../base/bytes.ts';
+import type { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { differingRanges } from '../../../base/reconciliation.ts';
 import type { Admission } from '../store/admission.ts';
@@ -81,6 +82,11 @@ export class PullReplicator {
     LIMITS.rosterMembers,
   );
 
+  /** The peers of which a quota refused a version, with the cache key of their feed at that time. */
+  readonly #overQuota = new BoundedMap<PeerId, { feed: string; reason: BzzzError }>(
+    LIMITS.rosterMembers,
+  );
+
   constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
   }
@@ -110,6 +116,11 @@ export class PullReplicator {
     }
   }
 
+  /** Why this host lacks versions of a peer although its last pull reached the end, if it does. */
+  quotaErrorFor(peer: PeerId): BzzzError | undefined {
+    return this.#overQuota.get(peer)?.reason;
+  }
+
   async #pull(client: VersionSyncClient): Promise<boolean> {
     const { store } = this.#deps;
     const { peer } = client;
@@ -123,10 +134,18 @@ export class PullReplicator {
       await this.#checkPushed(client, feed.hash);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
+        this.#overQuota.delete(peer);
         this.#ahead.delete(peer);
         await store.recover();
         await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
         return true;
+      }
+      const overQuota = this.#overQuota.get(peer);
+      if (overQuota !== undefined && overQuota.feed !== this.#feedOf(client)) {
+        // The cursor has passed the refused versions, which may fit now.
+        await store.saveCursor(peer, { life, n: 0 }, feed.checkpoint);
+        this.#overQuota.delete(peer);
+        continue;
       }
       const unknown = await this.#unknown(this.#feedOf(client), ids);
       const next = feed.from + ids.length;
@@ -206,6 +225,10 @@ export class PullReplicator {
     // Take the key first. If the quota is raised during the write, the refusals no longer apply.
     const feed = this.#feedOf(client);
     const arrivals = await this.#deps.add(versions, client.peer);
+    for (const { admission } of arrivals) {
+      if (admission.state === 'refused' && admission.reason.code === 'BUSY')
+        this.#overQuota.set(client.peer, { feed, reason: admission.reason });
+    }
     return this.#recordRejections(feed, ids, arrivals);
   }
 

@@ -14,10 +14,11 @@ import { LIMITS } from '../../../base/limits.ts';
 import type { Clock, Direct, Logger } from '../../../base/ports.ts';
 import { slowestMs } from '../../../base/progress-deadline.ts';
 import type { Refusal } from '../../../dht/refusal.ts';
+import type { SyncStatus } from '../../../roster/quorums.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import { PushQueue } from './push-queue.ts';
-import { decodePushResponse, encodePush, type PushStatus, TOPICS } from './wire.ts';
+import { decodePushResponse, encodePush, type PushResponse, TOPICS } from './wire.ts';
 
 export interface PusherDeps {
   readonly direct: Pick<Direct, 'request' | 'connected'>;
@@ -34,6 +35,7 @@ interface PushAck {
   readonly lacksContent: boolean;
   /** The peer confirmed the version for a conditional write. */
   readonly isConfirmed: boolean;
+  readonly status: SyncStatus | undefined;
 }
 
 export type AckListener = (peer: PeerId, ack: PushAck) => void;
@@ -133,11 +135,11 @@ export class Pusher {
   /** @returns the versions that the peer could not store because it lacks a parent. */
   async #send(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<readonly Item[]> {
     const { direct, log, timeoutMs } = this.#deps;
-    let statuses: readonly PushStatus[];
+    let response: PushResponse;
     try {
       // The usual timeout covers one content. A batch gets more time.
       const limitMs = timeoutMs(peer) + slowestMs(Math.max(0, body.length - LIMITS.contentBytes));
-      statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, limitMs));
+      response = decodePushResponse(await direct.request(peer, TOPICS.push, body, limitMs));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
       const { code } = toBzzzError(thrown);
@@ -147,6 +149,7 @@ export class Pusher {
           onRefusal?.({ peerId: peer, kind: 'records', reason: 'disk' });
       return [];
     }
+    const statuses = response.taken;
     for (const [i, { onAck, onRefusal }] of items.entries()) {
       const status = statuses[i] ?? 'refused';
       if (status === 'refused') onRefusal?.({ peerId: peer, kind: 'records', reason: 'limit' });
@@ -154,7 +157,8 @@ export class Pusher {
       this.accepted++;
       const lacksContent = status === 'bare' || status === 'bare held';
       if (lacksContent) onRefusal?.({ peerId: peer, kind: 'small', reason: 'limit' });
-      onAck(peer, { lacksContent, isConfirmed: status === 'held' || status === 'bare held' });
+      const isConfirmed = status === 'held' || status === 'bare held';
+      onAck(peer, { lacksContent, isConfirmed, status: response.status });
     }
     return items.filter((_, i) => statuses[i] === 'early');
   }

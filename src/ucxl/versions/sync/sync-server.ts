@@ -61,6 +61,8 @@ export interface SyncServerDeps {
   readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
   /** Votes on the version that such a writer then proposes. */
   readonly accept: (from: PeerId, request: AcceptRequest) => Promise<AcceptAnswer>;
+  /** Adds this host's sync status to a response that counts toward a quorum. */
+  readonly withStatus: <T extends object>(work: () => Promise<T>) => Promise<T>;
   readonly log: Logger;
   readonly pages: PageSizes;
   readonly checkpoints: FeedCheckpoints;
@@ -73,13 +75,16 @@ const ID_BYTES = 34;
 
 /** Registers the handlers. Call it once, before the first connection. */
 export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: SyncServerDeps): void {
+  const { withStatus } = deps;
   const handle = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
     direct.handle(topic, async (from, body) => {
       if (!isEnabled()) throw syncDisabled();
       return work(from, body);
     });
   handle(TOPICS.push, async (from, body) =>
-    encodePushResponse(await ingest(from, decodePush(body))),
+    encodePushResponse(
+      await withStatus(async () => ({ taken: await ingest(from, decodePush(body)) })),
+    ),
   );
   handle(TOPICS.feed, (by, body) =>
     deps.pages.next(by, async (maxBytes) =>
@@ -87,7 +92,7 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
     ),
   );
   handle(TOPICS.ids, async (_, body) =>
-    encodeListResponse(await handleList(deps, decodeListRequest(body))),
+    encodeListResponse(await withStatus(() => handleList(deps, decodeListRequest(body)))),
   );
   handle(TOPICS.get, (by, body) =>
     deps.pages.next(by, async (pageBytes) => {
@@ -98,7 +103,7 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
     }),
   );
   handle(TOPICS.reserve, async (by, body) =>
-    encodeReserveResponse(await vote(by, decodeReserveRequest(body))),
+    encodeReserveResponse(await withStatus(() => vote(by, decodeReserveRequest(body)))),
   );
   handle(TOPICS.accept, async (by, body) =>
     encodeAcceptResponse(await deps.accept(by, decodeAcceptRequest(body))),

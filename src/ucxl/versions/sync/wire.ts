@@ -13,6 +13,7 @@
  * | `versions/get` | ids and pins | versions and contents |
  * | `versions/claim` | a compare-and-swap reservation, or its release | a vote |
  * | `versions/accept` | the proposed version of a compare-and-swap | a vote |
+ * | `versions/transfer` | nothing, or a cursor | the sync status, and a page of ballots |
  * @module
  */
 import { z } from 'zod';
@@ -26,6 +27,8 @@ import {
   digestsToWire,
   type RangeDigests,
 } from '../../../base/reconciliation.ts';
+import { messageCodec, rpc } from '../../../base/rpc.ts';
+import type { SyncStatus } from '../../../roster/quorums.ts';
 import type { Cursor } from '../store/incarnations.ts';
 
 export const TOPICS = {
@@ -51,6 +54,18 @@ const fromId = (id: string): Uint8Array => fromHex(id) ?? new Uint8Array();
 const incarnationId = z.string().regex(/^[0-9a-f]{32}$/);
 const envelope = field.bytesUpTo(LIMITS.versionBytes + 512);
 const content = field.bytesUpTo(LIMITS.contentBytes);
+
+const statusSchema = wireObject({
+  epoch: field.uint,
+  members: field.uint,
+  voters: field.uint,
+  restored: z.literal(true).exactOptional(),
+});
+const status = statusSchema.exactOptional();
+/** A response that counts toward a quorum. A host that runs 0.6 omits the status. */
+interface WithStatus {
+  readonly status?: SyncStatus;
+}
 
 const pushSchema = wireObject({
   versions: z.array(envelope).max(MAX_WANTS),
@@ -78,10 +93,16 @@ export const decodePush = (bytes: Uint8Array): Push =>
  */
 const PUSH_STATUSES = ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] as const;
 export type PushStatus = (typeof PUSH_STATUSES)[number];
-const pushResponseSchema = wireObject({ taken: z.array(z.enum(PUSH_STATUSES)).max(MAX_WANTS) });
-export const encodePushResponse = (taken: readonly PushStatus[]): Uint8Array => encode({ taken });
-export const decodePushResponse = (bytes: Uint8Array): readonly PushStatus[] =>
-  decode('version push response', pushResponseSchema, bytes, MAX_MESSAGE_BYTES).taken;
+const pushResponseSchema = wireObject({
+  taken: z.array(z.enum(PUSH_STATUSES)).max(MAX_WANTS),
+  status,
+});
+export interface PushResponse extends WithStatus {
+  readonly taken: readonly PushStatus[];
+}
+export const encodePushResponse = (response: PushResponse): Uint8Array => encode(response);
+export const decodePushResponse = (bytes: Uint8Array): PushResponse =>
+  decode('version push response', pushResponseSchema, bytes, MAX_MESSAGE_BYTES);
 
 const checkpoint = field.bytesUpTo(512).exactOptional();
 
@@ -164,23 +185,24 @@ export const decodeListRequest = (bytes: Uint8Array): ListRequest =>
 const listResponseSchema = wireObject({
   sums: digestsSchema,
   ids: z.array(versionId).max(MAX_IDS),
+  status,
 });
 /** Either range digests or ids. `sums` is the wire name of the digests. */
-export interface ListResponse {
+export interface ListResponse extends WithStatus {
   readonly sums: RangeDigests;
   readonly ids: readonly VersionId[];
 }
-export const encodeListResponse = ({ sums, ids }: ListResponse): Uint8Array =>
-  encode({ sums: digestsToWire(sums), ids: ids.map(fromId) });
+export const encodeListResponse = ({ sums, ids, ...rest }: ListResponse): Uint8Array =>
+  encode({ ...rest, sums: digestsToWire(sums), ids: ids.map(fromId) });
 /** @throws BAD_MESSAGE. */
 export function decodeListResponse(bytes: Uint8Array): ListResponse {
-  const { sums, ids } = decode(
+  const { sums, ...rest } = decode(
     'version list response',
     listResponseSchema,
     bytes,
     MAX_MESSAGE_BYTES,
   );
-  return { ids, sums: digestsFromWire(sums) };
+  return { ...rest, sums: digestsFromWire(sums) };
 }
 
 const getRequestSchema = wireObject({
@@ -270,9 +292,10 @@ const reserveResponseSchema = wireObject({
   versions: z.array(envelope).max(MAX_HEADS),
   promised: field.uint.exactOptional(),
   accepted: acceptedSchema.exactOptional(),
+  status,
 });
 /** A voter's response to a reservation request. */
-export interface ReserveResponse {
+export interface ReserveResponse extends WithStatus {
   /**
    * `yes`: granted. `other`: the voter has different heads. `claimed`: another host holds the
    * reservation. `voters`: the voter sets differ. `behind`: the voter lacks the old version.
@@ -307,3 +330,57 @@ const acceptResponseSchema = wireObject({ answer: z.enum(['yes', 'no', 'other'])
 export const encodeAcceptResponse = (answer: AcceptAnswer): Uint8Array => encode({ answer });
 export const decodeAcceptResponse = (bytes: Uint8Array): AcceptAnswer =>
   decode('accept response', acceptResponseSchema, bytes, 1_024).answer;
+
+/** A voter's state for the next version of an address (conditional/ballots.ts). */
+export interface WireBallot {
+  readonly at: string;
+  readonly seq: number;
+  readonly promised: number;
+  readonly accepted?: Accepted<WireProposal>;
+}
+export const MAX_PAGE_BALLOTS = 256;
+/** Ballots in the order of their addresses. `next` is the cursor, if there are more. */
+export interface BallotPage {
+  readonly ballots: readonly WireBallot[];
+  readonly next?: string;
+}
+export interface SyncReport {
+  readonly status: SyncStatus;
+  /** The size of the host's versions and small contents. */
+  readonly bytes: number;
+  /** The number of its ballots. */
+  readonly open: number;
+  /** Set while its replication is turned off. */
+  readonly isDisabled?: true;
+  /** Only in response to a cursor, which is empty for the first page. */
+  readonly page?: BallotPage;
+}
+const address = field.text(LIMITS.addressBytes);
+const ballotSchema = wireObject({
+  at: address,
+  seq: z.int().min(1),
+  promised: field.uint,
+  accepted: acceptedSchema.exactOptional(),
+});
+export const transferRpc = rpc(
+  'versions/transfer',
+  messageCodec<{ readonly after?: string }>(
+    'state transfer request',
+    wireObject({ after: z.union([z.literal(''), address]).exactOptional() }),
+    4_096,
+  ),
+  messageCodec<SyncReport>(
+    'state transfer response',
+    wireObject({
+      status: statusSchema,
+      bytes: field.uint,
+      open: field.uint,
+      isDisabled: z.literal(true).exactOptional(),
+      page: wireObject({
+        ballots: z.array(ballotSchema).max(MAX_PAGE_BALLOTS),
+        next: address.exactOptional(),
+      }).exactOptional(),
+    }),
+    MAX_MESSAGE_BYTES,
+  ),
+);
