@@ -96,6 +96,9 @@ const revisit = (value: Value) =>
     before: { version: 1, value: 'a', conflicts: 0 },
     now: { version: 1, value, conflicts: 0 },
   });
+const earlier = (outcome: Outcome<string>) =>
+  op('h4 99', 'earlier-data', { what: 'file', name: address, expected: 'a' }, outcome);
+const loss = (host: string) => op(`${host} 9`, 'fault', { fault: 'loss', hosts: [host] });
 const content = (path: string, isReadable: boolean) =>
   op('h2 99', 'final-content', { address: path, value: 'a', isReadable });
 const decrypt = (at: string, value: string) => op(at, 'decrypt', { address }, ok({ value }));
@@ -146,6 +149,10 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     given: [put('h1 1', 'a', 1), put('h2 1', 'b', LOST)],
     good: [[final([['a']])], [final([['b', 'a']])], [revisit('a')]],
     bad: [[final([['b']])], [put('h1 2', null, 2), final([['a']])], [revisit('b')]],
+  },
+  'data-kept': {
+    good: [[earlier(ok('a'))]],
+    bad: [[earlier(ok('absent'))], [earlier({ result: 'unknown', code: 'NO_QUORUM' })]],
   },
   'write-once': {
     given: [
@@ -227,8 +234,13 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'read-valid': {
     given: [put('h1 2', 'a', LOST)],
-    good: [[read('h1 1', null, 0), read('h1 3', 'a', 1), final([['a']])]],
+    good: [
+      [read('h1 1', null, 0), read('h1 3', 'a', 1), final([['a']])],
+      [read('h1 3', 'a', 1, { consistent: false }), loss('h1'), final([])],
+    ],
     bad: [
+      [read('h1 3', 'a', 1), loss('h1'), final([])],
+      [read('h1 3', 'a', 1, { consistent: false }), loss('h2'), final([])],
       [read('h1 1', 'a', 1)],
       [read('h1 3', 'a', 1, { matchesHash: false })],
       [read('h1 3', 'a', 1), final([])],
@@ -249,6 +261,36 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       [read('h2 2', 'c', 2, { conflicts: 1 })],
     ],
     bad: [[read('h2 2', 'a', 1)], [read('h2 2', null, 0)], [read('h2 2', 'c', 2)]],
+  },
+  'read-linearizable': {
+    given: [quorum('h1 1', 'a', 1), quorum('h1 2', 'b', LOST)],
+    good: [
+      // A write with an unknown outcome takes effect never, late, or after a later write.
+      [read('h2 3', 'a', 1), read('h3 4', 'a', 1)],
+      [read('h2 3', 'a', 1), read('h1 8', 'b', 2), read('h2 9', 'b', 2)],
+      [quorum('h2 3', 'c', 2), read('h2 4', 'c', 2), read('h2 5', 'b', 2, { conflicts: 1 })],
+      // The older read overlaps the newer one, is ordinary, or is not of a register.
+      [read('h1 3', 'b', 2), read('h2 3 5', 'a', 1)],
+      [read('h1 3', 'b', 2), read('h2 4', 'a', 1, { consistent: false })],
+      [read('h1 3', 'b', 2, { consistent: false }), read('h2 4', 'a', 1)],
+      [read('h1 3', 'b', 2), read('h2 4', 'a', 1), put('h3 9', 'c', 3)],
+      // The retry gets a higher number, or its copy wins the tie that the first one lost.
+      [read('h1 3', 'b', 2), quorum('h2 4', 'c', 3), quorum('h3 5', 'b', 4), read('h1 6', 'b', 4)],
+      [
+        quorum('h3 2', 'b', LOST),
+        quorum('h2 2', 'c', LOST),
+        read('h1 3', 'b', 2),
+        read('h1 4', 'c', 2, { conflicts: 1 }),
+        read('h1 5', 'b', 2, { conflicts: 1 }),
+      ],
+    ],
+    bad: [
+      [read('h1 3', 'b', 2), read('h2 4', 'a', 1)],
+      [read('h2 3', null, 0)],
+      [read('h1 3', null, 2), read('h2 4', 'a', 1)],
+      [read('h1 3', 'b', 2), quorum('h2 4', 'c', 2), read('h2 5', 'b', 2, { conflicts: 1 })],
+      [quorum('h2 2', 'c', LOST), read('h1 3', 'b', 2), read('h2 4', 'c', 2), read('h1 5', 'b', 2)],
+    ],
   },
   'stale-reported': {
     given: [quorum('h1 1', 'b', 2)],
@@ -469,8 +511,18 @@ describe('the report', () => {
   });
 
   it("holds a mixed cluster only to the previous release's promises", () => {
-    const violations = checkHistory(historyOf([...displaced, swap('h3 4', 'b', 1)], true));
-    expect(violations.map(({ property }) => property)).toEqual(['conditional-exclusive']);
+    const wentBack = [swap('h1 1', 'a', LOST), read('h1 2', 'a', 1), read('h2 3', null, 0)];
+    expect(checkHistory(historyOf(wentBack))).toMatchObject([{ property: 'read-linearizable' }]);
+    expect(checkHistory(historyOf(wentBack, true))).toEqual([]);
+    expect(checkHistory(historyOf(displaced, true))).toHaveLength(3);
+  });
+
+  it('leaves out the ignored properties', () => {
+    const violations = checkHistory(historyOf(displaced), [
+      'conditional-final',
+      'conflict-reported',
+    ]);
+    expect(violations).toMatchObject([{ property: 'conditional-linear' }]);
   });
 
   it('counts results, and names the kinds of operation that never succeeded', () => {

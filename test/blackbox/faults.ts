@@ -11,6 +11,8 @@ import { NEED_DISK, SHORTAGES } from './shortages.ts';
 import { crashUnderWriters, preparePauseProbe } from './work/files.ts';
 
 const START_MS = 60_000;
+/** The faults that make a host unavailable to all others. */
+const OUTAGES = ['kill', 'pause', 'partition'];
 const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
 
 interface Plan {
@@ -102,8 +104,7 @@ const shortage =
   ({ random, victim }: Scene): Plan => ({
     hosts: [victim],
     async inject() {
-      // Release 0.5 needs a restart after most shortages.
-      const repair = victim.build.isOld ? SHORTAGES.disk(victim) : cause(victim);
+      const repair = cause(victim);
       await sleep(random.between(2_000, 12_000));
       repair();
     },
@@ -190,16 +191,61 @@ async function perform(round: Round, fault: string, { inject, ...plan }: Plan): 
   });
 }
 
-/** Injects a fault into random hosts, with a preference for the leader. */
-export async function injectFault(round: Round, fault: string, random: Random): Promise<void> {
-  const hosts = random.shuffle(round.hosts);
-  const leader = successes(round.history, 'leader').at(-1)?.output.leader;
-  if (random.chance(0.3))
-    hosts.sort((a, b) => Number(b.name === leader) - Number(a.name === leader));
-  const count = random.pick([1, hosts.length - majorityOf(hosts)]);
-  const [minority, others] = [hosts.slice(0, count), hosts.slice(count)];
-  const plan = await FAULTS[fault]!({ round, random, victim: hosts[0]!, minority, others });
-  return perform(round, fault, plan);
+/** Deals names like cards, so that each occurs before any repeats. */
+function* deal(names: readonly string[], random: Random): Generator<string, undefined> {
+  while (names.length > 0) yield* random.shuffle(names);
+}
+
+/** Chooses among the faults of a run, and injects them. A round needs at least three hosts. */
+export class Faults {
+  readonly #random: Random;
+  readonly #any: Generator<string, undefined>;
+  readonly #outages: Generator<string, undefined>;
+
+  constructor(names: readonly string[], random: Random) {
+    this.#random = random;
+    this.#any = deal(names, random);
+    this.#outages = deal(
+      names.filter((name) => OUTAGES.includes(name)),
+      random,
+    );
+  }
+
+  /** Decides with the seed of the faults, which the clients' timing does not affect. */
+  chance(probability: number): boolean {
+    return this.#random.chance(probability);
+  }
+
+  /** Injects a fault into random hosts, with a preference for the leader. */
+  async next(round: Round): Promise<void> {
+    const { value: fault } = this.#any.next();
+    if (!fault) return;
+    const hosts = this.#random.shuffle(round.hosts);
+    const leader = successes(round.history, 'leader').at(-1)?.output.leader;
+    if (this.chance(0.3))
+      hosts.sort((a, b) => Number(b.name === leader) - Number(a.name === leader));
+    await this.#inject(
+      round,
+      fault,
+      hosts,
+      this.#random.pick([1, hosts.length - majorityOf(hosts)]),
+    );
+  }
+
+  /** Makes as many of the victims unavailable as the cluster tolerates. */
+  async outage(round: Round, victims: readonly Host[]): Promise<void> {
+    const { value: fault } = this.#outages.next();
+    if (!fault) return;
+    const hosts = [...new Set([...victims, ...round.hosts])];
+    const tolerated = hosts.length - majorityOf(hosts);
+    await this.#inject(round, fault, hosts, Math.min(victims.length, tolerated));
+  }
+
+  async #inject(round: Round, fault: string, hosts: readonly Host[], count: number): Promise<void> {
+    const [minority, others] = [hosts.slice(0, count), hosts.slice(count)];
+    const scene = { round, random: this.#random, victim: hosts[0]!, minority, others };
+    await perform(round, fault, await FAULTS[fault]!(scene));
+  }
 }
 
 export function install(

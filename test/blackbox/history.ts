@@ -36,6 +36,15 @@ export interface Session {
   readonly culprits: readonly string[];
 }
 
+type StoredKind =
+  | 'file'
+  | 'large file'
+  | 'purge'
+  | 'key'
+  | 'signature'
+  | 'certificate'
+  | 'revocation';
+
 /** The input of each kind of operation, and its output on success. Observations have no output. */
 interface Kinds {
   write: [WriteRequest, { version: number; ack: string }];
@@ -47,6 +56,8 @@ interface Kinds {
   'final-file': [{ address: string; latest: Latest; versions: readonly Version[] }];
   'final-content': [{ address: string; value: string; isReadable: boolean }];
   'earlier-file': [{ address: string; before: Latest; now: Latest }];
+  /** The output is what the host has, in the terms of `expected`. */
+  'earlier-data': [{ what: StoredKind; name: string; expected: string }, string];
   'watch-event': [
     { address: string; event: string; version: number; value: Value; writeId?: string | undefined },
   ];
@@ -64,6 +75,7 @@ interface Kinds {
   'past-leader': [{ leader: string; term: number }];
   'leader-program': [{ term: number }];
   'change-member': [{ change: string; member: string }, { epoch: number }];
+  'new-host': [object];
   roster: [{ entries: readonly { epoch: number; hash: string; change: string; member: string }[] }];
   'add-user': [{ user: string }, object];
   'remove-user': [{ user: string }, object];
@@ -100,10 +112,10 @@ export type Operation<K extends Kind = Kind> = {
 export type Success<K extends Kind> = Operation<K> & { result: 'ok'; output: Output<K> };
 
 export interface History {
+  /** The hosts at the beginning. */
   readonly hosts: readonly string[];
   /** Whether hosts of two releases took part, so that only the older one's guarantees apply. */
   readonly isMixed: boolean;
-  /** In the order in which they ended. */
   readonly operations: readonly Operation[];
 }
 

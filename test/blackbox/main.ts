@@ -4,12 +4,15 @@
  * Runs clients against real daemons during faults, and checks their history against the manual.
  * Exits with 1 if a property is violated. See test/blackbox/README.md.
  *
- *   --cluster KIND   three (default), five, hardened or upgrade
- *   --minutes N      Time after which no further fault starts (default: 1)
+ *   --cluster KIND   three (default), five, hardened, upgrade, resize, replace or replace-lost
+ *   --minutes N      Time after which no further fault or change of hosts starts (default: 1)
+ *   --rounds N       Least number of rounds (default: 1)
+ *   --fill N         Number of small files at the start, which scales all other data (default: 5000)
  *   --seed S         Seed for the choice of faults and requests (default: random)
- *   --work A,B       Workloads (default: all)
+ *   --work A,B       Workloads (default: all that the cluster supports)
  *   --faults A,B     Faults, or none (default: all)
  *   --rate N         Multiplies the clients' request rate (default: 1)
+ *   --ignore A,B     Properties that are not checked (default: none)
  *   --checkout DIR   Built checkout to test (default: this one)
  *   --old DIR        Built checkout to upgrade from (default: the previous release, from git)
  *   --out DIR        Empty directory for counts, histories and logs (default: in build/blackbox)
@@ -23,31 +26,59 @@ import { parseArgs } from 'node:util';
 import { runMain } from '../../scripts/program.ts';
 import { root } from '../../scripts/root.ts';
 import { openOldRelease } from '../support/old-release.ts';
+import type { Change } from './changes.ts';
 import { FAULTS } from './faults.ts';
 import { buildAt } from './harness/host.ts';
 import type { History } from './history.ts';
-import { checkHistory } from './properties.ts';
+import { checkHistory, PROPERTIES } from './properties.ts';
 import { formatViolations } from './report.ts';
 import { run } from './run.ts';
 import { WORKLOADS } from './workloads.ts';
+
+interface ClusterKind {
+  readonly size: number;
+  readonly change?: Change;
+  /** The workloads that it supports, unless it supports all. */
+  readonly work?: readonly string[];
+}
+
+/** These get a quorum's acknowledgment for every write, so they survive the loss of a host. */
+const QUORUM_WORK = ['conditional', 'quorum', 'stored'];
+/** The other workloads need the same hosts for a whole round. */
+const FILE_WORK = [...QUORUM_WORK, 'plain', 'mixed', 'conflicts', 'purges'];
+
+const CLUSTERS: Readonly<Record<string, ClusterKind>> = {
+  three: { size: 3 },
+  five: { size: 5 },
+  hardened: { size: 3 },
+  upgrade: { size: 3 },
+  resize: { size: 1, change: 'resize', work: FILE_WORK },
+  replace: { size: 3, change: 'replace', work: FILE_WORK },
+  'replace-lost': { size: 3, change: 'replace-lost', work: QUORUM_WORK },
+};
+
+const LARGE_FILE_BYTES = 3_000_000;
 
 function oneOf(option: string, name: string, known: readonly string[]): string {
   if (known.includes(name)) return name;
   throw new Error(`invalid --${option} "${name}": choose from ${known.join(', ')}`);
 }
 
-const someOf = (option: string, list: string | undefined, known: string[]): string[] =>
-  list?.split(',').map((name) => oneOf(option, name, known)) ?? known;
+const someOf = (
+  option: string,
+  list: string | undefined,
+  known: readonly string[],
+): readonly string[] => list?.split(',').map((name) => oneOf(option, name, known)) ?? known;
 
 function positive(option: string, text: string): number {
   if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text);
   throw new Error(`invalid --${option} "${text}": specify a positive number`);
 }
 
-function checkFile(path: string): boolean {
+function checkFile(path: string, ignored: readonly string[]): boolean {
   const history: History = JSON.parse(readFileSync(path, 'utf8'));
   if (!Array.isArray(history?.operations)) throw new Error(`${path} is not a saved history`);
-  const violations = checkHistory(history);
+  const violations = checkHistory(history, ignored);
   console.log(violations.length > 0 ? formatViolations(history, violations) : 'PASS');
   return violations.length === 0;
 }
@@ -57,6 +88,9 @@ await runMain(import.meta, async () => {
     options: {
       cluster: { type: 'string', default: 'three' },
       minutes: { type: 'string', default: '1' },
+      rounds: { type: 'string', default: '1' },
+      fill: { type: 'string', default: '5000' },
+      ignore: { type: 'string' },
       seed: { type: 'string', default: String(randomInt(1e9)) },
       work: { type: 'string' },
       faults: { type: 'string' },
@@ -67,34 +101,42 @@ await runMain(import.meta, async () => {
       check: { type: 'string' },
     },
   });
+  const ignored = values.ignore ? someOf('ignore', values.ignore, Object.keys(PROPERTIES)) : [];
   if (values.check !== undefined) {
-    process.exitCode = checkFile(values.check) ? 0 : 1;
+    process.exitCode = checkFile(values.check, ignored) ? 0 : 1;
     return;
   }
   const { seed } = values;
-  const kind = oneOf('cluster', values.cluster, ['three', 'five', 'hardened', 'upgrade']);
+  const kind = oneOf('cluster', values.cluster, Object.keys(CLUSTERS));
+  const { size, change, work = Object.keys(WORKLOADS) } = CLUSTERS[kind]!;
+  const files = positive('fill', values.fill);
   if (values.old !== undefined && kind !== 'upgrade')
     throw new Error('--old needs --cluster upgrade');
   const out = resolve(values.out ?? join(root, 'build/blackbox', `${kind}-${Date.now()}`));
   if (existsSync(out) && readdirSync(out).length > 0) throw new Error(`${out} is not empty`);
   const oldCheckout = (): string => resolve(values.old ?? join(openOldRelease().program, '../..'));
   const options = {
-    size: kind === 'five' ? 5 : 3,
+    size,
+    change,
+    fill: { files, largeFiles: Math.ceil(files / 500), largeFileBytes: LARGE_FILE_BYTES },
+    rounds: positive('rounds', values.rounds),
     isHardened: kind === 'hardened',
     minutes: positive('minutes', values.minutes),
     rate: positive('rate', values.rate),
-    work: someOf('work', values.work, Object.keys(WORKLOADS)),
+    work: someOf('work', values.work, work),
     faults: values.faults === 'none' ? [] : someOf('faults', values.faults, Object.keys(FAULTS)),
     build: buildAt(resolve(values.checkout)),
     oldBuild: kind === 'upgrade' ? buildAt(oldCheckout()) : undefined,
+    ignored,
     seed,
     out,
+    log: console.log,
   };
   // bzzz refuses group-writable files.
   process.umask(0o022);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130));
   console.log(`cluster ${kind}, seed ${seed}, results in ${out}`);
-  const hasPassed = await run(options);
+  const { hasPassed } = await run(options);
   console.log(hasPassed ? 'PASS' : `FAIL: the histories and logs are in ${out}`);
   process.exitCode = hasPassed ? 0 : 1;
 });

@@ -4,6 +4,7 @@ import * as channels from './checks/channels.ts';
 import type { Check, Contradiction } from './checks/check.ts';
 import * as cluster from './checks/cluster.ts';
 import * as reads from './checks/reads.ts';
+import * as registers from './checks/registers.ts';
 import * as signatures from './checks/signatures.ts';
 import * as watches from './checks/watches.ts';
 import * as writes from './checks/writes.ts';
@@ -19,42 +20,44 @@ interface Property {
 
 export const PROPERTIES: Readonly<Record<string, Property>> = {
   'write-durable': { check: writes.writeDurable, invariants: ['A1', 'A7', 'A8', 'P2', 'P5'] },
-  'write-once': { check: writes.writeOnce, invariants: ['A9'], isNew: true },
-  'retry-result': { check: writes.retryResult, invariants: ['A9'], isNew: true },
-  'refusal-final': { check: writes.refusalFinal, invariants: ['A9', 'A11'], isNew: true },
+  'data-kept': { check: writes.dataKept, invariants: ['A1', 'A10'] },
+  'write-once': { check: writes.writeOnce, invariants: ['A9'] },
+  'retry-result': { check: writes.retryResult, invariants: ['A9'] },
+  'refusal-final': { check: writes.refusalFinal, invariants: ['A9', 'A11'] },
   'conditional-exclusive': { check: writes.conditionalExclusive, invariants: ['A11'] },
-  'conditional-final': { check: writes.conditionalFinal, invariants: ['A1'], isNew: true },
-  'conditional-linear': { check: writes.conditionalLinear, invariants: ['A11'], isNew: true },
-  'conflict-justified': { check: writes.conflictJustified, invariants: ['A11'], isNew: true },
-  'quorum-order': { check: writes.quorumOrder, invariants: ['A12'], isNew: true },
+  'conditional-final': { check: writes.conditionalFinal, invariants: ['A1'] },
+  'conditional-linear': { check: writes.conditionalLinear, invariants: ['A11'] },
+  'conflict-justified': { check: writes.conflictJustified, invariants: ['A11'] },
+  'quorum-order': { check: writes.quorumOrder, invariants: ['A12'] },
   'purge-erases': { check: writes.purgeErases, invariants: ['A9', 'A10'] },
   'read-valid': { check: reads.readValid, invariants: ['A3', 'P5'] },
   'read-monotonic': { check: reads.readMonotonic, invariants: ['A2'] },
-  'read-consistent': { check: reads.readConsistent, invariants: ['A12'], isNew: true },
-  'stale-reported': { check: reads.staleReported, invariants: [], isNew: true },
-  'conflict-reported': { check: reads.conflictReported, invariants: ['A1'], isNew: true },
+  'read-consistent': { check: reads.readConsistent, invariants: ['A12'] },
+  'read-linearizable': { check: registers.readLinearizable, invariants: ['A12'], isNew: true },
+  'stale-reported': { check: reads.staleReported, invariants: [] },
+  'conflict-reported': { check: reads.conflictReported, invariants: ['A1'] },
   'files-converge': { check: reads.filesConverge, invariants: ['A5'] },
   'history-consecutive': { check: reads.historyConsecutive, invariants: ['A8'] },
   'readers-only': { check: reads.readersOnly, invariants: ['A4'] },
   'watch-complete': { check: watches.watchComplete, invariants: [] },
-  'watch-once': { check: watches.watchOnce, invariants: ['A9'], isNew: true },
-  'watch-order': { check: watches.watchOrder, invariants: ['A2'], isNew: true },
+  'watch-once': { check: watches.watchOnce, invariants: ['A9'] },
+  'watch-order': { check: watches.watchOrder, invariants: ['A2'] },
   'signature-valid': { check: signatures.signatureValid, invariants: ['S2', 'A6'] },
-  'signature-stable': { check: signatures.signatureStable, invariants: ['S6'], isNew: true },
-  'signatures-converge': { check: signatures.signaturesConverge, invariants: ['S6'], isNew: true },
+  'signature-stable': { check: signatures.signatureStable, invariants: ['S6'] },
+  'signatures-converge': { check: signatures.signaturesConverge, invariants: ['S6'] },
   'signing-available': { check: signatures.signingAvailable, invariants: ['S3'] },
   'sessions-end': { check: signatures.sessionsEnd, invariants: ['S1', 'S4'] },
   'no-blame': { check: signatures.noBlame, invariants: ['S5'] },
   'keys-agree': { check: signatures.keysAgree, invariants: ['P2'] },
   'channel-once': { check: channels.channelOnce, invariants: [] },
-  'channel-gaps': { check: channels.channelGaps, invariants: ['P3'], isNew: true },
+  'channel-gaps': { check: channels.channelGaps, invariants: ['P3'] },
   'one-leader': { check: cluster.oneLeader, invariants: ['E1'] },
   'term-monotonic': { check: cluster.termMonotonic, invariants: ['E2'] },
   'leader-steps-down': { check: cluster.leaderStepsDown, invariants: ['E4'] },
   fencing: { check: cluster.fencing, invariants: ['E5'] },
   'roster-linear': { check: cluster.rosterLinear, invariants: ['E5', 'E8'] },
   'removed-user-refused': { check: cluster.removedUserRefused, invariants: [] },
-  'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'], isNew: true },
+  'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'] },
   'no-crash': { check: cluster.noCrash, invariants: ['P4'] },
   recovers: { check: cluster.recovers, invariants: ['E6', 'P2', 'P5', 'P6'] },
 };
@@ -63,9 +66,10 @@ export interface Violation extends Contradiction {
   readonly property: string;
 }
 
-export const checkHistory = (history: History): Violation[] =>
+/** @param ignored the names of properties that are not checked. */
+export const checkHistory = (history: History, ignored: readonly string[] = []): Violation[] =>
   Object.entries(PROPERTIES)
-    .filter(([, { isNew }]) => !(isNew && history.isMixed))
+    .filter(([name, { isNew }]) => !(isNew && history.isMixed) && !ignored.includes(name))
     .flatMap(([property, { check }]) =>
       [...check(history)].map((found) => ({ property, ...found })),
     );

@@ -34,6 +34,8 @@ export function formatViolations(history: History, violations: readonly Violatio
 }
 
 function labelOf(op: Operation): string {
+  if ('what' in op.input) return `earlier ${op.input.what}`;
+  if ('address' in op.input && op.input.address.startsWith('stored/')) return `${op.kind} stored`;
   if (op.kind === 'write') {
     const { value, ifVersion, ack } = (op as Operation<'write'>).input;
     const mode = ifVersion !== undefined ? 'conditional' : ack === 'quorum' ? 'quorum' : 'plain';
@@ -50,6 +52,8 @@ function labelOf(op: Operation): string {
 export class Counts {
   rounds = 0;
   slowestRecoverySeconds = 0;
+  /** The time for the initial data, for the changes of hosts, and for reading all data back. */
+  readonly seconds = { fill: 0, changes: 0, verify: 0 };
   readonly operations: Record<string, Record<Operation['result'], number>> = {};
   readonly faults: Record<string, number> = {};
   readonly violations: Record<string, number> = {};
@@ -86,6 +90,7 @@ export class Counts {
         .map(([label, { ok, failed, unknown }]) => row(label, ok, failed, unknown))
         .sort(),
       `rounds: ${this.rounds}; slowest recovery: ${this.slowestRecoverySeconds} s`,
+      `seconds: ${list(this.seconds)}`,
       `faults: ${list(this.faults)}`,
       `violations: ${list(this.violations)}`,
     ].join('\n');

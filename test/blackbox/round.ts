@@ -5,6 +5,7 @@ import type { Host } from './harness/host.ts';
 import { type Goal, poll } from './harness/poll.ts';
 import { Random } from './harness/random.ts';
 import { type History, now, type Recorder } from './history.ts';
+import type { StoredData } from './stored-data.ts';
 
 /** After the last fault, everything must work again within this time. */
 const RECOVERY_MS = 120_000;
@@ -14,7 +15,10 @@ const MIN_GOAL_MS = 15_000;
 const MAX_PENDING = 3;
 
 /** Prepares a cluster once, and returns the function that runs the clients of each round. */
-export type Workload = (cluster: Cluster) => Promise<(round: Round) => Promise<Settle>>;
+export type Workload = (
+  cluster: Cluster,
+  data: StoredData,
+) => Promise<(round: Round) => Promise<Settle>>;
 
 /** Records the final state, once all clients have stopped and the cluster is healthy. */
 export type Settle = () => Promise<void>;
@@ -48,7 +52,7 @@ export class Round {
     this.name = `r${number}`;
     this.random = new Random(`${seed}/${number}`);
     // Every host takes part in a write, so a larger cluster gets fewer requests.
-    this.#rate = (rate * 3) / this.hosts.length;
+    this.#rate = (rate * 3) / Math.max(3, this.hosts.length);
     const hosts = this.hosts.map(({ name }) => name);
     this.history = { hosts, isMixed, operations: this.recorder.operations };
   }
@@ -59,7 +63,7 @@ export class Round {
   }
 
   anyHost(except?: Host): Host {
-    const candidates = this.hosts.filter((host) => host !== except);
+    const candidates = this.hosts.filter((host) => host !== except || this.hosts.length === 1);
     const responsive = candidates.filter((host) => !host.isBacklogged);
     return this.random.pick(responsive.length > 0 ? responsive : candidates);
   }

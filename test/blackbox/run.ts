@@ -3,7 +3,8 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { injectFault, install, withoutNamespaces } from './faults.ts';
+import { type Change, changeHosts } from './changes.ts';
+import { Faults, install, withoutNamespaces } from './faults.ts';
 import { Cluster } from './harness/cluster.ts';
 import type { Build } from './harness/host.ts';
 import { Random } from './harness/random.ts';
@@ -12,6 +13,7 @@ import { checkHistory } from './properties.ts';
 import { Counts, formatViolations } from './report.ts';
 import { Round, type Settle } from './round.ts';
 import { NEED_DISK } from './shortages.ts';
+import { type FillSize, StoredData } from './stored-data.ts';
 import { revisitFiles, settleFiles } from './work/files.ts';
 import { WORKLOADS } from './workloads.ts';
 
@@ -25,46 +27,58 @@ interface RunOptions {
   readonly build: Build;
   /** The release from which every other round upgrades. */
   readonly oldBuild: Build | undefined;
+  /** How each round changes the hosts. Such a round lasts until its change is complete. */
+  readonly change: Change | undefined;
+  readonly fill: FillSize;
   readonly minutes: number;
+  /** The least number of rounds. */
+  readonly rounds: number;
   readonly seed: string;
   readonly rate: number;
   readonly work: readonly string[];
   readonly faults: readonly string[];
+  /** The names of properties that are not checked. */
+  readonly ignored: readonly string[];
   readonly out: string;
+  log(text: string): void;
 }
 
-/** Deals faults like cards, so that every kind occurs before any repeats. */
-function* dealFaults(names: readonly string[], random: Random): Generator<string, undefined> {
-  while (names.length > 0) yield* random.shuffle(names);
-}
-
-/** @returns whether the run passed. The cluster is removed when the process exits. */
-export async function run(options: RunOptions): Promise<boolean> {
-  const { build, oldBuild, seed, rate, out } = options;
+/** The cluster is removed when the process exits. */
+export async function run(options: RunOptions): Promise<{ hasPassed: boolean; counts: Counts }> {
+  const { build, oldBuild, change, seed, rate, out, log } = options;
   const logs = join(out, 'logs');
   mkdirSync(logs, { recursive: true });
   const hasDisks = options.faults.some((name) => NEED_DISK.includes(name));
   const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, hasDisks });
   process.on('exit', () => cluster.destroy());
   const { limitation } = cluster.network;
-  if (limitation)
-    console.log(`running on loopback, without partitions or full disks: ${limitation}`);
+  if (limitation) log(`running on loopback, without partitions or full disks: ${limitation}`);
   const random = new Random(`${seed}/faults`);
-  const faults = dealFaults(
+  const faults = new Faults(
     limitation ? withoutNamespaces(options.faults) : options.faults,
     random,
   );
+  const counts = new Counts();
+  async function timed<T>(phase: keyof Counts['seconds'], task: () => Promise<T>): Promise<T> {
+    const begin = now();
+    const result = await task();
+    counts.seconds[phase] += Math.round((now() - begin) / 1_000);
+    return result;
+  }
 
   await cluster.setUp();
+  const data = new StoredData(cluster, options.fill);
+  await timed('fill', () => data.addFiles());
+  await timed('fill', () => data.addKeys());
+  log(`filled the store with ${options.fill.files} files in ${counts.seconds.fill} s`);
   const workloads = [];
   for (const [name, workload] of Object.entries(WORKLOADS)) {
     if (options.work.includes(name))
-      workloads.push({ ...workload, start: await workload.prepare(cluster) });
+      workloads.push({ ...workload, start: await workload.prepare(cluster, data) });
   }
 
   async function nextFault(round: Round): Promise<void> {
-    const { value: fault } = faults.next();
-    if (fault) await injectFault(round, fault, random);
+    await faults.next(round);
     // Without a delay, the next fault hits a cluster that is still recovering.
     await sleep(random.pick([0, 3_000, 6_000, 10_000]));
   }
@@ -80,11 +94,10 @@ export async function run(options: RunOptions): Promise<boolean> {
     }
   }
 
-  const counts = new Counts();
   const end = now() + options.minutes * 60_000;
   let previous: Round | undefined;
-  let isHealthy = true;
-  do {
+  for (let isLast = false; !isLast; ) {
+    await timed('fill', () => data.addKeys());
     const number = counts.rounds + 1;
     const from = number % 2 === 1 ? oldBuild : undefined;
     const round = new Round(cluster, { number, seed, rate, isMixed: from !== undefined });
@@ -97,36 +110,42 @@ export async function run(options: RunOptions): Promise<boolean> {
     const faultsEnd = Math.min(end, now() + ROUND_MS);
     await sleep(CALM_MS);
     if (from) await rollingUpgrade(round, from);
-    while (now() < faultsEnd) await nextFault(round);
+    const isChanged =
+      !change || (await timed('changes', () => changeHosts(change, round, faults, data)));
+    while (!change && now() < faultsEnd) await nextFault(round);
 
     round.endFaults();
     const recoveryBegin = now();
-    isHealthy = await recover(round, clients, previous);
+    const isHealthy = (await recover(round, clients, previous)) && isChanged;
     const seconds = Math.ceil((now() - recoveryBegin) / 1_000);
+    isLast = !isHealthy || (number >= options.rounds && now() + CALM_MS >= end);
+    // Only at the end, because a read can repair what the cluster would not have copied by itself.
+    if (isLast) await timed('verify', () => data.verify(round.recorder));
+    else data.addRound(round.history);
     cluster.recorder = new Recorder();
     previous = round;
 
     const { history } = round;
-    const violations = checkHistory(history);
+    const violations = checkHistory(history, options.ignored);
     counts.add(history, violations);
     counts.slowestRecoverySeconds = Math.max(counts.slowestRecoverySeconds, seconds);
     writeFileSync(join(out, 'counts.json'), JSON.stringify({ seed, ...counts }, null, 2));
-    console.log(
-      `round ${number}: ${history.operations.length} operations, ${violations.length} violations, recovery took ${seconds} s`,
+    log(
+      `round ${number}: ${round.hosts.length} hosts, ${history.operations.length} operations, ${violations.length} violations, recovery took ${seconds} s`,
     );
     if (violations.length > 0) {
       writeFileSync(join(out, `round-${number}.json`), JSON.stringify(history));
-      console.log(formatViolations(history, violations));
+      log(formatViolations(history, violations));
     }
-  } while (isHealthy && now() + CALM_MS < end);
+  }
 
-  console.log(counts.format());
+  log(counts.format());
   const idle = counts.withoutSuccess(workloads.flatMap(({ needs }) => needs));
-  if (idle.length > 0) console.log(`never succeeded: ${idle.join(', ')}`);
+  if (idle.length > 0) log(`never succeeded: ${idle.join(', ')}`);
   const hasPassed = idle.length === 0 && Object.keys(counts.violations).length === 0;
   await Promise.all(cluster.hosts.map((host) => host.stop('SIGKILL')));
   if (hasPassed) process.on('exit', () => rmSync(logs, { recursive: true }));
-  return hasPassed;
+  return { hasPassed, counts };
 }
 
 /** Waits for the clients, and records the final state. @returns whether the cluster is healthy. */

@@ -5,6 +5,7 @@ import * as files from './work/files.ts';
 import { leader } from './work/leader.ts';
 import { members } from './work/members.ts';
 import { keys, signatures } from './work/signatures.ts';
+import { stored } from './work/stored.ts';
 import { users } from './work/users.ts';
 
 interface Entry {
@@ -21,6 +22,7 @@ export const WORKLOADS: Readonly<Record<string, Entry>> = {
   watches: { prepare: files.watches, needs: ['watch-event put'], startsFirst: true },
   conditional: { prepare: files.conditional, needs: ['write conditional', ...READS] },
   quorum: { prepare: files.quorum, needs: ['write quorum', ...READS] },
+  stored: { prepare: stored, needs: ['read stored'] },
   plain: { prepare: files.plain, needs: ['write plain', ...READS] },
   mixed: { prepare: files.mixed, needs: ['write conditional', ...READS] },
   conflicts: { prepare: files.conflicts, needs: ['write plain', 'final-file'] },

@@ -37,7 +37,7 @@ it.for(BLACKBOX_MUTANTS)(
     buildMutant(checkout, edits);
 
     const out = join(root, 'build/blackbox', `mutant-${expects}-${Date.now()}`);
-    const args = Object.entries({ ...options, checkout, out }).map(
+    const args = Object.entries({ fill: 8, ...options, checkout, out }).map(
       ([name, value]) => `--${name}=${value}`,
     );
     expect(await runChecker(signal, ...args)).toBe(1);

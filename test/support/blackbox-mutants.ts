@@ -7,6 +7,8 @@ interface BlackboxMutant {
   /** The checker's options. Up to 1.5 minutes make one round. */
   readonly options: {
     readonly cluster?: string;
+    /** The default is an almost empty store. */
+    readonly fill?: number;
     readonly work: string;
     readonly faults: string;
     readonly minutes: number;

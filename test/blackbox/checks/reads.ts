@@ -4,6 +4,7 @@ import { type Check, contradiction, disagreements } from './check.ts';
 import { excerpt, filesOf } from './file-model.ts';
 
 export const readValid: Check = function* (history) {
+  const losses = all(history, 'fault').filter(({ input }) => input.fault === 'loss');
   for (const { writes, reads, purges, finals } of filesOf(history)) {
     const sources = [...writes, ...purges.map(({ begin }) => ({ begin, value: null }))];
     for (const read of reads) {
@@ -13,7 +14,9 @@ export const readValid: Check = function* (history) {
         yield contradiction('a read returned a value that nobody had written there', read);
       }
       const final = finals.find(({ input }) => !input.versions.some((one) => one.value === value));
-      if (version > 0 && final) {
+      // An ordinary read can return an unacknowledged write that is then lost with its only host.
+      const mayBeLost = !read.input.consistent && losses.some(({ host }) => host === read.host);
+      if (version > 0 && final && !mayBeLost) {
         yield contradiction(
           'a value was read, but is not in the history',
           read,

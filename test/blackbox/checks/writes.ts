@@ -30,6 +30,13 @@ export const writeDurable: Check = function* (history) {
   }
 };
 
+export const dataKept: Check = function* (history) {
+  for (const op of all(history, 'earlier-data')) {
+    if (op.result === 'ok' && op.output === op.input.expected) continue;
+    yield contradiction(`an earlier ${op.input.what} is lost, changed or unavailable`, op);
+  }
+};
+
 export const writeOnce: Check = function* (history) {
   for (const { writes, purges, finals } of filesOf(history)) {
     for (const sameValue of groups(writes, ({ value }) => value)) {

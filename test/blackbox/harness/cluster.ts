@@ -2,6 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { must, Recorder, RequestError } from '../history.ts';
@@ -15,7 +16,11 @@ export interface Roster {
   readonly members: readonly { peerId: string; voter: boolean; since: number }[];
 }
 
+/** The most permanent members at any time. */
+const MAX_HOSTS = 5;
+
 interface ClusterOptions {
+  /** The initial number of hosts. */
   readonly size: number;
   readonly isHardened: boolean;
   readonly build: Build;
@@ -38,6 +43,9 @@ export class Cluster {
   readonly #options: ClusterOptions;
   readonly #root = mkdtempSync(join(tmpdir(), 'bzzz-bb-'));
   readonly #machines: Host[] = [];
+  /** The places in the network that no permanent member has. The longest unused is first. */
+  readonly #freePlaces = Array.from({ length: MAX_HOSTS }, (_, i) => i);
+  #created = 0;
   /** The administrator's private SSH key. */
   readonly adminKey = join(this.#root, 'ada');
 
@@ -46,13 +54,13 @@ export class Cluster {
     this.isHardened = options.isHardened;
     this.build = options.build;
     // The two extra machines are the guest and the laptop.
-    this.network = new Network(options.size + 2);
+    this.network = new Network(MAX_HOSTS + 2);
   }
 
   async setUp(): Promise<void> {
     execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', this.adminKey]);
     for (let i = 0; i < this.#options.size; i++) {
-      const host = await this.#machine(`h${i + 1}`, i);
+      const host = await this.newHost();
       if (i === 0) await this.#initialize(host, 'init', '--cluster', 'lab');
       else await this.join(host, this.hosts[0]!);
       await waitFor(`${host.name} to be ready`, async () => {
@@ -64,13 +72,28 @@ export class Cluster {
     await waitFor('a leader and all voters', () => this.isHealthy());
   }
 
+  /** Creates a machine for a permanent member. The caller adds it to `hosts` once it is ready. */
+  newHost(): Promise<Host> {
+    const number = ++this.#created;
+    const resolver = number % Math.max(3, this.#options.size) === 0 ? 'dht' : 'hybrid';
+    return this.#machine(`h${number}`, this.#freePlaces.shift()!, resolver);
+  }
+
+  /** Ends a permanent member's machine for good, and erases its data. */
+  async discard(host: Host): Promise<void> {
+    await host.stop('SIGKILL');
+    host.destroy();
+    await rm(host.home, { recursive: true, maxRetries: 10 });
+    this.#freePlaces.push(host.place.index);
+  }
+
   /** Creates a machine for a temporary member. Only one can run at a time. */
   guest(name: string): Promise<Host> {
-    return this.#machine(name, this.#options.size);
+    return this.#machine(name, MAX_HOSTS);
   }
 
   laptop(): Promise<Host> {
-    return this.#machine('laptop', this.#options.size + 1);
+    return this.#machine('laptop', MAX_HOSTS + 1);
   }
 
   /** Invites a host and starts its daemon, which then asks for admission. */
@@ -113,16 +136,19 @@ export class Cluster {
   }
 
   async #initialize(host: Host, ...command: string[]): Promise<void> {
-    const takesAdmin = this.isHardened && (command[0] === 'init' || !host.build.isOld);
-    const admin = takesAdmin ? ['--admin', `ada=${this.adminKey}.pub`] : [];
+    const admin = this.isHardened ? ['--admin', `ada=${this.adminKey}.pub`] : [];
     host.peerId = JSON.parse(must(await host.command(...command, ...admin, '--json'))).peerId;
     host.start();
   }
 
-  async #machine(name: string, index: number): Promise<Host> {
-    const { size, logs, hasDisks, env } = this.#options;
+  async #machine(
+    name: string,
+    index: number,
+    resolver: Host['resolver'] = 'hybrid',
+  ): Promise<Host> {
+    const { logs, hasDisks, env } = this.#options;
     const home = join(this.#root, name);
-    const hasDisk = hasDisks && index < size && this.network.limitation === undefined;
+    const hasDisk = hasDisks && index < MAX_HOSTS && this.network.limitation === undefined;
     const host = new Host({
       name,
       build: this.build,
@@ -131,8 +157,8 @@ export class Cluster {
       env,
       log: join(logs, `${name}.log`),
       place: await this.network.place(index),
-      resolver: index === size - 1 ? 'dht' : 'hybrid',
-      isClient: index > size,
+      resolver,
+      isClient: index > MAX_HOSTS,
       onCrash: (status) => this.recorder.observe('crash', name, { status }),
     });
     this.#machines.push(host);

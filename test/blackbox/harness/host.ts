@@ -2,7 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { accessSync, appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -16,13 +16,12 @@ const BACKLOG = 10;
 
 export interface Build {
   readonly program: string;
-  /** Release 0.5 lacks the `consistent` option, `join --admin`, and logins with two links. */
-  readonly isOld: boolean;
 }
 
 export function buildAt(checkout: string): Build {
-  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
-  return { program: join(checkout, 'bin/bzzz'), isOld: version.startsWith('0.5.') };
+  const program = join(checkout, 'bin/bzzz');
+  accessSync(program);
+  return { program };
 }
 
 /** Does nothing without the privilege. */
@@ -92,6 +91,10 @@ export class Host {
   /** Whether so many requests await a response that clients should not add to them. */
   get isBacklogged(): boolean {
     return this.#pending >= BACKLOG;
+  }
+
+  get isIdle(): boolean {
+    return this.#pending === 0;
   }
 
   request<T>(route: string, request: Request): Promise<Outcome<T>> {

@@ -1,6 +1,6 @@
 /** A client of the HTTP API that never retries, so that the history shows every attempt. */
 import { type IncomingMessage, request } from 'node:http';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { type Outcome, ok } from '../history.ts';
 
@@ -11,6 +11,7 @@ export type Query = Readonly<Record<string, string | number | boolean | undefine
 export interface Request {
   readonly method?: string;
   readonly query?: Query;
+  /** A buffer is sent as it is, and anything else as JSON. */
   readonly body?: object;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
@@ -22,30 +23,33 @@ function send(socketPath: string, route: string, options: Request): Promise<Inco
   for (const [name, value] of Object.entries(query)) {
     if (value !== undefined) search.set(name, String(value));
   }
+  const isRaw = body instanceof Buffer;
+  const type = isRaw ? 'application/octet-stream' : 'application/json';
   return new Promise((resolve, reject) => {
     request({
       socketPath,
       path: search.size === 0 ? route : `${route}?${search}`,
       method: options.method ?? (body ? 'POST' : 'GET'),
-      headers: { ...headers, ...(body && { 'content-type': 'application/json' }) },
+      headers: { ...headers, ...(body && { 'content-type': type }) },
       signal,
     })
       .on('response', resolve)
       .on('error', reject)
-      .end(body && JSON.stringify(body));
+      .end(isRaw ? body : body && JSON.stringify(body));
   });
 }
 
+/** The output is the response's JSON without its envelope, or else its bytes. */
 export async function call<T>(
   socket: string,
   route: string,
   options: Request,
 ): Promise<Outcome<T>> {
   let response: IncomingMessage;
-  let body: string;
+  let body: Buffer;
   try {
     response = await send(socket, route, options);
-    body = await text(response);
+    body = await buffer(response);
   } catch (thrown) {
     const { syscall, message: error } = thrown as NodeJS.ErrnoException;
     return syscall === 'connect'
@@ -53,8 +57,10 @@ export async function call<T>(
       : { result: 'unknown', code: 'NO_RESPONSE', error };
   }
   const status = response.statusCode!;
-  const json = response.headers['content-type']?.includes('json') ? JSON.parse(body) : undefined;
-  if (status < 300) return ok(json?.response?.data ?? json);
+  const json = response.headers['content-type']?.includes('json')
+    ? JSON.parse(`${body}`)
+    : undefined;
+  if (status < 300) return ok(json?.response?.data ?? json ?? body);
   const { code = `HTTP_${status}`, message = body, why = '', details } = json?.error ?? {};
   // An error with `details.version` belongs to a write that was stored.
   const isRefusal = status < 499 && details?.version === undefined;

@@ -67,8 +67,7 @@ export const channels: Workload = async (cluster) => async (round) => {
     });
     await Promise.all(deliveries);
     // The check reports any gap that is still unreported after this wait.
-    if (!history.isMixed)
-      await pollFor(REPORT_DELAY_MS, () => [...channelGaps(history)].length === 0);
+    await pollFor(REPORT_DELAY_MS, () => [...channelGaps(history)].length === 0);
     await stop();
   };
 };

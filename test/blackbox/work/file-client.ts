@@ -42,7 +42,7 @@ export function newWrite(round: Round, address: string, rest: Partial<WriteReque
 }
 
 export function write(
-  round: Round,
+  round: Pick<Round, 'recorder'>,
   host: Host,
   request: WriteRequest,
 ): Promise<Outcome<Output<'write'>>> {
@@ -101,9 +101,8 @@ export async function fetchLatest(
   }
   if (outcome.code !== 'NOT_FOUND' && outcome.code !== 'GONE') return outcome;
   const { version = 0, conflicts = 0, stale = false } = (outcome.details ?? {}) as Partial<File>;
-  // The file exists, but its content is unreachable. Release 0.5 only names the content's hash.
-  const isUnreachable = version > 0 || (host.build.isOld && /bafk/.test(outcome.error ?? ''));
-  if (outcome.code === 'NOT_FOUND' && isUnreachable) return outcome;
+  // The file exists, but its content is unreachable.
+  if (outcome.code === 'NOT_FOUND' && version > 0) return outcome;
   return ok({ version, value: null, conflicts, stale, matchesHash: true });
 }
 
@@ -113,9 +112,10 @@ export function read(
   address: string,
   wantsConsistent: boolean,
 ): Promise<Outcome<Output<'read'>>> {
-  const option = wantsConsistent && !host.build.isOld;
-  const input = { address, consistent: option || host.resolver === 'dht' };
-  return round.recorder.record('read', host.name, input, () => fetchLatest(host, address, option));
+  const input = { address, consistent: wantsConsistent || host.resolver === 'dht' };
+  return round.recorder.record('read', host.name, input, () =>
+    fetchLatest(host, address, wantsConsistent),
+  );
 }
 
 interface Entry {
@@ -151,8 +151,11 @@ export async function fetchVersions(host: Host, address: string): Promise<Versio
   ]);
 }
 
+/** Returns the writes to the round's own addresses. */
 export const writesByAddress = (round: Round): Map<string, WriteRequest[]> =>
   Map.groupBy(
-    all(round.history, 'write').map(({ input }) => input),
+    all(round.history, 'write')
+      .map(({ input }) => input)
+      .filter(({ address }) => address.startsWith(`${round.name}/`)),
     ({ address }) => address,
   );

@@ -299,10 +299,11 @@ export async function revisitFiles(round: Round, previous: Round): Promise<void>
   const sample = round.random.shuffle(all(previous.history, 'final-file')).slice(0, 12);
   for (const { host: name, input } of sample) {
     const { address, latest: before } = input;
-    const host = round.hosts.find((one) => one.name === name)!;
-    await round.eventually(`${name} reads ${address}`, async () => {
-      const now = must(await fetchLatest(host, address));
-      round.recorder.observe('earlier-file', name, { address, before, now });
+    const same = round.hosts.find((one) => one.name === name);
+    const host = same ?? round.anyHost();
+    await round.eventually(`${host.name} reads ${address}`, async () => {
+      const now = must(await fetchLatest(host, address, same === undefined));
+      round.recorder.observe('earlier-file', host.name, { address, before, now });
       return true;
     });
   }

@@ -35,7 +35,7 @@ const createKey = (
     timeoutMs,
   });
 
-const requestSignature = (host: Host, request: Input<'sign'>): Promise<Outcome<Signed>> =>
+export const requestSignature = (host: Host, request: Input<'sign'>): Promise<Outcome<Signed>> =>
   host.post('/v1/sign', {
     ...request,
     encoding: 'utf8',
@@ -43,13 +43,17 @@ const requestSignature = (host: Host, request: Input<'sign'>): Promise<Outcome<S
     ...(request.key === 'ecdsa' && { hash: 'sha256' }),
   });
 
-const exportKey = async (host: Host, name: string): Promise<string> =>
+export const exportKey = async (host: Host, name: string): Promise<string> =>
   must(await host.get<{ text: string }>(`/v1/keys/${name}/export`, { format: 'pem' })).text;
 
 /** Returns a signature in hex without the recovery byte that ECDSA may append. */
-const bare = (signature: string): string => signature.slice(0, 128);
+export const bare = (signature: string): string => signature.slice(0, 128);
 
-const verifies = (pem: string, { key, message }: Input<'sign'>, signature: string): boolean =>
+export const verifies = (
+  pem: string,
+  { key, message }: Input<'sign'>,
+  signature: string,
+): boolean =>
   verify(
     key === 'ecdsa' ? 'sha256' : null,
     Buffer.from(message),

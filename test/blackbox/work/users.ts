@@ -16,7 +16,7 @@ export const users: Workload = async (cluster) => {
   }
   await waitFor('the login', async () => {
     const links: string[] = [];
-    for (const host of hosts.slice(laptop.build.isOld ? -1 : -2)) {
+    for (const host of hosts.slice(-2)) {
       const access = must(await host.get<{ link: string | null; hosts: object[] }>('/v1/access'));
       if (access.link === null || access.hosts.length < hosts.length) return false;
       links.push(access.link);

@@ -1,0 +1,240 @@
+/**
+ * An operator who adds, removes and replaces hosts by the steps of docs/how-to/manage-hosts.md and
+ * replace-a-host.md, while the clients work and faults occur.
+ */
+import type { Faults } from './faults.ts';
+import type { Roster } from './harness/cluster.ts';
+import type { Host } from './harness/host.ts';
+import { type Goal, pollFor } from './harness/poll.ts';
+import { mapOutput, must, ok } from './history.ts';
+import type { Round } from './round.ts';
+import { HOLDERS, type StoredData, THRESHOLD } from './stored-data.ts';
+import { read, writesByAddress } from './work/file-client.ts';
+
+/** A step may have to copy the whole store. */
+const STEP_MS = 600_000;
+
+/** A step has timed out. The history says which. */
+class StuckError extends Error {}
+
+interface Status {
+  readonly ready: boolean;
+  readonly peers: number;
+  readonly voters: number;
+}
+
+const statusOf = async (host: Host): Promise<Status> => must(await host.get<Status>('/v1/status'));
+
+async function forAll<T>(items: readonly T[], test: (item: T) => Promise<boolean>) {
+  return (await Promise.all(items.map(test))).every(Boolean);
+}
+
+export const CHANGES = {
+  /** Grows from one host to three, and then alternates between five and three. */
+  resize: (operator) => (operator.size < 5 ? operator.grow() : operator.shrink()),
+  replace: (operator) => operator.replaceHealthyHosts(),
+  'replace-lost': (operator) => operator.replaceLostHosts(),
+} as const satisfies Record<string, (operator: Operator) => Promise<void>>;
+
+export type Change = keyof typeof CHANGES;
+
+/** @returns whether every step was completed in time. */
+export async function changeHosts(
+  change: Change,
+  round: Round,
+  faults: Faults,
+  data: StoredData,
+): Promise<boolean> {
+  try {
+    await CHANGES[change](new Operator(round, faults, data));
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof StuckError) return false;
+    throw thrown;
+  }
+}
+
+class Operator {
+  readonly #round: Round;
+  /** The hosts that get requests and faults, from the oldest to the newest. */
+  readonly #hosts: Host[];
+  readonly #faults: Faults;
+  readonly #data: StoredData;
+
+  constructor(round: Round, faults: Faults, data: StoredData) {
+    this.#round = round;
+    this.#hosts = round.cluster.hosts;
+    this.#faults = faults;
+    this.#data = data;
+  }
+
+  get size(): number {
+    return this.#hosts.length;
+  }
+
+  /** Adds two hosts. As soon as they vote, a minority of old hosts fails, so that they must count. */
+  async grow(): Promise<void> {
+    const old = [...this.#hosts];
+    await this.#add(2);
+    await this.#awaitVoters();
+    await this.#faults.outage(this.#round, this.#round.random.shuffle(old));
+    await this.#faults.next(this.#round);
+  }
+
+  /** Removes the two oldest hosts. */
+  async shrink(): Promise<void> {
+    await this.#reshare(this.#hosts.slice(2));
+    for (const host of this.#hosts.slice(0, 2)) await this.#retire(host);
+    await this.#awaitVoters();
+    await this.#faults.outage(this.#round, [this.#round.anyHost()]);
+  }
+
+  /** Each old host leaves as soon as its successor is ready and holds the keys. */
+  async replaceHealthyHosts(): Promise<void> {
+    for (const old of [...this.#hosts]) {
+      await this.#add(1);
+      await this.#reshare(this.#hosts.filter((host) => host !== old));
+      await this.#retire(old);
+      await this.#awaitVoters();
+    }
+    await this.#faults.outage(this.#round, [this.#round.anyHost()]);
+  }
+
+  /** Each old host fails permanently, as soon as the successor of the previous one votes. */
+  async replaceLostHosts(): Promise<void> {
+    for (const old of [...this.#hosts]) {
+      this.#hosts.splice(this.#hosts.indexOf(old), 1);
+      const loss = { fault: 'loss', hosts: [old.name] };
+      await this.#round.recorder.record('fault', old.name, loss, async () => {
+        await this.#round.cluster.discard(old);
+        return ok({});
+      });
+      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
+      const survivors = [...this.#hosts];
+      const [added] = await this.#add(1);
+      await this.#duringFault(`the keys move from ${old.name} to ${added!.name}`, async () => {
+        if (await this.#areHolders(this.#hosts)) return true;
+        const approval = ['replace', old.peerId, added!.peerId, '--no-wait', '--yes', old.name];
+        for (const host of survivors) must(await host.command('roster', ...approval));
+        return false;
+      });
+      await this.#awaitVoters();
+    }
+  }
+
+  async #step(goal: string, isReached: Goal): Promise<void> {
+    const { result } = await this.#round.recorder.record('recovery', 'all', { goal }, () =>
+      pollFor(STEP_MS, isReached),
+    );
+    if (result !== 'ok') throw new StuckError(goal);
+  }
+
+  /** Performs a step, every other time during a fault. */
+  async #duringFault(
+    goal: string,
+    isReached: Goal,
+    inject = () => this.#faults.next(this.#round),
+  ): Promise<void> {
+    const fault = this.size >= 3 && this.#faults.chance(0.5) ? inject() : undefined;
+    await Promise.all([fault, this.#step(goal, isReached).finally(() => fault)]);
+  }
+
+  /** Clients use the new hosts as soon as they are ready, which is before they have the data. */
+  async #add(count: number): Promise<Host[]> {
+    const { cluster, recorder } = this.#round;
+    const added: Host[] = [];
+    while (added.length < count) added.push(await cluster.newHost());
+    await this.#duringFault(`${added.map(({ name }) => name)} can serve requests`, () =>
+      forAll(added, async (host) => {
+        if (host.peerId === '') await cluster.join(host, this.#round.anyHost());
+        return (await statusOf(host)).ready;
+      }),
+    );
+    for (const { name } of added) recorder.observe('new-host', name, {});
+    this.#hosts.push(...added);
+    return added;
+  }
+
+  #awaitVoters(): Promise<void> {
+    return this.#duringFault(`all ${this.size} hosts vote`, () =>
+      forAll(this.#hosts, async (host) => (await statusOf(host)).voters === this.size),
+    );
+  }
+
+  #areHolders(holders: readonly Host[], keys = this.#data.keys): Promise<boolean> {
+    type Key = { status: string; parties: { peerId: string }[] };
+    return forAll(keys, (name) =>
+      forAll(holders, async (host) => {
+        const outcome = await host.get<Key>(`/v1/keys/${name}`);
+        if (outcome.result !== 'ok' || outcome.output.status !== 'active') return false;
+        const { parties } = outcome.output;
+        return parties.every((party) => holders.some(({ peerId }) => peerId === party.peerId));
+      }),
+    );
+  }
+
+  /** The holders consent by making the same request. The other hosts refuse it. */
+  #reshare(staying: readonly Host[]): Promise<void> {
+    const holders = staying.slice(0, HOLDERS);
+    const change = { threshold: THRESHOLD, participants: holders.map(({ peerId }) => peerId) };
+    return this.#duringFault(`the keys move to ${holders.map(({ name }) => name)}`, async () => {
+      for (const name of this.#data.keys) {
+        if (await this.#areHolders(holders, [name])) continue;
+        const outcomes = await Promise.all(
+          this.#hosts.map((host) => host.post(`/v1/keys/${name}/reshare`, change)),
+        );
+        must(outcomes.find(({ result }) => result === 'ok') ?? outcomes[0]!);
+      }
+      return this.#areHolders(holders);
+    });
+  }
+
+  /** Takes a healthy host away from the clients, removes it, and erases it. */
+  async #retire(old: Host): Promise<void> {
+    const round = this.#round;
+    this.#hosts.splice(this.#hosts.indexOf(old), 1);
+    await this.#step(`${old.name} has answered its clients`, () => old.isIdle);
+    if (this.#faults.chance(0.5)) {
+      await this.#duringFault(
+        `${old.name} leaves`,
+        () => this.#remove(old, 'leave'),
+        () => this.#faults.outage(round, [old]),
+      );
+    } else {
+      // A host that seems dead is removed at once, with the writes that only it has. So no fault
+      // may overlap this step.
+      const all = [old, ...this.#hosts];
+      await this.#step(`${old.name} is connected`, () =>
+        forAll(all, async (host) => (await statusOf(host)).peers >= all.length - 1),
+      );
+      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
+    }
+    // A former member must not answer from its outdated copy.
+    for (const address of [...writesByAddress(round).keys()].slice(0, 4)) {
+      await round.waitAtMost(500, read(round, old, address, true));
+    }
+    await round.cluster.discard(old);
+  }
+
+  /** Requests a removal, which may fail while data is being copied. @returns whether it is done. */
+  async #remove(old: Host, change: 'leave' | 'remove'): Promise<boolean> {
+    const isGone = (): Promise<boolean> =>
+      forAll(this.#hosts, async (host) =>
+        must(await host.get<Roster>('/v1/roster')).members.every(
+          ({ peerId }) => peerId !== old.peerId,
+        ),
+      );
+    if (await isGone()) return true;
+    const [host, route, body] =
+      change === 'leave'
+        ? [old, '/v1/leave', {}]
+        : [this.#round.anyHost(), '/v1/roster/remove', { peer: old.peerId }];
+    const input = { change, member: old.name };
+    must(
+      await this.#round.recorder.record('change-member', host.name, input, async () =>
+        mapOutput(await host.post<{ epoch: number }>(route, body), ({ epoch }) => ({ epoch })),
+      ),
+    );
+    return isGone();
+  }
+}

@@ -1,0 +1,305 @@
+/**
+ * The data with which a cluster starts, and which it must still have at the end of the run. With an
+ * empty store, a new host would catch up at once, and hide every bug in the transfer of data.
+ */
+import { execFileSync } from 'node:child_process';
+import { createCipheriv, hash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Cluster } from './harness/cluster.ts';
+import type { Host } from './harness/host.ts';
+import { waitFor } from './harness/poll.ts';
+import {
+  all,
+  type History,
+  type Input,
+  mapOutput,
+  must,
+  now,
+  type Operation,
+  type Outcome,
+  ok,
+  Recorder,
+} from './history.ts';
+import { fetchLatest, pinOf, ROOT, write } from './work/file-client.ts';
+import { bare, exportKey, requestSignature, verifies } from './work/signatures.ts';
+
+const KEY = 'stored';
+const CA = 'stored-ca';
+/** The keys have three holders, and get new ones before a holder leaves. */
+export const HOLDERS = 3;
+export const THRESHOLD = 2;
+const SMALL_REQUESTS = 16;
+const LARGE_REQUESTS = 2;
+const LARGE_TIMEOUT_MS = 300_000;
+/** The final check gives up after this long without progress. */
+const RETRY_MS = 30_000;
+/** The final check repeats or reports this many missing items before it reads further ones. */
+const MAX_MISSING = 100;
+const ABSENT = 'absent';
+
+export interface FillSize {
+  /** The number of small files. The numbers of purges, signatures and certificates follow from it. */
+  readonly files: number;
+  readonly largeFiles: number;
+  readonly largeFileBytes: number;
+}
+
+interface Item extends Input<'earlier-data'> {
+  /** Returns what a host has, in the terms of `expected`. */
+  look(host: Host): Promise<Outcome<string>>;
+}
+
+/** These are read with consistent reads, so waiting does not excuse a wrong result. */
+const isFile = ({ what }: Item): boolean => what === 'file' || what === 'large file';
+
+async function inParallel<T>(
+  items: readonly T[],
+  width: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  const queue = items.values();
+  const worker = async (): Promise<void> => {
+    for (const item of queue) await work(item);
+  };
+  await Promise.all(Array.from({ length: width }, worker));
+}
+
+const range = (count: number): number[] => Array.from({ length: Math.ceil(count) }, (_, i) => i);
+
+/** Incompressible bytes that depend on the seed: the key stream of AES-CTR. */
+const noise = (seed: string, length: number): Buffer =>
+  createCipheriv('aes-256-ctr', hash('sha256', seed, 'buffer'), Buffer.alloc(16)).update(
+    Buffer.alloc(length),
+  );
+
+/** Repeats a request of the setup until it succeeds. */
+async function insist<T>(what: string, request: () => Promise<Outcome<T>>): Promise<T> {
+  let output: T | undefined;
+  await waitFor(what, async () => {
+    output = must(await request());
+    return true;
+  });
+  return output!;
+}
+
+async function hashOfFile(host: Host, address: string): Promise<Outcome<string>> {
+  const outcome = await host.request<Buffer>('/v1/records/content', {
+    query: { address: ROOT + address, consistent: true },
+    signal: AbortSignal.timeout(LARGE_TIMEOUT_MS),
+  });
+  const isAbsent = outcome.result !== 'ok' && ['NOT_FOUND', 'GONE'].includes(outcome.code);
+  return isAbsent ? ok(ABSENT) : mapOutput(outcome, pinOf);
+}
+
+export class StoredData {
+  /** The attempts that wrote each register: a file with one conditional or quorum write. */
+  readonly registers: (readonly Operation<'write'>[])[] = [];
+  /** The names of the keys, once the cluster is large enough to have them. */
+  readonly keys: string[] = [];
+  readonly #cluster: Cluster;
+  readonly #size: FillSize;
+  readonly #items: Item[] = [];
+  #turn = 0;
+
+  constructor(cluster: Cluster, size: FillSize) {
+    this.#cluster = cluster;
+    this.#size = size;
+  }
+
+  async addFiles(): Promise<void> {
+    const { files, largeFiles, largeFileBytes } = this.#size;
+    await inParallel(range(files / 200), SMALL_REQUESTS, (i) => this.#addPurge(i));
+    await inParallel(range(largeFiles), LARGE_REQUESTS, (i) =>
+      this.#addFile('large file', `stored/large-${i}`, largeFileBytes),
+    );
+    await inParallel(range(files), SMALL_REQUESTS, (i) => {
+      if (i % 8 === 0) return this.#addRegister(`stored/lock-${i}`, { ifVersion: 0 });
+      if (i % 8 === 1) return this.#addRegister(`stored/setting-${i}`, { ack: 'quorum' });
+      return this.#addFile('file', `stored/file-${i}`, 100 + ((i * 997) % 8_000));
+    });
+  }
+
+  /** Adds signatures, certificates and revocations, once the cluster has enough hosts for a key. */
+  async addKeys(): Promise<void> {
+    const holders = this.#cluster.hosts.slice(0, HOLDERS);
+    if (this.keys.length > 0 || holders.length < HOLDERS) return;
+    const shape = { threshold: THRESHOLD, participants: holders.map(({ peerId }) => peerId) };
+    await this.#addSignatures(holders[0]!, shape);
+    await this.#addCertificates(holders[0]!, shape);
+    this.keys.push(KEY, CA);
+  }
+
+  /** Expects the files of a finished round to stay as they are. */
+  addRound(history: History): void {
+    const finals = new Map(all(history, 'final-file').map(({ input }) => [input.address, input]));
+    for (const { address, latest } of finals.values()) {
+      this.#expectFile('file', address, latest.value === null ? ABSENT : pinOf(latest.value));
+    }
+  }
+
+  /** Reads every item on one host, taking the hosts in turn, and records the results. */
+  async verify(recorder: Recorder): Promise<void> {
+    const attempts = new Map<Item, Operation>();
+    const waiting = new Set(this.#items);
+    const attempt = async (item: Item): Promise<void> => {
+      if (!attempts.has(item) && attempts.size >= MAX_MISSING) return;
+      const { what, name, expected } = item;
+      const own = new Recorder();
+      const host = this.#nextHost();
+      const outcome = await own.record('earlier-data', host.name, { what, name, expected }, () =>
+        item.look(host),
+      );
+      attempts.set(item, own.operations[0]!);
+      if (outcome.result !== 'ok' || (outcome.output !== expected && !isFile(item))) return;
+      waiting.delete(item);
+      attempts.delete(item);
+      recorder.operations.push(...own.operations);
+    };
+    for (let progress = now(); waiting.size > 0 && now() < progress + RETRY_MS; ) {
+      const before = waiting.size;
+      const { large = [], small = [] } = Object.groupBy(waiting, ({ what }) =>
+        what === 'large file' ? 'large' : 'small',
+      );
+      await inParallel(large, LARGE_REQUESTS, attempt);
+      await inParallel(small, SMALL_REQUESTS, attempt);
+      if (waiting.size < before) progress = now();
+      else await sleep(2_000);
+    }
+    recorder.operations.push(...attempts.values());
+  }
+
+  #nextHost(): Host {
+    const { hosts } = this.#cluster;
+    return hosts[this.#turn++ % hosts.length]!;
+  }
+
+  #expectFile(what: 'file' | 'large file', name: string, expected: string): void {
+    this.#items.push({ what, name, expected, look: (host) => hashOfFile(host, name) });
+  }
+
+  #put(host: Host, address: string, content: Buffer): Promise<unknown> {
+    return insist(`the file ${address}`, () =>
+      host.request('/v1/records/put', {
+        query: { address: ROOT + address, ack: 'quorum' },
+        headers: { 'idempotency-key': `"${address}"` },
+        body: content,
+        signal: AbortSignal.timeout(LARGE_TIMEOUT_MS),
+      }),
+    );
+  }
+
+  async #addFile(what: 'file' | 'large file', address: string, length: number): Promise<void> {
+    const content = noise(address, length);
+    await this.#put(this.#nextHost(), address, content);
+    this.#expectFile(what, address, pinOf(content));
+  }
+
+  async #addRegister(address: string, mode: { ifVersion: 0 } | { ack: 'quorum' }): Promise<void> {
+    const [host, recorder] = [this.#nextHost(), new Recorder()];
+    const request = { address, key: address, value: address, ...mode };
+    await insist(`the file ${address}`, () => write({ recorder }, host, request));
+    this.registers.push(recorder.operations as Operation<'write'>[]);
+    this.#expectFile('file', address, pinOf(address));
+  }
+
+  async #addPurge(index: number): Promise<void> {
+    const [host, address] = [this.#nextHost(), `stored/purged-${index}`];
+    const secret = noise(address, index % 2 === 0 ? 100 : 100_000);
+    await this.#put(host, address, secret);
+    await insist(`the purge of ${address}`, () =>
+      host.post('/v1/records/purge', { address: ROOT + address }),
+    );
+    this.#items.push({
+      what: 'purge',
+      name: address,
+      expected: ABSENT,
+      async look(reader) {
+        const latest = await hashOfFile(reader, address);
+        if (latest.result !== 'ok' || latest.output !== ABSENT) return latest;
+        const pinned = await fetchLatest(reader, `*=${pinOf(secret)}/${address}`);
+        return mapOutput(pinned, ({ value }) => (value === null ? ABSENT : 'readable by its hash'));
+      },
+    });
+  }
+
+  async #addSignatures(holder: Host, shape: object): Promise<void> {
+    await insist(`the key ${KEY}`, () =>
+      holder.post('/v1/keys', { name: KEY, suite: 'ed25519', ...shape }),
+    );
+    const pem = await exportKey(holder, KEY);
+    await inParallel(range(this.#size.files / 20), 4, async (i) => {
+      const request = { key: KEY, message: `stored-${i}` };
+      const { signature, address } = await insist(`the signature of ${request.message}`, () =>
+        requestSignature(holder, request),
+      );
+      this.#items.push({
+        what: 'signature',
+        name: address,
+        expected: bare(signature),
+        look: async (host) =>
+          mapOutput(
+            await host.get<{ bytes: string }>('/v1/records/get', { address }),
+            ({ bytes }) =>
+              bytes.includes(bare(signature)) ? bare(signature) : 'another signature',
+          ),
+      });
+    });
+    const fresh = { key: KEY, message: 'after the run' };
+    this.#items.push({
+      what: 'key',
+      name: KEY,
+      expected: 'signs',
+      // Only a holder may request a signature, so a retry on the next host may be needed.
+      look: async (host) =>
+        mapOutput(await requestSignature(host, fresh), ({ signature }) =>
+          verifies(pem, fresh, signature) ? 'signs' : 'signs with another key',
+        ),
+    });
+  }
+
+  async #addCertificates(holder: Host, shape: object): Promise<void> {
+    const route = `/v1/ca/${CA}`;
+    await insist(`the CA ${CA}`, () =>
+      holder.post('/v1/ca', { name: CA, names: ['*.lab'], ...shape }),
+    );
+    const generate = 'req -new -newkey ed25519 -nodes -keyout /dev/null -subj /CN=web.lab';
+    const csr = String(execFileSync('openssl', generate.split(' '), { stdio: 'pipe' }));
+    const issue = (host: Host) =>
+      host.post<{ serial: string }>(`${route}/certificates`, { csr, san: ['web.lab'] });
+    const revoked: string[] = [];
+    for (const i of range(1 + this.#size.files / 200)) {
+      const { serial } = await insist('a certificate', () => issue(holder));
+      if (i % 2 === 1) revoked.push(serial);
+      this.#items.push({
+        what: 'certificate',
+        name: serial,
+        expected: i % 2 === 1 ? 'revoked' : 'valid',
+        look: async (host) =>
+          mapOutput(
+            await host.get<{ entries: { state: string }[] }>(`${route}/certificates`, { serial }),
+            ({ entries }) => entries[0]?.state ?? ABSENT,
+          ),
+      });
+    }
+    await insist('the revocation', () =>
+      holder.post(`${route}/revoke`, { serials: revoked, reason: 'superseded' }),
+    );
+    for (const serial of revoked) {
+      this.#items.push({
+        what: 'revocation',
+        name: serial,
+        expected: 'listed',
+        look: async (host) =>
+          mapOutput(await host.get<{ newest: string | null }>(`${route}/lists`), ({ newest }) =>
+            Buffer.from(newest ?? '', 'base64').includes(serial, 0, 'hex') ? 'listed' : ABSENT,
+          ),
+      });
+    }
+    this.#items.push({
+      what: 'key',
+      name: CA,
+      expected: 'signs',
+      look: async (host) => mapOutput(await issue(host), () => 'signs'),
+    });
+  }
+}
