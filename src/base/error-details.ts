@@ -16,6 +16,8 @@ type ClientDetails = {
   readonly conflicts?: number;
   /** The host that reported a deletion may lack a later version. */
   readonly stale?: boolean;
+  /** The version exists, but no member has its content. */
+  readonly lost?: boolean;
   /** The host lacks a version that the client has seen. */
   readonly lagging?: boolean;
   /** An address of the host refused the connection, so the network works. */

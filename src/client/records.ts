@@ -338,7 +338,8 @@ export class Records {
       const failure = toBzzzError(error);
       if (rejectsConsistent(failure)) throw noConsistentReads();
       // NOT_FOUND or GONE can also come from a host that is lagging.
-      const version = failure.code === 'NOT_FOUND' ? 0 : goneVersion(failure);
+      const isAbsent = failure.code === 'NOT_FOUND' && failure.details.lost !== true;
+      const version = isAbsent ? 0 : goneVersion(failure);
       if (version !== null && this.#isOld({ version }, address))
         throw laggingHostError(host, address);
       this.#noteGone(address, failure);

@@ -16,6 +16,7 @@ import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
+import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
 import { restBlockers } from './rest-blockers.ts';
 import type { RiskFacts } from './risk-facts.ts';
@@ -26,6 +27,7 @@ const KEPT_FINDINGS: readonly WarningId[] = ['access-suspended', 'ca-restored', 
 const DIAL_MS = 3_000;
 /** The command waits 9 s for the daemon. Keys that are not checked in time keep their last result. */
 const CHECK_MS = 5_000;
+const LOST_NAMES = 10;
 
 /** Can take as long as a dial timeout plus the dial-back request. */
 export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
@@ -34,9 +36,10 @@ export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
   const { view, self } = roster;
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
-  const [members, gaps] = await Promise.all([
+  const [members, gaps, lost] = await Promise.all([
     Promise.all(peers.map((peer) => memberFacts(node, peer))),
     node.gaps(),
+    lostFiles(context),
     node.party.checkHolders(CHECK_MS),
   ]);
   const progress = progressOf(node);
@@ -61,12 +64,28 @@ export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
     riskyKeys: node.party
       .candidateKeys(({ allow }) => allow !== undefined)
       .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
+    ...lost,
     members,
     steps,
     absent,
     checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
     warnings: await warningsOf(context, { ...progress, risks }),
   };
+}
+
+/** Content counts as lost only if every member responds, so an offline member saves the search. */
+async function lostFiles({ node }: WarningContext): Promise<Partial<NodeFacts>> {
+  const { versions, lostContent } = node.records;
+  if (versions.isStale || versions.unreachable.length > 0) return {};
+  try {
+    const { lost, isComplete } = await lostContent.find({ limit: LOST_NAMES, timeoutMs: CHECK_MS });
+    const names = lost.files.map(({ address }) => pathOfAddress(address) ?? address);
+    return { lostFiles: { count: lost.count, names }, isSearchIncomplete: !isComplete };
+  } catch (err) {
+    // A failing disk must not hide the other findings, one of which reports it.
+    node.deps.log.debug({ err }, 'failed to search for lost files');
+    return { isSearchIncomplete: true };
+  }
 }
 
 function checklistFacts(

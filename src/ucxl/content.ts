@@ -11,7 +11,7 @@
 import { ChunkReader } from '../base/chunk-reader.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Added } from '../dht/blocks/blocks.ts';
+import type { Added, ContentFacts } from '../dht/blocks/blocks.ts';
 import { asBlockList } from '../dht/blocks/list.ts';
 import { meets } from '../dht/quorum.ts';
 import { refusalsField, type WriteOutcome } from '../dht/refusal.ts';
@@ -29,6 +29,7 @@ export interface BlockStorage {
   ): Promise<WriteOutcome>;
   read(list: Uint8Array, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   has(root: string): boolean;
+  describe(root: string): Pick<ContentFacts, 'list'>;
 }
 
 /** The bytes to store, as one buffer or as a stream. */

@@ -53,6 +53,8 @@ import {
 import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
   addressDeleted,
+  contentDeleted,
+  contentLost,
   contentMissing,
   contentUnreachable,
   erasedByPurge,
@@ -357,10 +359,17 @@ export class Resolver {
 
   async #find(target: ConcreteAddress, options: ReadOptions): Promise<FoundContent> {
     requireUsedBase(target);
-    const kind = findKind(this.#rules.kinds, target);
     if (this.#versions !== undefined && this.hasVersions(target)) {
       return this.#findVersion(this.#versions, target, options);
     }
+    return this.#findRecord(target, options).catch(async (thrown: unknown) => {
+      throw await this.#explainFailure(target, undefined, thrown, options);
+    });
+  }
+
+  /** Reads a record, or content by its pin. */
+  async #findRecord(target: ConcreteAddress, options: ReadOptions): Promise<FoundContent> {
+    const kind = findKind(this.#rules.kinds, target);
     if (kind === undefined) await this.#requireNotPurged(target);
     const result = await this.#readFor(target, kind, options);
     const hasQuorum = (result.certain ?? result.majority) !== false;
@@ -368,7 +377,6 @@ export class Resolver {
       throw new BzzzError('NO_QUORUM', `too few replicas of ${format(target)} are reachable`);
     }
     if (options.consistent === true && result.certain === false) throw contentUnreachable(target);
-    if (result.records.length === 0 && kind === undefined) await this.#requireNotPruned(target);
     if (result.certain === false) throw notFoundUncertain(target);
     if (result.records.length === 0) throw notFound(target, refusalText(result));
     const { copy, version } = selectReplica(target, result.records, kind);
@@ -409,18 +417,8 @@ export class Resolver {
     if (pin === null) throw addressDeleted(target, version, siblings, { conflicts, stale });
     if (purgedBy !== undefined) throw erasedByPurge(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
-    const found = await this.#find(pinned, options).catch(async (thrown: unknown) => {
-      const { code, details } = toBzzzError(thrown);
-      if (code === 'NO_QUORUM' && options.consistent === true) {
-        // The latest version is never pruned, but it can repeat the content of a version that was.
-        const isPruned = target.temporal.form !== 'latest' && (await versions.prunedVersion(pin));
-        throw isPruned ? prunedByRetention(target, version) : contentUnreachable(target);
-      }
-      // If every member was asked and none has the content, it must have been pruned.
-      const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
-      const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
-      if (code === 'GONE' || (isNowhere && queriedAll)) throw prunedByRetention(target, version);
-      throw code === 'NOT_FOUND' ? contentMissing(target, version) : thrown;
+    const found = await this.#findRecord(pinned, options).catch(async (thrown: unknown) => {
+      throw await this.#explainFailure(target, version, thrown, options);
     });
     const meta: ResolvedMeta = {
       ...found.meta,
@@ -443,10 +441,47 @@ export class Resolver {
     if (purged !== undefined) throw erasedByPurge(target, purged);
   }
 
-  /** @throws GONE if this host has pruned the pinned content. */
-  async #requireNotPruned(target: ConcreteAddress): Promise<void> {
-    const version = await this.#versions?.prunedVersion(pinnedLocation(target).suffix);
-    if (version !== undefined) throw prunedByRetention(target, version);
+  /**
+   * Says why content could not be read. It is *pruned* or *deleted* only if this host has evidence of
+   * that, *lost* if every member has responded without it, and otherwise unreachable.
+   * @param selected the version that was read, or undefined if the address has a pin instead.
+   * @returns the error to throw.
+   */
+  async #explainFailure(
+    target: ConcreteAddress,
+    selected: VersionMetadata | undefined,
+    thrown: unknown,
+    { consistent, localOnly }: ReadOptions,
+  ): Promise<unknown> {
+    const versions = this.#versions;
+    const { temporal } = target;
+    const pin = selected?.pin ?? (temporal.form === 'pin' ? temporal.cid : undefined);
+    const { code, details, cause } = toBzzzError(thrown);
+    const isAbsent = code === 'NOT_FOUND' || (code === 'NO_QUORUM' && consistent === true);
+    if (!isAbsent || !versions || !pin || findKind(this.#rules.kinds, target)) return thrown;
+    const at = series(target);
+    // The latest version is never pruned, even if it repeats the content of a version that was.
+    const isLatest = await versions.isLatestContent(at, pin);
+    const pruned = isLatest ? undefined : await versions.prunedVersion(pin);
+    if (pruned !== undefined) return prunedByRetention(target, selected ?? pruned);
+    // For unpinned content, the block store wraps the error of the transfer.
+    const failure = details.isGivenUp === true ? toBzzzError(cause) : toBzzzError(thrown);
+    const isBlock = failure.details.piece !== undefined;
+    const unreachable = consistent ? contentUnreachable(target) : failure;
+    const version = selected ?? (await versions.withContent(at, pin));
+    if (version === undefined) return isBlock && details.isGivenUp !== true ? unreachable : thrown;
+    if (versions.isDeleted(version)) {
+      if (selected === undefined) return thrown;
+      return (isLatest ? contentDeleted : prunedByRetention)(target, version);
+    }
+    const { certain, piece, asked, lacking } = failure.details;
+    const hasAllAnswers = isBlock ? lacking === asked : code === 'NOT_FOUND' && certain !== false;
+    if (localOnly !== true && hasAllAnswers && (await versions.isLost(version))) {
+      return isBlock
+        ? contentLost(target, version, 'NOT_FOUND', { piece, asked, lacking })
+        : contentLost(target, version, selected === undefined ? 'NOT_FOUND' : 'GONE');
+    }
+    return consistent || isBlock ? unreachable : contentMissing(target, version);
   }
 
   /**
@@ -513,16 +548,12 @@ export class Resolver {
     if (options.localOnly === true && !isLocal)
       throw notFound(target, 'the blocks of the content are not stored on this host');
     const source = isLocal ? 'local' : 'dht';
-    const versions = this.#versions;
+    const explain = (thrown: unknown) => this.#explainFailure(target, version, thrown, options);
     async function* read(signal?: AbortSignal): AsyncGenerator<Uint8Array> {
       try {
         yield* blocks.read(bytes, signal);
       } catch (thrown) {
-        const { code, details } = toBzzzError(thrown);
-        if (details.isGivenUp !== true)
-          throw options.consistent && code === 'NOT_FOUND' ? contentUnreachable(target) : thrown;
-        const old = version ?? (await versions?.prunedVersion(meta.pin));
-        throw old === undefined ? thrown : prunedByRetention(target, old);
+        throw signal?.aborted ? thrown : await explain(thrown);
       }
     }
     return { ...meta, size, source, read };
@@ -568,10 +599,12 @@ export class Resolver {
 
   /**
    * Tries the version store first, because small contents of versions are replicated to every host.
+   * A holder of large content likewise has its block list.
    */
   async #readContent(target: ConcreteAddress, options: ReadOptions): Promise<ReadResult> {
     const location = pinnedLocation(target);
-    const bytes = await this.#versions?.content(location.suffix);
+    const pin = location.suffix;
+    const bytes = (await this.#versions?.content(pin)) ?? this.#blocks?.describe(pin).list;
     if (bytes === undefined) return this.#readElsewhere(location, options);
     const own = { records: location.open(bytes), source: 'local', holders: [this.#self] } as const;
     if (options.strict !== true) return own;

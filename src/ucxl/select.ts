@@ -20,7 +20,9 @@
  */
 
 import { counted } from '../base/counted.ts';
+import type { ErrorDetails } from '../base/error-details.ts';
 import { BzzzError } from '../base/errors.ts';
+import { LOST_REMEDY } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { limitText } from '../base/size-text.ts';
@@ -215,6 +217,36 @@ export function prunedByRetention(
     why: `none of the reachable hosts has the content of version ${seq}, written by ${author} at ${time}`,
     hint: 'read a newer version; BZZZ_KEEP_VERSIONS sets how many versions are kept',
     details: { version: seq, writer: author, time },
+  });
+}
+
+/** GONE for a latest version whose large content was deleted by `bzzz rm HASH`. */
+export function contentDeleted(
+  address: ConcreteAddress,
+  { seq, author, timeMs }: VersionMetadata,
+): BzzzError {
+  return new BzzzError('GONE', `the content at ${format(address)} was deleted`, {
+    why: `version ${seq} exists, but an operator deleted its content by hash`,
+    hint: 'write or delete the file',
+    details: { version: seq, writer: author, time: new Date(timeMs).toISOString() },
+  });
+}
+
+/**
+ * The error for content that no member has, and that nobody is known to have deleted.
+ * @param code GONE, or NOT_FOUND for a read by pin and for a missing block.
+ */
+export function contentLost(
+  address: ConcreteAddress,
+  { seq, author, timeMs }: VersionMetadata,
+  code: 'GONE' | 'NOT_FOUND',
+  details: ErrorDetails = {},
+): BzzzError {
+  const time = new Date(timeMs).toISOString();
+  return new BzzzError(code, `the content at ${format(address)} is lost`, {
+    why: `every member responded, and none has a complete copy of version ${seq}, written by ${author} at ${time}`,
+    hint: `${LOST_REMEDY}; \`bzzz doctor\` lists the files whose latest version is lost`,
+    details: { ...details, version: seq, writer: author, time, lost: true },
   });
 }
 

@@ -58,6 +58,14 @@ export interface VersionReader {
   prunedVersion(pin: string): Promise<VersionMetadata | undefined>;
   /** Returns undefined unless all versions that reference this content are purged. */
   purgedContent(pin: string): Promise<Purged | undefined>;
+  /** Returns the newest version of an address that has this content, including siblings. */
+  withContent(at: string, pin: string): Promise<VersionMetadata | undefined>;
+  /** Whether the latest version of an address has this content. */
+  isLatestContent(at: string, pin: string): Promise<boolean>;
+  /** Whether an operator or a retention policy has released the large content of a version. */
+  isDeleted(version: VersionMetadata): boolean;
+  /** Asks all members. True only if every one responds without a complete copy of the content. */
+  isLost(version: VersionMetadata): Promise<boolean>;
   /** The members that are not connected. */
   readonly unreachable: readonly PeerId[];
   /** Whether other members may have newer versions. */

@@ -52,6 +52,7 @@ class MemoryBlocks implements BlockStorage {
     this.roots.add(root);
     return { root, list, size };
   }
+  describe = () => ({ list: undefined });
   async ensure(root: string, list?: Uint8Array) {
     this.ensured.push([root, list]);
     return this.outcome;

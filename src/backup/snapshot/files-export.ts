@@ -55,7 +55,7 @@ export interface FileSources {
 /** The parts of a node's record and content stores that an export reads. */
 export interface ExportedRecords {
   readonly files: FileSources;
-  readonly versions: Pick<Versions, 'isStale' | 'unreachable'>;
+  readonly versions: Pick<Versions, 'isStale' | 'unreachable' | 'isDeleted'>;
   readonly content: { readonly blocks: Blocks };
   readonly backends: { readonly store: Pick<SwitchedStore, 'get' | 'usesNetwork'> };
 }
@@ -94,6 +94,8 @@ class FileExport {
   readonly #failed = new Set<PeerId>();
   /** The result of `#scanUnpinned`, which runs when it is first needed. */
   #unpinned: ReadonlyMap<string, readonly Reference[]> | undefined;
+  /** The same for `#scanRequired`. */
+  #required: ReadonlyMap<string, Reference> | undefined;
 
   constructor(records: ExportedRecords, signal: AbortSignal) {
     const { end, total } = records.files.store;
@@ -260,21 +262,24 @@ class FileExport {
 
   /**
    * Classifies content that could not be read. A host may not know that content was deleted before
-   * it joined. As in the resolver, old content therefore counts as pruned if every member lacks it.
+   * it joined, so old content that every member lacks is left out. It gets no tombstone, which would
+   * make a restored host report it as pruned.
    * @param isCertain whether every host that was asked has responded.
    */
   async #absent(pin: string, isCertain: boolean, version?: Version): Promise<FileItem> {
     const { files, content, versions, backends } = this.#records;
     const { statements, isUnpinned, isRemovedHere } = content.blocks.describe(pin);
-    if ((await files.contents.tombstone(pin)) !== undefined)
-      return { t: 'pruned', pin, statements };
+    this.#required ??= await this.#scanRequired();
     const { kept, isReleased } = await this.#usage(pin, version);
+    // Another file than that of the first version can have the content in its latest version.
+    const required = (await this.#findRequired(kept)) ?? this.#required.get(pin);
+    if (required === undefined && (await files.contents.tombstone(pin)) !== undefined)
+      return { t: 'pruned', pin, statements };
     if (isReleased || isRemovedHere) return { t: 'deleted', pin, statements };
     const isOnline = !versions.isStale && backends.store.usesNetwork;
     const askedAll = isOnline && versions.unreachable.length + this.#failed.size === 0;
-    const required = await this.#findRequired(kept);
     if (isCertain && askedAll && required === undefined)
-      return isUnpinned ? { t: 'deleted', pin, statements } : { t: 'pruned', pin, statements: [] };
+      return { t: 'deleted', pin, statements: isUnpinned ? statements : [] };
     const example = required ?? kept[0] ?? version;
     this.#addExample(example === undefined ? pin : labelOf(example));
     return { t: 'missing', pin, statements: [] };
@@ -321,6 +326,23 @@ class FileExport {
       }
       n += Math.max(1, batch.length);
       await nextTurn();
+    }
+    return found;
+  }
+
+  /** Returns the required latest versions whose content this host lacks, by its pin. */
+  async #scanRequired(): Promise<ReadonlyMap<string, Reference>> {
+    const { files, content, versions } = this.#records;
+    const found = new Map<string, Reference>();
+    let scanned = 0;
+    for await (const [, read] of files.store.scanAddresses('a/')) {
+      if (++scanned % BATCH_SIZE === 0) await nextTurn();
+      this.#signal.throwIfAborted();
+      const latest = read();
+      const { pin } = latest;
+      if (pin === null || content.blocks.has(pin) || versions.isDeleted(latest)) continue;
+      if (!(await files.contents.has(pin)) && (await this.#isRequired(latest)))
+        found.set(pin, latest);
     }
     return found;
   }

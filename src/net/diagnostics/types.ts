@@ -185,6 +185,10 @@ export interface NodeFacts {
   /** The keys that have warnings about their signing rules. */
   readonly riskyKeys?: readonly { readonly name: string; readonly warnings: readonly string[] }[];
   readonly checklistNotes?: readonly Note[];
+  /** The files whose latest content no member has, and the names of some. */
+  readonly lostFiles?: { readonly count: number; readonly names: readonly string[] } | undefined;
+  /** Whether the search for lost files timed out, so that there may be more. */
+  readonly isSearchIncomplete?: boolean;
   readonly members: readonly MemberFacts[];
   /** The remaining steps of a restore or replacement, and the hosts whose absence they explain. */
   readonly steps?: readonly Step[];

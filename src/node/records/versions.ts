@@ -110,7 +110,7 @@ export interface VersionNetworkDeps {
   readonly isRestored: boolean;
   /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;
-  readonly blocks: Pick<Blocks, 'own' | 'unpin'>;
+  readonly blocks: Blocks;
   readonly peerSpace: PeerSpace;
   readonly copies: OtherCopies;
 }
@@ -182,6 +182,8 @@ export function createVersions(deps: VersionNetworkDeps) {
     exchange,
     writer,
     peerSpace,
+    clock,
+    blocks: deps.blocks,
     hasLargeOfSize: (size) => deps.blocks.own.list().some((one) => one.size === size),
     members,
     connected,

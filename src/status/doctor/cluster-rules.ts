@@ -6,7 +6,7 @@
  */
 import { counted } from '../../base/counted.ts';
 import { clockOffsetText } from '../../base/duration-text.ts';
-import { SET_CLOCK } from '../../base/hints.ts';
+import { LOST_REMEDY, SET_CLOCK } from '../../base/hints.ts';
 import { stepText } from '../../base/step-text.ts';
 import { majorityOffset } from '../../net/clock-skew.ts';
 import type { Advice, Facts, MemberFacts, NodeFacts, Rule } from '../../net/diagnostics/types.ts';
@@ -133,6 +133,19 @@ export const CLUSTER_RULES: readonly Rule[] = [
         remedy: 'set a unique BZZZ_NODE_NAME on each host and restart its daemon',
       })),
     ),
+  },
+  {
+    id: 'files-lost',
+    find: nodeRule(({ lostFiles, isSearchIncomplete }) => {
+      if (!lostFiles?.count) return NONE;
+      const { count, names } = lostFiles;
+      const files = `${isSearchIncomplete ? 'at least ' : ''}${counted(count, 'file')}`;
+      const more = count > names.length ? ` and ${count - names.length} more` : '';
+      return advise(
+        `the content of ${files} is lost, because no member has it: ${names.join(', ')}${more}`,
+        LOST_REMEDY,
+      );
+    }),
   },
   {
     id: 'versions',

@@ -18,12 +18,19 @@ const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
 export const notesOf = (node: NodeFacts, ignored: readonly string[] = []): readonly Note[] =>
   allNotes(node).filter(({ id }) => !isIgnored(id, ignored));
 
+const SEARCH_INCOMPLETE: Note = {
+  id: 'files-unchecked',
+  text: 'this host could not check all files for lost content in time',
+  remedy: 'run `bzzz doctor` again when the hosts are less busy; a snapshot checks every file',
+};
+
 const allNotes = (node: NodeFacts): readonly Note[] => [
   ...(node.checklistNotes ?? []),
   ...overloadNotes(node),
   ...addressNotes(node),
   ...restNotes(node),
   ...ruleNotes(node),
+  ...(node.isSearchIncomplete ? [SEARCH_INCOMPLETE] : []),
   ...node.warnings.flatMap(({ id, text, remedy }) => (isNote(id) ? { id, text, remedy } : [])),
 ];
 

@@ -121,6 +121,34 @@ describe('a consistent read', () => {
     });
   });
 
+  it('reports content as lost only once every member has responded without it', async () => {
+    const { lan, a, b, c, read } = await setup();
+    await lan.syncAll();
+    const [old, latest] = [contentPin(utf8Bytes('old')), contentPin(utf8Bytes('new'))];
+    for (const host of [a, b, c]) await host.contents.drop([old, latest]);
+    const first = PAGE.replace('handbook/', 'handbook/*~1/');
+    const pinned = PAGE.replace('handbook/', `handbook/*=${latest}/`);
+    const lost = { message: expect.stringContaining('is lost'), details: { lost: true } };
+    for (const options of [{}, CONSISTENT]) {
+      for (const at of [PAGE, first])
+        await expect(read(options, at)).rejects.toMatchObject({ code: 'GONE', ...lost });
+      await expect(read(options, pinned)).rejects.toMatchObject({ code: 'NOT_FOUND', ...lost });
+    }
+    // A tombstone is evidence of pruning, except for the latest version.
+    await a.contents.drop(
+      [old, latest],
+      new Map([
+        [old, 0],
+        [latest, 1],
+      ]),
+    );
+    await expect(read({}, first)).rejects.toThrow('has been pruned');
+    await expect(read()).rejects.toMatchObject(lost);
+    lan.cut = (_from, to) => to === c.signer.peerId;
+    await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND', details: { certain: false } });
+    await expect(read(CONSISTENT)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+  });
+
   it('refuses a built-in record', async () => {
     const { read } = await setup();
     await expect(read(CONSISTENT, BUILT_IN)).rejects.toMatchObject({ code: 'BAD_REQUEST' });

@@ -1,4 +1,4 @@
-/** Purges files on three real nodes, and searches their data directories. */
+/** Purges and loses files on three real nodes, and searches their data directories. */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,10 +6,13 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type FileEntry, FilesChecker } from '../../../src/backup/snapshot/files.ts';
-import { exportFiles } from '../../../src/backup/snapshot/files-export.ts';
+import { exportFiles, type FileSources } from '../../../src/backup/snapshot/files-export.ts';
 import { importFiles } from '../../../src/backup/snapshot/files-import.ts';
+import type { PeerId } from '../../../src/base/brands.ts';
 import { contentPin } from '../../../src/base/codec.ts';
+import type { VersionStorage } from '../../../src/node/records/versions.ts';
 import type { PurgeResponse } from '../../../src/schemas/purge-schemas.ts';
+import type { DiagnosisResponse } from '../../../src/schemas/schemas.ts';
 import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { openStore } from '../../../src/storage/store.ts';
@@ -209,6 +212,48 @@ it('refuses the copies of a host that has not erased them yet', async () => {
   c = await start('c');
   await vi.waitFor(async () => expect(await onDisk(c, [small, large])).toBe(0), WAIT);
   await synced();
+});
+
+it('tells lost content from unreachable, deleted and uncopied content', async () => {
+  const sizes = { small: 100, large: 60_000, deleted: 60_000, single: 100 };
+  const pins = new Map<string, string>();
+  for (const [path, size] of Object.entries(sizes))
+    pins.set(path, (await put(c, path, randomBytes(size))).pin);
+  await synced();
+  const drop = async ({ node: { records } }: Host, path: string): Promise<void> => {
+    // A later scan would notice the gap, and fetch the content again.
+    await (records.files as FileSources & VersionStorage).wantList.scan();
+    await records.files.contents.drop([pins.get(path)!]);
+    await records.content.blocks.drop(pins.get(path)!);
+  };
+  const find = async (without: readonly PeerId[] = []) => {
+    const { lost, unreachable } = await a.node.records.lostContent.find({ without });
+    return [lost, unreachable].map(({ files }) => files.map(({ address }) => address).sort());
+  };
+  expect(await find()).toEqual([[], []]);
+  await c.node.records.content.blocks.unpin(pins.get('deleted')!);
+  await expect(read(a, at('deleted'))).rejects.toThrow('was deleted');
+  await Promise.all([a, b, c].flatMap((host) => [drop(host, 'small'), drop(host, 'large')]));
+  for (const host of [a, b]) await drop(host, 'single');
+  const lost = [at('large'), at('small')];
+  expect(await find()).toEqual([lost, []]);
+  expect(await find([c.peerId])).toEqual([[at('large'), at('single'), at('small')], []]);
+  expect(await find([a.peerId])).toEqual([lost, []]);
+  for (const address of lost)
+    await expect(read(a, address)).rejects.toMatchObject({ details: { lost: true, version: 1 } });
+  const { findings } = await a.call<DiagnosisResponse>('GET', '/v1/doctor');
+  expect(findings.find(({ id }) => id === 'files-lost')?.text).toMatch(/2 files .*: large, small$/);
+
+  await stop(c);
+  await synced();
+  expect(await find()).toEqual([[], [at('large'), at('single'), at('small')]]);
+  for (const address of lost)
+    await expect(read(a, address)).rejects.toMatchObject({ details: { certain: false } });
+  c = await start('c');
+  for (const path of pins.keys())
+    await a.node.records.versions.remove(a.node.records.resolver, at(path), {});
+  await synced();
+  expect(await find()).toEqual([[], []]);
 });
 
 it('keeps the purge in new snapshots, and applies it to a host restored from an old one', async () => {

@@ -84,6 +84,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   ],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
+  [running({ lostFiles: { count: 12, names: ['a', 'b'] } }), 'files-lost'],
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
 ];
 

@@ -142,6 +142,7 @@ describe('a large content', () => {
       },
       ensure: async () => ({ ack: 'quorum', holders: [AUTHOR], pending: 0, ...outcome }),
       has: (pin) => pins.has(pin),
+      describe: () => ({ list: undefined }),
       async *read() {},
     };
     const lan = new TestLan();

@@ -309,5 +309,6 @@ export function versionsOf(
   const members = (): readonly PeerId[] => lan.hosts.map(({ signer }) => signer.peerId);
   const connected = (): readonly PeerId[] => members().filter((peer) => peer !== self);
   const eraser = { protectWrite: async () => () => {} };
-  return new Versions({ ...host, eraser, self, members, connected, nextTurn, ...deps });
+  const { clock } = lan;
+  return new Versions({ ...host, clock, eraser, self, members, connected, nextTurn, ...deps });
 }

@@ -153,8 +153,8 @@ export class ClusterCopy {
     try {
       return Buffer.concat(await collectChunks(streamContent(this.#client, query, true)));
     } catch (cause) {
-      const { code, message } = toBzzzError(cause);
-      if (code === 'GONE') return undefined;
+      const { code, message, details } = toBzzzError(cause);
+      if (code === 'GONE' && details.lost !== true) return undefined;
       if (code === 'INTERRUPTED') throw cause;
       throw new BzzzError(code, `cannot read the cluster's copy of the list at ${this.#address}`, {
         why: message,

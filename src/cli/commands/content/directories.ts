@@ -221,7 +221,8 @@ export const isMissing = (thrown: unknown): boolean =>
 
 /** A user with a permission for `docs/` is refused the file `docs`, whether it exists or not. */
 export const mayBeDirectory = (thrown: unknown): boolean =>
-  isMissing(thrown) || toBzzzError(thrown).details.scope === 'read';
+  (isMissing(thrown) && toBzzzError(thrown).details.lost !== true) ||
+  toBzzzError(thrown).details.scope === 'read';
 
 /**
  * Calls `use` with the address of one file. If the argument turns out to be a directory, the error

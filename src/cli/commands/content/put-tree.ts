@@ -199,10 +199,11 @@ async function compare(
 ): Promise<'same' | 'different' | 'encrypted'> {
   const encrypts = Array.isArray(readers);
   const isSameHash = !encrypts && (await contentHashOf(file, signal)) === pin;
-  if (isSameHash && size > LIMITS.contentBytes && !(await isAvailable(client, address))) {
-    return 'different';
+  if (isSameHash && size > LIMITS.contentBytes) {
+    if (!(await isAvailable(client, address))) return 'different';
+    if (type === undefined) return 'same';
   }
-  if (isSameHash && type === undefined) return 'same';
+  // This also fails if small content is lost.
   const found = await client
     .invoke('GET /v1/records/resolve', { query: { address } })
     .catch((thrown: unknown) => {
