@@ -122,10 +122,10 @@ export function coversEpochs(
   const epochsOf = (hosts: Responders): number[] =>
     [...hosts.values()].map((status) => Math.min(status?.[group] ?? 0, epochOf(roster)));
   const from = intact.size > 0 ? Math.max(...epochsOf(intact)) : Math.min(...epochsOf(responders));
-  const recoveries = roster.slice(from + 1).filter(({ isRecovery }) => isRecovery);
+  // A restored host cannot tell when it lost its data, so any earlier recovery applies to it.
+  const since = intact.size < responders.size ? 0 : from + 1;
   const isLost = (host: PeerId): boolean =>
-    !currentOf(roster).members.includes(host) ||
-    recoveries.some(({ members, voters }) => members.includes(host) && !voters.includes(host));
+    !currentOf(roster).members.includes(host) || isLeftOut(roster.slice(since), host);
   return roster
     .slice(from, end)
     .every(
@@ -133,4 +133,11 @@ export function coversEpochs(
         overlapsMajorities(hosts, intact) ||
         hosts.every((host) => responders.has(host) || isLost(host)),
     );
+}
+
+/** Whether the last recovery gave up a member, and no promotion has shown since that it is alive. */
+function isLeftOut(roster: Configurations, host: PeerId): boolean {
+  const at = roster.findLastIndex(({ isRecovery }) => isRecovery);
+  const wasMember = roster[at]?.members.includes(host) === true;
+  return wasMember && !roster.slice(at).some(({ voters }) => voters.includes(host));
 }

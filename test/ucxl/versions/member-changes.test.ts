@@ -96,6 +96,32 @@ describe('new hosts', () => {
   });
 });
 
+describe('a host with an old roster', () => {
+  /** Host `a` has missed the admission of four hosts, and reaches only `b`. */
+  async function behind() {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    lan.lagging.set(idOf(a), 0);
+    lan.down.add(idOf(a));
+    for (const name of ['w', 'x', 'y', 'z']) await lan.admit(name);
+    await lan.sync(c);
+    lan.down.add(idOf(b));
+    expect(await lan.write(c, 'text', QUORUM)).toBe(1);
+    lan.cut = (from, to) => lan.down.has(from) !== lan.down.has(to);
+    return { lan, a };
+  }
+
+  it('A12: does not read from a majority of its own epoch', async () => {
+    const { lan, a } = await behind();
+    expect(await lan.read(a)).toBe('NO_QUORUM');
+  });
+
+  it('does not count such a majority for a write', async () => {
+    const { lan, a } = await behind();
+    expect((await lan.runUntilSettled(putText(a, 'late'))).ack).toBe('one');
+  });
+});
+
 describe('ballots', () => {
   it('A11: a version that the old voters chose survives their replacement', async () => {
     const lan = new ChangingLan();
@@ -142,6 +168,22 @@ describe('hosts that are gone', () => {
     expect(await lan.read(d!)).toBe('NO_QUORUM');
     lan.down.delete(idOf(c!));
     expect(await lan.read(d!)).toBe(1);
+  });
+
+  it('a restored host does not wait for the hosts that a recovery left out', async () => {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    await lan.write(a, 'text', QUORUM);
+    lan.down.add(idOf(c));
+    const kv = memoryKeyValue();
+    await kv.sub('node').batch([MARK_UNSYNCED]);
+    const restored = await lan.restart(b, kv);
+    await lan.sync(restored);
+    expect(restored.exchange.transfer.isLearner).toBe(true);
+    lan.log.push({ ...lan.current, voters: [idOf(a), idOf(b)], isRecovery: true });
+    for (const host of [a, restored]) await lan.sync(host);
+    expect(restored.exchange.transfer.isLearner).toBe(false);
+    expect(await lan.write(restored, 'next', { ifVersion: 1 })).toBe(2);
   });
 
   it('a host that has left forms no quorum', async () => {
