@@ -6,7 +6,8 @@
  * majority may consist of hosts that never had it. Each host therefore copies the data after every
  * change, and reports the epoch up to which it is *synced*. A quorum is a majority of the current
  * epoch that also overlaps every majority of the earlier epochs, back to the one up to which one of
- * its hosts is synced. Once the hosts have caught up, that is a plain majority.
+ * its hosts is synced. Once the hosts have caught up, that is a plain majority. If too many hosts
+ * of an earlier epoch are gone, all members together are a quorum.
  *
  * Safety thus depends neither on the leader nor on the pace of the changes, and the roster needs no
  * record of learners. The leader waits for hosts to sync only to keep the data available.
@@ -122,17 +123,12 @@ export function coversEpochs(
   const epochsOf = (hosts: Responders): number[] =>
     [...hosts.values()].map((status) => Math.min(status?.[group] ?? 0, epochOf(roster)));
   const from = intact.size > 0 ? Math.max(...epochsOf(intact)) : Math.min(...epochsOf(responders));
+  if (roster.slice(from, end).every((epoch) => overlapsMajorities(epoch[group], intact)))
+    return true;
   // A restored host cannot tell when it lost its data, so any earlier recovery applies to it.
-  const since = intact.size < responders.size ? 0 : from + 1;
-  const isLost = (host: PeerId): boolean =>
-    !currentOf(roster).members.includes(host) || isLeftOut(roster.slice(since), host);
-  return roster
-    .slice(from, end)
-    .every(
-      ({ [group]: hosts }) =>
-        overlapsMajorities(hosts, intact) ||
-        hosts.every((host) => responders.has(host) || isLost(host)),
-    );
+  const since = roster.slice(intact.size < responders.size ? 0 : from + 1);
+  // If a majority is gone, any member may have the last copy of what it acknowledged.
+  return currentOf(roster).members.every((host) => responders.has(host) || isLeftOut(since, host));
 }
 
 /** Whether the last recovery gave up a member, and no promotion has shown since that it is alive. */

@@ -186,6 +186,22 @@ describe('hosts that are gone', () => {
     expect(await lan.write(restored, 'next', { ifVersion: 1 })).toBe(2);
   });
 
+  it('A11: a write of a removed sole voter is found on a member that never voted', async () => {
+    const lan = new ChangingLan();
+    const [a] = (await lan.found('a')) as [TestHost];
+    const observer = await lan.admit('observer');
+    await lan.write(a, 'first owner', { ifVersion: 0 });
+    const x = await lan.admit('x');
+    await lan.admit('y');
+    lan.change('promote', x);
+    lan.change('remove', a);
+    for (const host of [a, observer]) lan.down.add(idOf(host));
+    await lan.sync(x);
+    expect(await lan.write(x, 'second owner', { ifVersion: 0 })).toBe('NO_QUORUM');
+    lan.down.delete(idOf(observer));
+    expect(await lan.write(x, 'second owner', { ifVersion: 0 })).toBe('CONFLICT');
+  });
+
   it('a host that has left forms no quorum', async () => {
     const lan = new ChangingLan();
     const [a, b] = (await lan.found('a', 'b')) as [TestHost, TestHost];

@@ -18,6 +18,7 @@ import { majority } from '../../../roster/entry.ts';
 import {
   type Configurations,
   currentOf,
+  epochOf,
   isReadQuorum,
   type SyncStatus,
 } from '../../../roster/quorums.ts';
@@ -214,10 +215,12 @@ export class ReservationClient {
     for (const voter of this.#toAsk(roster, isReplicated)) void this.#ask(voter, request);
   }
 
-  /** The reachable voters, and then the former ones whose ballots may not have been copied yet. */
+  /** The reachable voters. Until this host is synced, a quorum may need other members too. */
   #toAsk(roster: Configurations, isReplicated: boolean): readonly PeerId[] {
-    const former = roster.slice(this.#deps.status().voters).flatMap(({ voters }) => voters);
-    return this.#reachable([...new Set([...currentOf(roster).voters, ...former])], isReplicated);
+    const { voters, members } = currentOf(roster);
+    const synced = this.#deps.status();
+    const isSynced = synced.restored !== true && synced.voters >= epochOf(roster);
+    return this.#reachable(isSynced ? voters : [...new Set([...voters, ...members])], isReplicated);
   }
 
   #reachable(voters: readonly PeerId[], isReplicated: boolean): readonly PeerId[] {
