@@ -371,6 +371,21 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     }
   });
 
+  it('decides conditional writes with voters of both versions', async () => {
+    const put = (node: TestNode, version: number) =>
+      node.cli(['put', 'locks/job', '-', '--if-version', `${version}`], `${node.name}`);
+    for (const [version, [winner, loser]] of (
+      [
+        [a, b],
+        [b, a],
+      ] as const
+    ).entries()) {
+      expect(await put(winner, version)).toMatchObject({ code: 0 });
+      expect((await put(loser, version)).stderr).toContain('CONFLICT');
+      expect((await loser.cli(['get', 'locks/job', '--consistent'])).stdout).toBe(winner.name);
+    }
+  });
+
   it('adds a user, whom hosts of both versions serve', async () => {
     const added = await users.add('newcomer');
     for (const node of [a, b]) await added.json(['--endpoint', node.name, 'whoami']);
