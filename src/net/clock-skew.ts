@@ -75,6 +75,8 @@ export class ClockSkew {
   readonly #deps: ClockSkewDeps;
   /** Because the reference is monotonic, correcting this host's wall clock takes effect immediately. */
   readonly #reported = new Map<PeerId, Reading>();
+  /** The last estimate of each member's clock, which outlasts its connection. */
+  readonly #lastEstimates = new Map<PeerId, number>();
   #cleanups: readonly Cancel[] = [];
 
   constructor(deps: ClockSkewDeps) {
@@ -102,6 +104,19 @@ export class ClockSkew {
    */
   ownErrorMs(): number {
     return errorOf(0, majorityOffset([0, ...this.offsetsMs().values()]));
+  }
+
+  /**
+   * A Unix time in ms for a timestamp that must not be in the future. It is this host's time, unless
+   * that is ahead of the lower median of the clocks, including those of members that have
+   * disconnected. A minority of the clocks cannot move the median beyond the others.
+   */
+  cautiousWallMs(): number {
+    const { clock } = this.#deps;
+    const [own, now] = [clock.wallMs(), clock.now()];
+    const others = [...this.#lastEstimates.values()].map((estimate) => estimate + now);
+    const median = [own, ...others].sort((a, b) => a - b)[others.length >> 1] ?? own;
+    return own - median > JITTER_MS ? Math.max(0, Math.floor(median)) : own;
   }
 
   /** Like {@link ownErrorMs}, for each member that has reported its time. */
@@ -140,6 +155,8 @@ export class ClockSkew {
     if (!Number.isFinite(wallMs)) {
       throw new BzzzError('BAD_MESSAGE', `${from} sent an invalid timestamp`);
     }
-    this.#reported.set(from, withSample(this.#reported.get(from), wallMs - this.#deps.clock.now()));
+    const reading = withSample(this.#reported.get(from), wallMs - this.#deps.clock.now());
+    this.#reported.set(from, reading);
+    this.#lastEstimates.set(from, reading.estimate);
   }
 }

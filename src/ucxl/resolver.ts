@@ -29,6 +29,7 @@ import { expandSelf, requireWritable, selfAgent } from './agents.ts';
 import {
   type BlockStorage,
   readAll,
+  type SizedContent,
   type Source,
   splitBySize,
   streamOf,
@@ -145,15 +146,15 @@ export interface Published extends PutOutcome {
 
 export interface StoreOptions extends PutOptions {
   /**
-   * Write no DHT record for small content (up to 32 KiB). Set when the content belongs to a
-   * version, because every host then stores the content along with that version.
+   * Set when the content is for a version. Small content (up to 32 KiB) then gets no DHT record,
+   * because every host stores it with that version. The record of large content is left to the
+   * caller, because it could not be deleted again if the version is refused.
    */
-  readonly withoutSmall?: boolean;
+  readonly isForVersion?: boolean;
   /** Called with the pin before anything is stored. It can throw to refuse the content. */
-  readonly accept?: (pin: string) => Promise<void>;
+  readonly accept?: (pin: string, form: SizedContent['form']) => Promise<void>;
   /**
-   * Called when large content has been offered to its holders. It can throw to refuse the content,
-   * which is then deleted again.
+   * Called when large content has been offered to its holders. It can throw to refuse the content.
    * @returns the outcome to report.
    */
   readonly checkReplicas?:
@@ -174,6 +175,8 @@ export interface StoredContent {
   /** Whether the content was split into blocks, and this host did not already have it. */
   readonly isNewHere: boolean;
   readonly outcome: WriteOutcome;
+  /** With `isForVersion`, stores the block list of large content, and returns the final outcome. */
+  readonly publishList?: () => Promise<WriteOutcome>;
   /** The rate of a transfer to a holder that failed because it was too slow. */
   readonly bytesPerSecond?: number | undefined;
 }
@@ -278,7 +281,7 @@ export class Resolver {
     address: Address | string,
     source: Source,
     {
-      withoutSmall = false,
+      isForVersion = false,
       accept: callerAccept,
       checkReplicas,
       onProgress,
@@ -286,17 +289,21 @@ export class Resolver {
     }: StoreOptions = {},
   ): Promise<StoredContent> {
     const target = this.writable(address);
+    const content = await splitBySize(source);
     const accept = async (pin: string): Promise<void> => {
       requireSamePin(target, pin);
-      await callerAccept?.(pin);
+      await callerAccept?.(pin, content.form);
     };
-    const content = await splitBySize(source);
     if (content.form === 'large')
-      return this.#putLarge(target, content.parts, accept, options, { onProgress, checkReplicas });
+      return this.#putLarge(target, content.parts, accept, options, {
+        onProgress,
+        checkReplicas,
+        isForVersion,
+      });
     const small = content.bytes;
     const pin = contentPin(small);
     await accept(pin);
-    const outcome = withoutSmall
+    const outcome = isForVersion
       ? ({ ack: 'local', holders: [this.#self], pending: 0 } as const)
       : await this.#reader.write(contentLocation(pin), small, options);
     return { target, small, pin, size: small.length, isNewHere: false, outcome };
@@ -505,31 +512,34 @@ export class Resolver {
     parts: AsyncIterable<Uint8Array>,
     accept: (pin: string) => Promise<void>,
     options: PutOptions,
-    { onProgress, checkReplicas }: Pick<StoreOptions, 'onProgress' | 'checkReplicas'>,
-  ) {
+    {
+      onProgress,
+      checkReplicas,
+      isForVersion,
+    }: Pick<StoreOptions, 'onProgress' | 'checkReplicas' | 'isForVersion'>,
+  ): Promise<StoredContent> {
     const blocks = this.#blocks;
     if (blocks === undefined) throw tooLargeForRecord();
     let isNewHere = false;
-    const { root, list, size, undo } = await blocks.add(parts, async (pin) => {
+    const { root, list, size } = await blocks.add(parts, async (pin) => {
       await accept(pin);
       isNewHere = !blocks.has(pin);
     });
     onProgress?.(0);
     const offered = await blocks.ensure(root, list, onProgress);
-    const checked = await checkReplicas?.(offered, size).catch(async (thrown: unknown) => {
-      await undo?.();
-      throw thrown;
-    });
+    const held = (await checkReplicas?.(offered, size)) ?? offered;
     const { require: required, ...unconditional } = options;
-    const written = await this.#reader.write(contentLocation(root), list, {
-      ...unconditional,
-      transferMs: slowestMs(list.length),
-    });
-    const reached = weakerOutcome(written, checked ?? offered);
-    const why = `the complete content is stored on ${counted(reached.holders.length, 'host')}`;
+    const publishList = async (): Promise<WriteOutcome> => {
+      const put = { ...unconditional, transferMs: slowestMs(list.length) };
+      return weakerOutcome(await this.#reader.write(contentLocation(root), list, put), held);
+    };
     const { bytesPerSecond } = offered;
+    const stored = { target, pin: root, size, small: undefined, isNewHere, bytesPerSecond };
+    if (isForVersion === true) return { ...stored, outcome: held, publishList };
+    const reached = await publishList();
+    const why = `the complete content is stored on ${counted(reached.holders.length, 'host')}`;
     const outcome = requireAck(`content ${root}`, reached, required, why, { bytesPerSecond });
-    return { target, pin: root, size, small: undefined, isNewHere, outcome, bytesPerSecond };
+    return { ...stored, outcome };
   }
 
   #requireBlocks(target: ConcreteAddress): BlockStorage {

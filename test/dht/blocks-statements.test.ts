@@ -34,6 +34,7 @@ it("limits the statements of former and fake members to one member's quota", asy
     localRemovals: new LocalRemovals({ ...common, clock: testClock() }),
     client: () => ({ sendStatement: async () => true }),
     drop: (root) => store.unpin(root),
+    dropUnwanted: (root) => store.unpin(root),
   });
   const list = encodeBlockList({ size: 1, chunks: [contentCid(Uint8Array.of(1)).toString()] });
   await store.pin(list, member);

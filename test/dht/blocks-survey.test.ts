@@ -1,11 +1,12 @@
 /** The repair pass with a survey, and the under-replicated content that it reports. */
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { DirectHandler } from '../../src/base/ports.ts';
 import { rootOf } from '../../src/dht/blocks/list.ts';
 import { SPOT_CHECKS } from '../../src/dht/blocks/repair.ts';
 import { decodeBlockRequest, encodeBlockFrame } from '../../src/dht/blocks/wire.ts';
+import { Providers } from '../../src/dht/kad/providers.ts';
 import {
   type BlockClusterOptions,
   type BlockNode,
@@ -139,16 +140,13 @@ it('does not count offline holders, and does not retry while only they lack a re
   expect(a.blocks.status()).toMatchObject(HEALTHY);
 });
 
-it('undoes a write only if no other write has stored the same content', async () => {
+it('keeps content that a member stores while the only other one unpins it', async () => {
   const { a, b, roots } = await setup(1);
-  await (await a.blocks.add([randomContent('0', 40_000)])).undo?.();
+  // Each holder withdraws its provider record between its decision and the deletion.
+  const withdraw = vi
+    .spyOn(Providers.prototype, 'withdraw')
+    .mockImplementation(async () => void (await b.blocks.add([randomContent('0', 40_000)])));
+  onTestFinished(() => withdraw.mockRestore());
+  expect((await a.blocks.unpin(roots[0]!)).kept).toEqual([b.id]);
   expect(b.blocks.has(roots[0]!)).toBe(true);
-  const add = () => a.blocks.add([randomContent('new', 40_000)]);
-  const [first, second] = [await add(), await add()];
-  await a.blocks.ensure(first.root);
-  const held = () => [a, b].map(({ blocks }) => blocks.has(first.root));
-  await first.undo?.();
-  expect(held()).toEqual([true, true]);
-  await second.undo?.();
-  expect(held()).toEqual([false, false]);
 });

@@ -62,6 +62,19 @@ function hosts(names: readonly string[]) {
 }
 
 describe('ClockSkew', () => {
+  it("gives a fast host the others' time, also after they have disconnected", () => {
+    const { ahead, links, of, time } = hosts(['ada', 'ben', 'cyd']);
+    ahead.set('ben', -DAY_MS).set('cyd', DAY_MS);
+    time.advance(MINUTE_MS);
+    for (const peer of ['ada', 'ben']) links.get('cyd')?.(peer as PeerId, false);
+    time.advance(5_000);
+    const errors = ['ada', 'ben', 'cyd'].map((name) => of(name).cautiousWallMs() - time.wallMs());
+    expect(errors).toEqual([0, -DAY_MS, 0]);
+    const pair = hosts(['ada', 'ben']);
+    pair.ahead.set('ada', MINUTE_MS);
+    expect(pair.of('ada').cautiousWallMs()).toBe(pair.time.wallMs());
+  });
+
   it('reports a wrong clock on its own host and on the others until it is corrected', () => {
     const { ahead, of, time } = hosts(['ada', 'ben', 'cyd']);
     ahead.set('cyd', DAY_MS);

@@ -7,7 +7,6 @@
  * have a replica are the content's *holders*.
  * @module
  */
-import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -51,14 +50,10 @@ export interface OwnContentsDeps {
   readonly wasStoredHere: (root: string) => Promise<boolean>;
 }
 
-const RECENT_WRITES = 1_024;
-
 /** Call `signLegacyStatements` first. */
 export class OwnContents {
   readonly #replication: number;
   readonly #deps: OwnContentsDeps;
-  /** The number of writes of each recently written content that were not undone. */
-  readonly #writes = new BoundedMap<string, { count: number }>(RECENT_WRITES);
 
   /** @param replication number of members that should hold a content. */
   constructor(replication: number, deps: OwnContentsDeps) {
@@ -81,20 +76,10 @@ export class OwnContents {
     }
   }
 
-  /**
-   * Call before this node pins content for a write.
-   * @returns a function that undoes the write. It unpins the content only if this node did not want
-   * it before, and every other write of it was undone too.
-   */
-  beginWrite(root: string): (signal: AbortSignal) => Promise<void> {
+  /** Whether this node has stored the content, and has not unpinned it since. */
+  isWanted(root: string): boolean {
     const { self, statements } = this.#deps;
-    const wasWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
-    const writes = this.#writes.get(root) ?? { count: wasWanted ? Number.POSITIVE_INFINITY : 0 };
-    writes.count++;
-    this.#writes.set(root, writes);
-    return async (signal) => {
-      if (--writes.count === 0 && this.#writes.get(root) === writes) await this.unpin(root, signal);
-    };
+    return statements.about(root).some(({ by, keep }) => keep && by === self);
   }
 
   /** Lists the content that this node stored, largest first. */
@@ -129,7 +114,6 @@ export class OwnContents {
    */
   async unpin(root: string, signal: AbortSignal): Promise<UnpinResult> {
     const { self, members, store, statements, retention } = this.#deps;
-    this.#writes.delete(root);
     const statement = this.#isOwn(root) ? (await statements.add(root, false)).bytes : undefined;
     const pin = store.pinned(root);
     const isOrphaned = pin !== undefined && retention.orphanedBy(pin) !== undefined;

@@ -34,6 +34,8 @@ export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly client: () => Pick<BlockClient, 'sendStatement'>;
   /** Deletes content from this node. */
   readonly drop: (root: string) => Promise<void>;
+  /** The same, unless a statement that keeps it arrives first. */
+  readonly dropUnwanted: (root: string) => Promise<void>;
 }
 
 export class Retention {
@@ -168,7 +170,7 @@ export class Retention {
    * @returns whether this node still has the content.
    */
   async dropIfUnwanted(root: string, signal: AbortSignal, without?: PeerId): Promise<boolean> {
-    const { store, statements, drop } = this.#deps;
+    const { store, statements, dropUnwanted } = this.#deps;
     const pin = store.pinned(root);
     if (pin === undefined) return false;
     const known = statements.about(root);
@@ -181,8 +183,8 @@ export class Retention {
     ) {
       return true;
     }
-    await drop(root);
-    return false;
+    await dropUnwanted(root);
+    return store.pinned(root) !== undefined;
   }
 
   /**

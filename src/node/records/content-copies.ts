@@ -3,7 +3,7 @@
  * A new cache or index of content must be added here.
  *
  * The block list of large content stays. Like a version record, it has only hashes, and a later
- * write of the same bytes stores it before any host knows of the new version.
+ * write of the same bytes can store it on a host that does not know of the new version yet.
  * @module
  */
 import type { Blocks } from '../../dht/blocks/blocks.ts';

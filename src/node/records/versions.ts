@@ -22,6 +22,7 @@ import { BallotStore } from '../../ucxl/versions/conditional/ballot-store.ts';
 import { Eraser, type OtherCopies } from '../../ucxl/versions/erase/eraser.ts';
 import { Purges } from '../../ucxl/versions/erase/purges.ts';
 import { type RetentionRule, VersionRetention } from '../../ucxl/versions/erase/retention.ts';
+import { Uploads } from '../../ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
 import { SyncState } from '../../ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../ucxl/versions/store/content-store.ts';
@@ -113,6 +114,9 @@ export interface VersionNetworkDeps {
   readonly blocks: Blocks;
   readonly peerSpace: PeerSpace;
   readonly copies: OtherCopies;
+  /** Stores a block list as a DHT record. */
+  readonly publishList: (pin: string, list: Uint8Array) => Promise<unknown>;
+  readonly cautiousWallMs: () => number;
 }
 
 /** Call this before the network starts, because other hosts may send requests immediately. */
@@ -176,9 +180,28 @@ export function createVersions(deps: VersionNetworkDeps) {
     },
   };
   const eraser = new Eraser({ ...storage, clock, log, copies });
+  const uploads = new Uploads({
+    ...storage,
+    clock,
+    log,
+    large: {
+      isWanted: (pin) => deps.blocks.own.isWanted(pin),
+      unpin: (pin) => deps.blocks.unpin(pin),
+      async publish(pin) {
+        const { list } = deps.blocks.describe(pin);
+        if (list !== undefined) await deps.publishList(pin, list);
+      },
+    },
+    isInSync: (which): boolean =>
+      !versions.isStale &&
+      versions.stats.behind <= 0 &&
+      (which === 'connected' || versions.unreachable.length === 0),
+  });
   const versions = new Versions({
     ...storage,
     eraser,
+    uploads,
+    cautiousWallMs: deps.cautiousWallMs,
     exchange,
     writer,
     peerSpace,
@@ -202,5 +225,5 @@ export function createVersions(deps: VersionNetworkDeps) {
       isStoring: () => versions.isStoring,
     },
   });
-  return { exchange, versions, sync, diskRollbacks, retention, eraser };
+  return { exchange, versions, sync, diskRollbacks, retention, eraser, uploads };
 }

@@ -78,9 +78,11 @@ export type VersionInput = Pick<
 > & {
   /** The content, if it is small enough to be pushed with the version. `pin` is its hash. */
   readonly content?: Uint8Array;
+  /** @default the time of signing */
+  readonly timeMs?: number;
 };
 
-export interface WriteOptions extends Conditions {
+export interface WriteOptions extends Conditions, Pick<ProposeOptions, 'beforeAccept'> {
   /**
    * The highest version number that the client has seen. This host first tries to fetch that
    * version, so that the new one follows it. This is best effort, since the version may be lost.
@@ -159,7 +161,11 @@ export class VersionWriter {
     const isReplicated = given.isReplicated ?? this.#deps.exchange.replicates(at);
     const options = { ...given, view: given.view ?? (await this.readMajority(address, given)) };
     const needsReservation = options.ifVersion !== undefined && isShared(address);
-    const vote = { isReplicated, sinceMs: this.#deps.clock.now() };
+    const vote = {
+      isReplicated,
+      sinceMs: this.#deps.clock.now(),
+      beforeAccept: given.beforeAccept,
+    };
     const committed = await this.#queue.run(at, async () => {
       if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
       return needsReservation
@@ -352,7 +358,7 @@ export class VersionWriter {
       pin,
       size,
       type,
-      timeMs: clock.wallMs(),
+      timeMs: input.timeMs ?? clock.wallMs(),
       parents: heads.map(({ id }) => id),
       seq: 1 + (heads[0]?.seq ?? 0),
       ...(request === undefined ? {} : { request }),

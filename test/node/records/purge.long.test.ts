@@ -214,6 +214,52 @@ it('refuses the copies of a host that has not erased them yet', async () => {
   await synced();
 });
 
+it('leaves no block and no list of a write that is refused, or that a crash ends', async () => {
+  const secrets = [60_000, 1_500_000, 60_000].map((size) => randomBytes(size));
+  const { records } = c.node;
+  const ensure = records.content.blocks.ensure.bind(records.content.blocks);
+  const pins: string[] = [];
+  /** Runs `work` between the upload and the vote of a conditional write. */
+  const race = (bytes: Uint8Array, ifVersion: number, work: () => Promise<unknown>) => {
+    vi.spyOn(records.content.blocks, 'ensure').mockImplementationOnce(async (...args) => {
+      pins.push(args[0]);
+      const outcome = await ensure(...args);
+      await work();
+      return outcome;
+    });
+    return records.versions.put(records.resolver, at('race'), bytes, { ifVersion });
+  };
+  for (const [i, bytes] of secrets.slice(0, 2).entries()) {
+    const refused = race(bytes, i, () => put(a, 'race', randomBytes(40)).then(synced));
+    await expect(refused).rejects.toMatchObject({ code: 'CONFLICT' });
+    for (const { node } of running)
+      await vi.waitUntil(() => !node.records.content.blocks.has(pins[i]!), WAIT);
+  }
+  await new Promise((uploaded) => {
+    void race(secrets[2]!, 2, () => new Promise(() => uploaded(undefined)));
+  });
+  expect(await onDisk(a, secrets.slice(2))).toBe(1);
+  await stop(c);
+  await synced();
+  expect((await purge(a, 'race')).pending).toEqual([c.peerId]);
+  c = await start('c');
+  await purge(a, 'race');
+  for (const host of running) {
+    expect(await onDisk(host, secrets)).toBe(0);
+    for await (const record of host.node.records.files.contentRecords())
+      expect(pins).not.toContain(contentPin(record));
+  }
+  await synced();
+});
+
+it('reads large content whose block list only the holders have', async () => {
+  const bytes = randomBytes(60_000);
+  const { blocks } = a.node.records.content;
+  const { root } = await blocks.add([bytes]);
+  expect(await read(b, at(`*=${root}/unlisted`))).toBe(contentPin(bytes));
+  await blocks.unpin(root);
+});
+
 it('tells lost content from unreachable, deleted and uncopied content', async () => {
   const sizes = { small: 100, large: 60_000, deleted: 60_000, single: 100 };
   const pins = new Map<string, string>();

@@ -1,10 +1,14 @@
 /** Which versions and contents a purge covers when hosts write concurrently. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { contentPin } from '../../../src/base/codec.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
 import { coverageOf, type PurgeInput } from '../../../src/ucxl/versions/erase/purge-rule.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
+import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
+import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger as log } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
@@ -30,6 +34,23 @@ it('purges concurrent versions that are older or have purged content, and keeps 
     const revoked = versions.map(({ version }) => purges.isRevoked(version.pin));
     expect(revoked).toEqual([true, false, true, false, false]);
   }
+});
+
+it('spares later writes, although the clock of the purging host is fast', async () => {
+  const lan = new TestLan();
+  const [a, b] = [await lan.add('a'), await lan.add('b')];
+  await putText(a, 'secret');
+  await lan.syncAll();
+  lan.cut = () => true;
+  const purgedAtMs = lan.clock.wallMs();
+  lan.clock.advance(1_000);
+  const { version } = await putText(b, 'new work');
+  // The clock of `a` now shows a time after that write.
+  lan.clock.advance(60_000);
+  await versionsOf(lan, a, { cautiousWallMs: () => purgedAtMs }).purge(parseConcrete(PAGE), {});
+  lan.cut = () => false;
+  await lan.syncAll();
+  for (const { purges } of [a, b]) expect(await purges.markerOf(version)).toBeUndefined();
 });
 
 it('does not restore the content when its version is pushed again', async () => {
@@ -124,4 +145,128 @@ it('leaves a valid time for a new write, whatever time a member has signed', asy
   await purge(lan, a);
   a.purges.voidRequestsUntil(pin, Number.MAX_SAFE_INTEGER);
   expect(Number.isSafeInteger(a.purges.revokedAt(pin)! + 1)).toBe(true);
+});
+
+describe('the upload of a write that fails', () => {
+  const pin = contentPin(utf8Bytes('upload'));
+  const MINUTE_MS = 60_000;
+
+  async function setup() {
+    const lan = new TestLan();
+    const [a, b] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
+    await lan.syncAll();
+    const state = { isWanted: false, isInSync: true, published: 0 };
+    const large = {
+      isWanted: () => state.isWanted,
+      unpin: async () => void Object.assign(state, { isWanted: false }),
+      publish: async () => void state.published++,
+    };
+    /** A new instance has only the rows, as after a crash. */
+    const open = () =>
+      new Uploads({ ...a, clock: lan.clock, log, large, isInSync: () => state.isInSync });
+    const uploads = open();
+    const begin = async () => {
+      const upload = await uploads.begin(PAGE, pin);
+      state.isWanted = true;
+      return upload;
+    };
+    /** Runs the background task for some minutes. */
+    const run = async (one: Uploads, minutes = 1): Promise<void> => {
+      one.start();
+      for (let turn = 0; turn < 20 * minutes; turn++) {
+        await new Promise(setImmediate);
+        lan.clock.advance(MINUTE_MS / 20);
+      }
+      await one.stop();
+    };
+    /** Makes a conditional write whose proposal reaches only the voter `a`. */
+    const leaveInDoubt = async (): Promise<void> => {
+      const upload = await begin();
+      lan.cut = (_from, _to, topic) => topic === TOPICS.accept;
+      const write = putText(a, 'upload', { ifVersion: 0, beforeAccept: upload.propose });
+      await expect(lan.runUntilSettled(write)).rejects.toThrow('is unknown');
+      lan.cut = () => false;
+      await upload.abort(false);
+    };
+    return { lan, a, b, state, uploads, open, begin, run, leaveInDoubt };
+  }
+
+  it('is unpinned when its last write has failed, unless it was wanted before', async () => {
+    const { state, uploads, begin } = await setup();
+    const [first, second] = [await begin(), await begin()];
+    await first.abort(true);
+    expect(state.isWanted).toBe(true);
+    await second.abort(true);
+    expect(state).toMatchObject({ isWanted: false, published: 0 });
+    const [stored, refused] = [await begin(), await begin()];
+    await stored.commit(async () => {});
+    await refused.abort(true);
+    await (await begin()).abort(true);
+    expect(state.isWanted).toBe(true);
+    state.isWanted = false;
+    const announced = await begin();
+    await uploads.keep(pin);
+    await announced.abort(true);
+    expect(state.isWanted).toBe(true);
+  });
+
+  it('stays if another file has the same content', async () => {
+    const { b, state, begin } = await setup();
+    const upload = await begin();
+    await putText(b, 'upload', { at: `${PAGE}x` });
+    await upload.abort(true);
+    expect(state).toMatchObject({ isWanted: true, published: 1 });
+  });
+
+  it('is unpinned after a crash, once the host has synchronized', async () => {
+    const { state, open, begin, run } = await setup();
+    await begin();
+    const restarted = open();
+    state.isInSync = false;
+    await run(restarted);
+    expect([state.isWanted, await restarted.hasLeftovers({ at: PAGE, seq: 1 })]).toEqual([
+      true,
+      true,
+    ]);
+    state.isInSync = true;
+    await run(restarted);
+    expect([state.isWanted, await open().hasLeftovers({ at: PAGE, seq: 1 })]).toEqual([
+      false,
+      false,
+    ]);
+  });
+
+  it('stays while the voters may complete the write, and is published when they do', async () => {
+    const { lan, a, state, open, run, leaveInDoubt } = await setup();
+    await leaveInDoubt();
+    await run(open(), 30);
+    expect(state).toMatchObject({ isWanted: true, published: 0 });
+    a.exchange.proposer.start();
+    await lan.runUntilSettled(new Promise((done) => a.store.onAdded(done)));
+    await a.exchange.proposer.stop();
+    await run(open());
+    expect(state).toMatchObject({ isWanted: true, published: 1 });
+  });
+
+  it('is unpinned once all members have long had a rival of its proposal', async () => {
+    const { b, state, uploads, run, leaveInDoubt } = await setup();
+    await leaveInDoubt();
+    await putText(b, 'rival');
+    state.isInSync = false;
+    await run(uploads, 30);
+    state.isInSync = true;
+    await run(uploads, 5);
+    expect(state.isWanted).toBe(true);
+    await run(uploads, 7);
+    expect(state.isWanted).toBe(false);
+  });
+
+  it('is unpinned at once by a purge that covers its proposal', async () => {
+    const { lan, b, state, uploads, run, leaveInDoubt } = await setup();
+    await leaveInDoubt();
+    await putText(b, 'rival');
+    await purge(lan, b);
+    await run(uploads);
+    expect(state.isWanted).toBe(false);
+  });
 });

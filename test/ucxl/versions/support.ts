@@ -16,6 +16,7 @@ import { type Configurations, currentOf } from '../../../src/roster/quorums.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
+import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
 import { SyncState } from '../../../src/ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
@@ -310,5 +311,19 @@ export function versionsOf(
   const connected = (): readonly PeerId[] => members().filter((peer) => peer !== self);
   const eraser = { protectWrite: async () => () => {} };
   const { clock } = lan;
-  return new Versions({ ...host, clock, eraser, self, members, connected, nextTurn, ...deps });
+  const large = { isWanted: () => false, unpin: async () => {}, publish: async () => {} };
+  const uploads = new Uploads({ ...host, clock, log: quietLogger, large, isInSync: () => true });
+  const cautiousWallMs = (): number => clock.wallMs();
+  return new Versions({
+    ...host,
+    clock,
+    cautiousWallMs,
+    uploads,
+    eraser,
+    self,
+    members,
+    connected,
+    nextTurn,
+    ...deps,
+  });
 }

@@ -13,6 +13,7 @@ import type { Env } from '../../../base/ports.ts';
 import { Task } from '../../../base/task.ts';
 import { parseSeries } from '../../parse.ts';
 import type { VersionStore } from '../store/store.ts';
+import type { Version } from '../store/version.ts';
 import type { Pusher } from '../sync/pusher.ts';
 import { type BallotStore, type OpenBallot, PROMISE_KEEP_MS } from './ballot-store.ts';
 import { type Proposal, proposalFor } from './ballots.ts';
@@ -33,6 +34,8 @@ export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
 export interface ProposeOptions extends Omit<ReserveOptions, 'round'> {
   /** When the write began to wait, on the monotonic clock. */
   readonly sinceMs: number;
+  /** Awaited before the voters are asked to accept the version, which others can then complete. */
+  readonly beforeAccept?: ((version: Version) => Promise<void>) | undefined;
 }
 
 /** No new round starts after this time. It outlasts a paused writer's reservation. */
@@ -151,6 +154,7 @@ export class Proposer {
         if (isInDoubt && !(await store.has(version.id))) break;
         return undefined;
       }
+      await options.beforeAccept?.(version);
       // This host was paused, and the voters may have evicted the promises that supersede its own.
       if (clock.now() - startMs > PROMISE_KEEP_MS / 2) break;
       const required = proposalFor(own, granted.accepted);

@@ -9,7 +9,8 @@
  *
  * The second case covers a write that had not reached the purging host, and the third a client's
  * retry on a host that had not received the marker. Any other concurrent version stays as a
- * conflict, because nobody asked for its loss. Clocks affect only concurrent versions.
+ * conflict, because nobody asked for its loss. Clocks affect only concurrent versions, and the
+ * purging host corrects a fast clock before it signs the marker (`ClockSkew.cautiousWallMs`).
  *
  * The result depends only on the set of versions and grows with it, so all hosts converge, and a
  * purged version stays purged. The exception is an address with more than `MAX_CONCURRENT_MARKERS`,

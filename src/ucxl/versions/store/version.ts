@@ -33,7 +33,7 @@ export interface VersionBody {
   readonly parents: readonly VersionId[];
   /**
    * Unix time in ms, by the author's clock. Used for display and to select a version by time (`*@T`
-   * in an address), never for ordering.
+   * in an address), never for ordering. A purge marker's time also bounds what it purges.
    */
   readonly timeMs: number;
   /** The CID of the content, or null for a deletion. */
