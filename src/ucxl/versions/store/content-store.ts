@@ -289,7 +289,8 @@ export class ContentStore {
         const outcome = refusal ? 'over quota' : await batch.addContent(pin, bytes, by);
         if (outcome !== 'known') result[outcome === 'added' ? 'added' : 'overQuota'].push(pin);
       }
-      await commit();
+      // A retried write counts this host as a holder of any content that it finds here.
+      await commit({ sync: true });
     });
     return result;
   }
