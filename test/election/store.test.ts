@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import type { KeyValue, WriteOptions } from '../../src/base/ports.ts';
+import type { KeyValue } from '../../src/base/ports.ts';
 import { TermHistory } from '../../src/election/history.ts';
 import type { HardState } from '../../src/election/machine/types.ts';
 import {
@@ -14,6 +14,7 @@ import {
   withoutImpossibleTerm,
 } from '../../src/election/store.ts';
 import { TermFence } from '../../src/election/term-fence.ts';
+import { storeWithPowerCut } from '../sim/disk.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../support/world.ts';
 
 let ada: PeerId;
@@ -54,15 +55,15 @@ describe('the stored election state', () => {
     }
   });
 
-  it('is synced with every write (E2, E3)', async () => {
-    const synced: (boolean | undefined)[] = [];
-    const store: KeyValue = {
-      ...memoryKeyValue(),
-      put: async (_key: string, _value: Uint8Array, options?: WriteOptions) =>
-        void synced.push(options?.sync),
-    };
-    await saveHardState(store, hardOf());
-    expect(synced).toEqual([true]);
+  it.each<[string, Partial<HardState>]>([
+    ['a vote and an entry', {}],
+    ['an epoch ahead', { ahead: 7 as Epoch }],
+    ['a branch', { branch: 2 }],
+  ])('survives a power failure with %s (E2, E3)', async (_, fields) => {
+    const { kv, losePower } = storeWithPowerCut();
+    await saveHardState(kv, hardOf(fields));
+    losePower();
+    expect(await loadHardState(kv)).toEqual(hardOf(fields));
   });
 
   it('prevents startup if it is corrupted, so that the node cannot vote twice', async () => {
@@ -155,6 +156,17 @@ describe('the term fence', () => {
     await fence.lower(term(3));
     expect(fence.term).toBe(3);
     expect((await TermFence.open(memoryKeyValue(map), term(3))).term).toBe(3);
+  });
+
+  it('keeps its term through a power failure (E5)', async () => {
+    const { kv, losePower } = storeWithPowerCut();
+    const fence = await TermFence.open(kv, term(2));
+    await fence.check(term(9));
+    losePower();
+    expect((await TermFence.open(kv, term(2))).term).toBe(9);
+    await fence.lower(term(3));
+    losePower();
+    expect((await TermFence.open(kv, term(2))).term).toBe(3);
   });
 
   it('adopts the term of the machine', async () => {

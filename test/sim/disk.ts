@@ -19,6 +19,12 @@ export interface DiskUser {
 /** A user that never crashes, such as a command that runs while the daemon is down. */
 export const STEADY_USER: DiskUser = { passes: async () => {}, lives: async () => {} };
 
+/** Returns a store, and a function that cuts its power, which loses all unsynced writes. */
+export function storeWithPowerCut(): { readonly kv: KeyValue; readonly losePower: () => void } {
+  const disk = new Disk();
+  return { kv: disk.port(STEADY_USER), losePower: () => disk.losePower(1) };
+}
+
 interface Undo {
   readonly key: string;
   readonly before: Uint8Array | undefined;

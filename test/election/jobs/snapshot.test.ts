@@ -5,7 +5,7 @@ import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import type { Signer } from '../../../src/base/ports.ts';
+import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import { leafHash, merkleRoot } from '../../../src/election/jobs/merkle.ts';
 import { Replica } from '../../../src/election/jobs/replica.ts';
 import {
@@ -20,6 +20,7 @@ import {
 import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
 import { jobRpc } from '../../../src/election/jobs/wire.ts';
+import { storeWithPowerCut } from '../../sim/disk.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { connect } from './connect.ts';
 
@@ -179,7 +180,7 @@ describe('a snapshot', () => {
 describe("a voter's replica", () => {
   const disks = () => new Map<string, Uint8Array>();
 
-  async function voter(disk: Map<string, Uint8Array>, fenced = { term: 0 }) {
+  async function voter(disk: Map<string, Uint8Array> | KeyValue, fenced = { term: 0 }) {
     const replica = await Replica.open({
       clusterId,
       voters: () => [leader.peerId, other.peerId],
@@ -190,7 +191,7 @@ describe("a voter's replica", () => {
         }
         fenced.term = t;
       },
-      store: memoryKeyValue(disk),
+      store: disk instanceof Map ? memoryKeyValue(disk) : disk,
       log: quietLogger,
     });
     const store = async (
@@ -220,6 +221,13 @@ describe("a voter's replica", () => {
     expect((await voter(disk)).replica.table).toEqual(replica.table);
     const chunks = [...disk.keys()].filter((key) => key.includes('c/'));
     expect(chunks, 'chunks of the old state are gone').toHaveLength(next.chunks.size);
+  });
+
+  it('keeps an acknowledged snapshot through a power failure', async () => {
+    const { kv, losePower } = storeWithPowerCut();
+    expect(await (await voter(kv)).store(sign(tableOf(3)))).toEqual([]);
+    losePower();
+    expect((await voter(kv)).replica.table?.jobs.size).toBe(3);
   });
 
   it('requests a corrupted chunk again', async () => {

@@ -4,8 +4,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
+import { JobRecords } from '../../../src/election/jobs/records.ts';
 import { type AttemptRef, jobRpc, type Report } from '../../../src/election/jobs/wire.ts';
 import { JobWorker } from '../../../src/election/jobs/worker.ts';
+import { storeWithPowerCut } from '../../sim/disk.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { sleep, until } from './cluster.ts';
@@ -264,4 +266,16 @@ describe('a job worker', () => {
     expect(text).toMatch(/^x\u{1f41d}+$/u);
     await host.worker.stop();
   });
+});
+
+it("a job's start and its result survive a power failure", async () => {
+  const { kv, losePower } = storeWithPowerCut();
+  const open = () => JobRecords.open({ kv, clock: steadyClock, log: quietLogger });
+  const records = await open();
+  await records.begin('a', 1);
+  losePower();
+  expect((await open()).ended('a')).toMatchObject({ outcome: 'lost' });
+  await records.end('a', 'done', 1, 'result');
+  losePower();
+  expect((await open()).resultOf('a')).toBe('result');
 });

@@ -10,6 +10,7 @@ import { findVersion } from '../../../src/ucxl/versions/store/mainline.ts';
 import { byRank, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { type Invariant, Violation } from '../violation.ts';
+import { BallotChecker } from './ballots.ts';
 import type { Host } from './host.ts';
 import { type ExpectedState, expectedStateOf, purgedAmong } from './model.ts';
 import { checkAppearsOnce } from './once.ts';
@@ -45,6 +46,7 @@ const SAMPLED_RETRIES = 3;
 
 export class Checker {
   readonly stats: Stats = { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 };
+  readonly ballots: BallotChecker;
   readonly #world: World;
   /** Versions that were acknowledged to clients. */
   readonly #acknowledged: Acknowledged[] = [];
@@ -55,6 +57,7 @@ export class Checker {
 
   constructor(world: World) {
     this.#world = world;
+    this.ballots = new BallotChecker(world);
   }
 
   fail(invariant: Invariant, message: string): never {

@@ -34,6 +34,28 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     seed: 181,
   },
   {
+    name: 'a proposal is chosen by one voter less than a majority',
+    edits: [
+      {
+        file: 'src/ucxl/versions/conditional/reservation-client.ts',
+        snippet: "if (counts.yes >= need) resolve('chosen');",
+        replacement: "if (counts.yes >= need - 1) resolve('chosen');",
+      },
+    ],
+    expects: ['A11'],
+  },
+  {
+    name: 'a ballot is not fsynced',
+    edits: [
+      {
+        file: 'src/ucxl/versions/conditional/ballot-store.ts',
+        snippet: '{ sync: true, immediate: true }',
+        replacement: '{ immediate: true }',
+      },
+    ],
+    expects: ['A11'],
+  },
+  {
     name: 'a quorum write does not read a majority first',
     edits: [
       {

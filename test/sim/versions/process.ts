@@ -119,7 +119,7 @@ export class Process implements DiskUser {
       store,
       contents,
       wantList,
-      ballots: await BallotStore.open(kv, clock.now()),
+      ballots: checker.ballots.observed(host, await BallotStore.open(kv, clock.now())),
       direct,
       clock,
       log,
@@ -148,6 +148,7 @@ export class Process implements DiskUser {
     await this.lives();
     this.service = { store, contents, exchange, writer, ...purging };
     store.onAdded((version) => {
+      checker.ballots.checkChosen(host, version);
       checker.watch(this, version.at).catch(() => {
         // The world has already recorded the violation, and will end the run.
       });

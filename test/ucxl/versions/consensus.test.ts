@@ -1,4 +1,7 @@
-/** Tests what becomes of interrupted conditional writes, and the order of quorum writes. */
+/**
+ * Tests what becomes of interrupted conditional writes, the order of quorum writes, and that every
+ * quorum is a majority whose state survives a power failure.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -14,6 +17,7 @@ import {
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
 import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import * as wire from '../../../src/ucxl/versions/sync/wire.ts';
+import { storeWithPowerCut } from '../../sim/disk.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const { TOPICS } = wire;
@@ -22,7 +26,8 @@ const idOf = ({ signer }: TestHost): PeerId => signer.peerId;
 
 async function start(count = 3) {
   const lan = new TestLan();
-  for (let n = 0; n < count; n++) await lan.add(`host ${n}`);
+  const disks = Array.from({ length: count }, storeWithPowerCut);
+  for (const [n, { kv }] of disks.entries()) await lan.add(`host ${n}`, { kv });
   await lan.syncAll();
   lan.clock.advance(5_000);
   const [a, b, c, d, e] = lan.hosts as [TestHost, TestHost, TestHost, TestHost, TestHost];
@@ -30,7 +35,12 @@ async function start(count = 3) {
     const side = hosts.map(idOf);
     lan.cut = (from, to) => side.includes(from) !== side.includes(to);
   };
-  return { lan, a, b, c, d, e, isolate };
+  /** Restarts a host without the writes that it has not fsynced. */
+  const powerCycle = (host: TestHost): Promise<TestHost> => {
+    disks.find(({ kv }) => kv === host.kv)?.losePower();
+    return lan.restart(host);
+  };
+  return { lan, a, b, c, d, e, isolate, powerCycle };
 }
 
 /** The contents of the heads, the latest first. */
@@ -59,10 +69,10 @@ describe('A11: a conditional write that reached only the disk of its host', () =
       code: 'NO_QUORUM',
     });
     isolate(a);
-    return { ...world, b: await lan.restart(world.b), c: await lan.restart(world.c) };
+    return { ...world, b: await world.powerCycle(world.b), c: await world.powerCycle(world.c) };
   }
 
-  it('is completed by the next writer, although the voters have restarted', async () => {
+  it('is completed by the next writer, although the voters have lost power', async () => {
     const { lan, a, b, c, isolate } = await interrupted();
     await expect(lan.runUntilSettled(putText(b, 'rival', { ifVersion: 0 }))).rejects.toMatchObject({
       code: 'CONFLICT',
@@ -114,6 +124,18 @@ describe('A11: a conditional write', () => {
     await expect(lost()).rejects.toMatchObject({ code: 'CONFLICT' });
     await lan.syncAll();
     expect(await headsOf(c)).toEqual(['won']);
+  });
+
+  it('waits for a majority of promises, one of which reveals the chosen write', async () => {
+    const { lan, a, c, isolate } = await start();
+    lan.cut = (_from, to, topic) => to === idOf(c) || topic === TOPICS.push;
+    await expect(putText(a, 'first', { ifVersion: 0 })).rejects.toThrow('was written');
+    isolate(a);
+    lan.latency = () => pause(lan.clock, 20);
+    await expect(lan.runUntilSettled(putText(c, 'rival', { ifVersion: 0 }))).rejects.toMatchObject({
+      code: 'CONFLICT',
+    });
+    expect(await headsOf(c)).toEqual(['first']);
   });
 
   it('succeeds on a host that lacks the version that it replaces', async () => {
@@ -245,4 +267,95 @@ it('A12: a consistent read needs the voters, who may have acknowledged a conditi
   isolate(a);
   await d.exchange.catchUp.forRead(PAGE);
   expect(d.store.end).toBe(1);
+});
+
+describe.each([3, 4, 5])('with %i hosts', (count) => {
+  const majority = Math.floor(count / 2) + 1;
+
+  /**
+   * Only the first `responding` hosts, which include the writer, serve `topic`. The others fail
+   * late, so that a quorum that is too small would be complete first.
+   */
+  async function startWith(responding: number, topic: string) {
+    const world = await start(count);
+    const { lan } = world;
+    for (const host of lan.hosts.slice(responding)) {
+      lan.override(host, topic, () => async () => {
+        await pause(lan.clock, 20);
+        throw new Error('no answer');
+      });
+    }
+    const outcome = (work: Promise<unknown>): Promise<string> =>
+      lan.runUntilSettled(work).then(
+        () => 'ok',
+        ({ code }: BzzzError) => code,
+      );
+    return { ...world, outcome };
+  }
+
+  it.each(['reserve', 'accept'] as const)(
+    'A11: a conditional write is not stored until a majority has granted its %s request',
+    async (phase) => {
+      for (const responding of [majority - 1, majority]) {
+        const { lan, a, outcome } = await startWith(responding, TOPICS[phase]);
+        const result = await outcome(putText(a, 'x', { ifVersion: 0 }));
+        const stored = lan.hosts.filter(({ store }) => store.end > 0).length;
+        expect([result, stored]).toEqual(responding < majority ? ['NO_QUORUM', 0] : ['ok', count]);
+      }
+    },
+  );
+
+  it.each([
+    ['A11: a conditional write', TOPICS.push, (a: TestHost) => putText(a, 'x', { ifVersion: 0 })],
+    ['A12: a quorum write', TOPICS.push, (a: TestHost) => putText(a, 'x', { require: 'quorum' })],
+    ['A12: a consistent read', TOPICS.ids, (a: TestHost) => a.exchange.catchUp.forRead(PAGE)],
+  ])('%s needs exactly a majority', async (_, topic, run) => {
+    for (const responding of [majority - 1, majority]) {
+      const { a, outcome } = await startWith(responding, topic);
+      expect(await outcome(run(a))).toBe(responding < majority ? 'NO_QUORUM' : 'ok');
+    }
+  });
+});
+
+describe('after a power failure', () => {
+  it('A11: a voter keeps its promise', async () => {
+    const { lan, a, b, powerCycle } = await start();
+    const body = { at: PAGE, seq: 1, parents: [], timeMs: 0, pin: null, size: 0, type: '' };
+    const { id, envelope } = signVersion(a.signer, CLUSTER, body);
+    const voters = hashOfVoters(lan.voters());
+    const claim = { at: PAGE, seq: 1, id, old: null, voters, ends: false, round: 5 };
+    const vote = await lan.ask(idOf(a), b, TOPICS.reserve, wire.encodeReserveRequest(claim));
+    expect(wire.decodeReserveResponse(vote)).toMatchObject({ answer: 'yes', promised: 5 });
+    const restarted = await powerCycle(b);
+    const accept = async (round: number) => {
+      const asked = wire.encodeAcceptRequest({ voters, round, proposal: { version: envelope } });
+      return wire.decodeAcceptResponse(await lan.ask(idOf(a), restarted, TOPICS.accept, asked));
+    };
+    expect([await accept(4), await accept(5)]).toEqual(['no', 'yes']);
+  });
+
+  it('A8: the holders of a write have its version and content', async () => {
+    const { a, b, c, powerCycle } = await start();
+    expect((await putText(a, 'x', { require: 'quorum' })).holders).toHaveLength(3);
+    for (const host of [a, b, c]) expect(await headsOf(await powerCycle(host))).toEqual(['x']);
+  });
+
+  it.each(['the retry', 'a peer'])(
+    'A8: the holders of a retried write have the content that they got from %s',
+    async (source) => {
+      const { lan, a, b, c, isolate, powerCycle } = await start();
+      isolate(a);
+      const { version } = await putText(a, 'x', { request });
+      // The version arrives without its content.
+      for (const { store } of [b, c]) await store.add([version], () => 'others');
+      if (source === 'a peer') {
+        isolate();
+        await lan.syncAll();
+        isolate(a);
+      }
+      const { holders } = await putText(b, 'x', { request, require: 'quorum' });
+      expect(holders).toHaveLength(2);
+      for (const host of [b, c]) expect(await headsOf(await powerCycle(host))).toEqual(['x']);
+    },
+  );
 });
