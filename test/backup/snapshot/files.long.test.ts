@@ -199,12 +199,17 @@ it.each<[FileItem['t'], string]>([
 });
 
 it('reports unavailable content as missing, unless it is old and every host lacks it', async () => {
-  await blocksOf(c).drop((await put(c, 'lost', randomContent('lost', 50_000))).pin);
+  const { pin } = await put(c, 'lost', randomContent('lost', 50_000));
+  await put(c, 'lost-copy', randomContent('lost', 50_000));
+  await blocksOf(c).drop(pin);
   await synced();
   const example = `version 1 of ${at('lost')}`;
   expect((await save(a)).summary).toMatchObject({ missing: 1, missingExamples: [example] });
   await remove(a, 'lost');
+  expect((await save(a)).summary.missingExamples).toEqual([`version 1 of ${at('lost-copy')}`]);
+  await remove(a, 'lost-copy');
   expect((await save(a)).summary.missing).toBe(0);
+  expect(await itemOf(pin)).toMatchObject({ t: 'deleted' });
   await stop(c);
   expect((await save(a)).summary.missingExamples).toContain(example);
   c = await start('c');

@@ -17,6 +17,7 @@ import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom as random } from '../../../src/system/system.ts';
+import { readAll } from '../../../src/ucxl/content.ts';
 import { contentLocation } from '../../../src/ucxl/locations.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { type Host, startHost } from '../../budget/world.ts';
@@ -287,6 +288,11 @@ it('tells lost content from unreachable, deleted and uncopied content', async ()
   expect(await find([a.peerId])).toEqual([lost, []]);
   for (const address of lost)
     await expect(read(a, address)).rejects.toMatchObject({ details: { lost: true, version: 1 } });
+  const { read: stream } = await a.node.records.reads.open(at('large'), { consistent: true });
+  await expect(readAll(stream(), sizes.large)).rejects.toMatchObject({
+    code: 'NOT_FOUND',
+    details: { lost: true, asked: 2, lacking: 2 },
+  });
   const { findings } = await a.call<DiagnosisResponse>('GET', '/v1/doctor');
   expect(findings.find(({ id }) => id === 'files-lost')?.text).toMatch(/2 files .*: large, small$/);
 
