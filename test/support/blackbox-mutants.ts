@@ -81,8 +81,18 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/quorum/quorum-read.ts',
-        snippet: '>= majority(hosts.length)',
-        replacement: '>= Math.floor(hosts.length / 2)',
+        snippet: "isReadQuorum(roster, 'members', responders)",
+        replacement: 'responders.size >= members.length >> 1',
+      },
+      {
+        file: 'src/ucxl/versions/quorum/quorum-read.ts',
+        snippet: "isReadQuorum(roster, 'voters', responders)",
+        replacement: 'true',
+      },
+      {
+        file: 'src/ucxl/versions/quorum/catch-up.ts',
+        snippet: 'if (latest === undefined) return;',
+        replacement: 'if (latest !== null) return;',
       },
     ],
     options: { work: 'quorum', faults: 'partition', minutes: 0.3, rate: 4, seed: 2 },
