@@ -183,7 +183,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
   if (facts.isWaitingHolder) {
     add(
       'restored',
-      `this host signs no revocation list for CA ${name}, because a restore may have undone revocations`,
+      `this host signs no revocation list for CA ${name}, because it may lack revocations after a restore or a reshare`,
       quoting(
         'start the other holders, or run',
         'bzzz resume FILE',

@@ -10,7 +10,7 @@ import { CA_TABLE, ROWS } from '../../src/ca/state/rows.ts';
 import { CA_LIMITS, DAY_MS, HOUR_MS } from '../../src/ca/types.ts';
 import { all, fileOf, passphrase, sourceOf } from '../backup/contents.ts';
 import { memoryKeyValue } from '../support/world.ts';
-import { Lab } from './lab.ts';
+import { type Host, Lab, NEVER } from './lab.ts';
 import { testCa } from './support.ts';
 import { toySigned } from './toy-format.ts';
 
@@ -164,4 +164,37 @@ it('catches up anew each time that a host is suspended', async () => {
   await lab.advance(2 * HOUR_MS);
   await lab.start(a);
   expect(a.ca.state.isWaiting).toBe(true);
+});
+
+describe('a change of hosts', () => {
+  it('lets new holders sign no list until they have those of the former holders', async () => {
+    const lab = await Lab.open({ hosts: 5, holders: 3 });
+    const [a, , , d, e] = lab.hosts as [Host, Host, Host, Host, Host];
+    lab.partition(d, e);
+    await lab.run(lab.revoke(a, ['aa']));
+    const parties = [d, e].map(({ id }, i) => ({ ...lab.key.parties[i]!, peerId: id }));
+    lab.key = { ...lab.key, parties };
+    await Promise.all(lab.hosts.map(({ authorities }) => authorities.keysChanged()));
+    const refusal = { details: { rule: 'ca-restored' } };
+    await expect(lab.run(lab.revoke(d, ['bb']))).rejects.toMatchObject(refusal);
+    lab.partition();
+    await lab.advance(10_000);
+    const { list } = await lab.run(lab.revoke(d, ['bb']));
+    expect([...list.entries.keys()]).toEqual(['aa', 'bb']);
+  });
+
+  it('hands the lists and certificates of a leaving host to one that lacks them', async () => {
+    const lab = await Lab.open({ hosts: 4, holders: 3 });
+    const [a, , , d] = lab.hosts as [Host, Host, Host, Host];
+    await lab.run(d.authorities.stop());
+    lab.partition(d);
+    await lab.run(lab.revoke(a, ['aa']));
+    const from = { source: 'manual', via: a.id, by: '' } as const;
+    const leaves = Array.from({ length: 300 }, () => toySigned(lab.leaf().message));
+    await a.ca.state.inventory.add(leaves.map((certificate) => ({ ...from, certificate })));
+    lab.partition();
+    await lab.run(a.ca.handOver(d.id, NEVER, () => {}));
+    expect([...d.lists.entries.keys()]).toEqual(['aa']);
+    expect(d.ca.state.inventory.entries()).toHaveLength(300);
+  });
 });

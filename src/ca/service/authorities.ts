@@ -8,6 +8,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { AuthorityPort, AuthorityRequest, Clearance } from '../../mpc/policy/authority.ts';
 import { CaState } from '../state/ca-state.ts';
 import { type Change, ROWS } from '../state/rows.ts';
@@ -121,9 +122,14 @@ export class Authorities implements AuthorityPort {
     if (authority === undefined) {
       if (this.hasCapacity(key.creator)) await this.#add(key);
     } else if (authority.state.key !== key) {
-      authority.state.setKey(key);
+      const { state } = authority;
+      const isNewHolder = isHolder(key, this.#deps.self) && !isHolder(state.key, this.#deps.self);
+      // The former holders confirmed revocations without this host.
+      const suspended = isNewHolder ? state.suspend(state.key) : undefined;
+      state.setKey(key);
       authority.wake();
       this.#listeners.emit(authority, 'key');
+      await suspended;
     }
   }
 

@@ -69,6 +69,9 @@ export class Authority {
     return { entries: searchPage(this.state, request.filter, request.after) };
   }
 
+  /** See {@link Replication.handOver}. */
+  readonly handOver: Replication['handOver'] = (...args) => this.#replication.handOver(...args);
+
   search(search: Search): Promise<SearchResult> {
     return searchCluster(this.state, this.#replication, this.#deps, search);
   }

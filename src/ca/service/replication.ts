@@ -20,6 +20,7 @@ import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { INVENTORY_TAG, type Issued } from '../state/inventory.ts';
 import { readList } from '../state/revocations.ts';
+import type { ManagedKey } from '../types.ts';
 import { caSync, MAX_KNOWN_IDS, PAGE, type SyncRequest, type SyncResponse } from './messages.ts';
 import type { CaDeps } from './ports.ts';
 
@@ -30,6 +31,14 @@ const SECOND_COPY_MS = 3_000;
 
 type WithoutKey<T> = T extends unknown ? Omit<T, 'keyId'> : never;
 type Summary = NonNullable<SyncResponse['summary']>;
+
+const sizeOf = (certificates: readonly Issued[]): number =>
+  certificates.reduce((sum, { certificate }) => sum + certificate.length, 0);
+
+/** The CA's certificate may have expired, which must not stop the inventory's repair. */
+function ignoreExpired(error: unknown): void {
+  if (!(error instanceof BzzzError && error.code === 'BAD_REQUEST')) throw error;
+}
 
 export class Replication {
   readonly #state: CaState;
@@ -122,6 +131,33 @@ export class Replication {
     });
   }
 
+  /** Sends a peer everything that it lacks. @throws its error; the signal's reason. */
+  async handOver(
+    peer: PeerId,
+    signal: AbortSignal,
+    onSent: (bytes: number) => void,
+  ): Promise<void> {
+    const { chain, lists, inventory } = this.#state;
+    const { summary: theirs } = await this.call(peer, { op: 'summary' });
+    const ours = this.#summary();
+    for (const { id, encoded: list } of lists.state.lists) {
+      if (theirs?.lists.includes(id)) continue;
+      await this.call(peer, { op: 'add-list', list, serials: [] });
+      onSent(list.length);
+    }
+    if (chain !== undefined && theirs?.chain !== ours.chain)
+      await this.call(peer, { op: 'add-chain', chain: chain.certificates }).catch(ignoreExpired);
+    if (theirs?.inventory === ours.inventory) return;
+    const digests = digestsFromWire((await this.call(peer, { op: 'digests' })).digests ?? []);
+    for (const range of differingRanges(inventory.digests(), digests)) {
+      for await (const certificates of this.#pages(range, new Set())) {
+        signal.throwIfAborted();
+        await this.call(peer, { op: 'add-certificates', certificates });
+        onSent(sizeOf(certificates));
+      }
+    }
+  }
+
   async respond(request: Exclude<SyncRequest, { op: 'search' }>): Promise<SyncResponse> {
     const { chain, lists, inventory } = this.#state;
     switch (request.op) {
@@ -136,7 +172,10 @@ export class Replication {
       case 'digests':
         return { digests: digestsToWire(inventory.digests()) };
       case 'range':
-        return { certificates: await this.#page(request.range, new Set(request.known)) };
+        return {
+          certificates:
+            (await this.#pages(request.range, new Set(request.known)).next()).value ?? [],
+        };
       case 'add-chain':
         await this.#state.addChain(request.chain);
         return {};
@@ -186,20 +225,20 @@ export class Replication {
 
   /** Any threshold of other holders includes one that has each confirmed revocation. */
   async #caughtUpWith(peer: PeerId): Promise<void> {
-    const { key } = this.#state;
+    const { key, formerKey } = this.#state;
     this.#sources.add(peer);
-    const others = key.parties.length - Number(isHolder(key, this.#deps.self));
-    const sources = [...this.#sources].filter((source) => isHolder(key, source)).length;
-    if (sources >= Math.max(1, Math.min(key.threshold, others))) await this.#state.resume();
+    const hasThreshold = (of: ManagedKey): boolean => {
+      const others = of.parties.length - Number(isHolder(of, this.#deps.self));
+      const sources = [...this.#sources].filter((source) => isHolder(of, source)).length;
+      return sources >= Math.max(1, Math.min(of.threshold, others));
+    };
+    if (hasThreshold(key) || (formerKey && hasThreshold(formerKey))) await this.#state.resume();
   }
 
   async #pullChain(peer: PeerId): Promise<void> {
     const { chain } = await this.call(peer, { op: 'chain' });
     if (chain === undefined) return;
-    await this.#state.addChain(chain).catch((error: unknown) => {
-      // The peer's certificate may have expired, which must not stop the inventory's repair.
-      if (!(error instanceof BzzzError && error.code === 'BAD_REQUEST')) throw error;
-    });
+    await this.#state.addChain(chain).catch(ignoreExpired);
   }
 
   async #pullInventory(peer: PeerId, use: DiskUse): Promise<void> {
@@ -235,14 +274,16 @@ export class Replication {
   }
 
   async #addReplicas(certificates: readonly Issued[], use: DiskUse): Promise<void> {
-    const bytes = certificates.reduce((sum, { certificate }) => sum + certificate.length, 0);
-    throwIfRefused(this.#deps.reserve?.take(use, bytes));
+    throwIfRefused(this.#deps.reserve?.take(use, sizeOf(certificates)));
     await this.#state.inventory.add(certificates);
   }
 
-  async #page(range: string, known: ReadonlySet<string>): Promise<readonly Issued[]> {
+  async *#pages(
+    range: string,
+    known: ReadonlySet<string>,
+  ): AsyncGenerator<readonly Issued[], undefined> {
     const { inventory } = this.#state;
-    const page: Issued[] = [];
+    let page: Issued[] = [];
     let bytes = 0;
     // The latest expiry comes first, because the peer may discard what this host has yet to delete.
     for (const { id } of inventory.inRange(range).toSorted((a, b) => b.until - a.until)) {
@@ -250,8 +291,10 @@ export class Replication {
       if (issued === undefined) continue;
       page.push(issued);
       bytes += issued.certificate.length;
-      if (page.length === PAGE.items || bytes > PAGE.bytes) break;
+      if (page.length < PAGE.items && bytes <= PAGE.bytes) continue;
+      yield page;
+      [page, bytes] = [[], 0];
     }
-    return page;
+    if (page.length > 0) yield page;
   }
 }

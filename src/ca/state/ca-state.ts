@@ -43,6 +43,7 @@ export class CaState {
   #chain: Chain | undefined;
   #isWaiting = false;
   #savedAtMs: number | undefined;
+  #formerKey: ManagedKey | undefined;
 
   private constructor(key: ManagedKey, deps: CaStateDeps) {
     this.#deps = deps;
@@ -96,7 +97,7 @@ export class CaState {
     return this.#chain;
   }
 
-  /** Whether this host may have lost revocations in a restore. If so, it signs no list. */
+  /** Whether this host may lack revocations, as a restored or new holder. If so, it signs no list. */
   get isWaiting(): boolean {
     return this.#isWaiting;
   }
@@ -104,6 +105,11 @@ export class CaState {
   /** While this host is waiting after a restore, the time of the backup or snapshot. */
   get savedAtMs(): number | undefined {
     return this.#savedAtMs;
+  }
+
+  /** While this host is waiting as a new holder, the key before the reshare. A restart forgets it. */
+  get formerKey(): ManagedKey | undefined {
+    return this.#formerKey;
   }
 
   onChange(listener: (change: Change) => void): Cancel {
@@ -142,8 +148,12 @@ export class CaState {
     return this.#isWaiting ? undefined : this.lists.floorOf(serials);
   }
 
-  /** Makes this host wait, as a restore does. */
-  async suspend(): Promise<void> {
+  /**
+   * Makes this host wait, as a restore does.
+   * @param formerKey given if the reason is that this host has become a holder.
+   */
+  async suspend(formerKey?: ManagedKey): Promise<void> {
+    this.#formerKey = formerKey;
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     this.#listeners.emit('waiting');
@@ -157,6 +167,7 @@ export class CaState {
     await this.#deps.kv.del(ROWS.waiting(this.#key.keyId), { sync: true });
     this.#isWaiting = false;
     this.#savedAtMs = undefined;
+    this.#formerKey = undefined;
     this.#listeners.emit('waiting');
   }
 
