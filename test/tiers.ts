@@ -58,6 +58,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/credentials',
   'cluster/damaged-log',
   'cluster/damaged-share',
+  'cluster/departures',
   'cluster/deb',
   'cluster/dev',
   'cluster/dev-hardened',

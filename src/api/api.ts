@@ -203,7 +203,9 @@ export class Api {
         throw daemon?.node?.isClosed === true ? afterShutdown(thrown) : thrown;
       }
     };
-    return operation.isExpensive ? this.#shedder.run(signal, run) : run();
+    const handover = isReplicated(operation) ? daemon?.node?.departures.handover : undefined;
+    const guarded = handover ? () => handover.guardWrite(run) : run;
+    return operation.isExpensive ? this.#shedder.run(signal, guarded) : guarded();
   }
 
   async #findKeyId(
@@ -234,6 +236,9 @@ export class Api {
     }
   }
 }
+
+const isReplicated = ({ isReplicated, scope }: Operation): boolean =>
+  isReplicated ?? (scope === 'write' || scope === 'sign' || scope === 'revoke');
 
 /**
  * The API keeps serving while the node shuts down, so a request can find the store closed. That is

@@ -4,7 +4,7 @@
  * tampering with a log can be detected.
  * @module
  */
-import type { ClusterId } from '../base/brands.ts';
+import type { ClusterId, PeerId } from '../base/brands.ts';
 import type { Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import { AuditLog } from './audit-log.ts';
 import type { KeyDirectory } from './key-references.ts';
@@ -16,6 +16,7 @@ export interface AuditDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: KeyValue;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
+  readonly isMember: (peer: PeerId) => boolean;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly keys: KeyDirectory;
 }

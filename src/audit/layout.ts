@@ -7,7 +7,7 @@
  * | `r/<number>` | a row                                                            |
  * | `s/<number>` | the signed checkpoint of that row                                |
  * | `floor`      | a signed checkpoint of the last row that was archived or dropped |
- * | `w/…`        | other members' checkpoints; see witness.ts                       |
+ * | `w/…`, `i/…` | other members' checkpoints; see witness.ts                       |
  *
  * Numbers are 12 hex digits, so they sort as text. The first ten identify a block of 256 rows.
  * @module

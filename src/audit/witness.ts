@@ -3,6 +3,9 @@
  * hash of its log's last row. It sends these *checkpoints* to the other members, which store them
  * and return them on request. A host can thus detect that its log was truncated or rewritten, even
  * by an attacker who has its identity key.
+ *
+ * A witness that leaves the cluster passes its checkpoints on. The others *inherit* those that are
+ * older than their own, so that the evidence outlasts the replacement of all witnesses.
  * @module
  */
 
@@ -15,6 +18,7 @@ import { BzzzError, errorText } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Direct, Env, KeyValue } from '../base/ports.ts';
+import { messageCodec, rpc } from '../base/rpc.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { Proof } from './chain.ts';
 import { CHECKPOINT_BYTES, openCheckpoint } from './checkpoint.ts';
@@ -29,11 +33,18 @@ export const checkpointsSchema = wireObject({
   seals: z.array(field.bytesUpTo(CHECKPOINT_BYTES)).max(2 * MAX_KEPT),
 });
 
+export const inheritRpc = rpc<{ readonly seals: readonly Uint8Array[] }, object>(
+  'audit/inherit',
+  messageCodec('inherited checkpoints', checkpointsSchema, 4 * MAX_KEPT * CHECKPOINT_BYTES),
+  messageCodec('checkpoint receipt', wireObject({}), 1_024),
+);
+
 export interface WitnessDeps extends Pick<Env, 'clock' | 'log'> {
-  /** The store's `audit` namespace. Keys are `w/<peer>/<time received>`. */
+  /** The store's `audit` namespace. Keys are `w/<peer>/<time received>`, and `i/<peer>/<row number>` if inherited. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly self: PeerId;
+  readonly isMember: (peer: PeerId) => boolean;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
 }
 
@@ -67,10 +78,54 @@ export class Witness {
       this.#receive(from, checkpoint);
       return new Uint8Array();
     });
-    deps.direct.handle(FETCH_TOPIC, async (from) => {
-      const stored = await this.#load(from);
-      return encode({ seals: stored.map(({ checkpoint }) => checkpoint) });
+    deps.direct.handle(FETCH_TOPIC, async (from) => encode({ seals: await this.#all(from) }));
+    inheritRpc.handle(deps.direct, async (from, { seals }) => {
+      await this.#writes.run(() => this.#inherit(from, seals));
+      return {};
     });
+  }
+
+  /** Sends `heir` the stored checkpoints of a member's log. It needs the tag `handover/1`. */
+  async bequeath(member: PeerId, heir: PeerId): Promise<void> {
+    const seals = await this.#all(member);
+    if (seals.length > 0) await inheritRpc.call(this.#deps.direct, heir, { seals });
+  }
+
+  /**
+   * Inherited checkpoints have their own quota and displace nothing, because the sender may have the
+   * signer's identity key.
+   * @throws BAD_MESSAGE unless all are of one member other than the sender and this host.
+   */
+  async #inherit(from: PeerId, seals: readonly Uint8Array[]): Promise<void> {
+    const { kv, clusterId, self, isMember } = this.#deps;
+    if (seals[0] === undefined) return;
+    const { signer } = openCheckpoint(clusterId, seals[0]);
+    if (signer === from || signer === self || !isMember(signer))
+      throw new BzzzError('BAD_MESSAGE', `${from} cannot be a witness of the log of ${signer}`);
+    const [oldest] = await this.#load(signer);
+    const before = oldest ? openCheckpoint(clusterId, oldest.checkpoint).seq : Infinity;
+    const inherited = await this.#inherited(signer);
+    const added = new Map<string, Uint8Array>();
+    for (const checkpoint of seals) {
+      if (inherited.size + added.size >= MAX_KEPT) break;
+      const opened = openCheckpoint(clusterId, checkpoint);
+      if (opened.signer !== signer)
+        throw new BzzzError('BAD_MESSAGE', `${from} sent the checkpoints of several logs at once`);
+      const key = `i/${signer}/${String(opened.seq).padStart(16, '0')}`;
+      if (opened.seq < before && !inherited.has(key)) added.set(key, checkpoint);
+    }
+    const rows = [...added].map(([key, value]) => ({ type: 'put' as const, key, value }));
+    if (rows.length > 0) await kv.batch(rows, { sync: true });
+  }
+
+  async #inherited(peer: PeerId): Promise<ReadonlyMap<string, Uint8Array>> {
+    return new Map(await Array.fromAsync(this.#deps.kv.entries(`i/${peer}/`)));
+  }
+
+  /** All stored checkpoints of a member's log, oldest first. */
+  async #all(peer: PeerId): Promise<readonly Uint8Array[]> {
+    const received = (await this.#load(peer)).map(({ checkpoint }) => checkpoint);
+    return [...(await this.#inherited(peer)).values(), ...received];
   }
 
   /** Sends a new checkpoint of this host's log to all connected members. */

@@ -78,7 +78,7 @@ export const ERRORS = {
   ]),
   BUSY: kind(1, 503, ['the host is handling too many requests', 'try again later']),
   DRAINING: kind(1, 503, [
-    'the daemon is shutting down',
+    'the daemon is shutting down, or its host is leaving the cluster',
     'use another host, or try again after the daemon has restarted',
   ]),
   NOT_LEADER: kind(1, 503, [

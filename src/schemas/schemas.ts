@@ -355,14 +355,34 @@ export type RosterResponse = ViewOf<typeof roster>;
 export const memberRequest = z.strictObject({ peer: reference });
 /** The roster's epoch after the change. */
 export const changed = z.strictObject({ epoch: count });
-export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
-export const rosterApprovalRequest = z.strictObject({ change: approvable, peer: reference });
+export const force = z
+  .boolean()
+  .exactOptional()
+  .meta({ description: 'Remove the host without waiting for it to hand over its data' });
+const dataLoss = z.strictObject({
+  count: count.meta({ description: 'Files whose latest content no remaining online host has' }),
+  files: z
+    .array(z.strictObject({ address: z.string(), version: count }))
+    .meta({ description: 'The first 100 of them' }),
+  complete: z.boolean().meta({ description: 'False if the search for these files timed out' }),
+  writes: z.enum(['none', 'below-quorum', 'any']).meta({
+    description:
+      'The acknowledged writes that only removed or offline hosts may have: none, those that had not reached a quorum, or any',
+  }),
+});
+export type DataLoss = ViewOf<typeof dataLoss>;
+export const loss = dataLoss.optional().meta({ description: 'Absent if no data is at risk' });
+export const removeMemberRequest = memberRequest.extend({ force });
+export const left = z.strictObject({ epoch: count, loss });
+export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()), loss });
+export const rosterApprovalRequest = z.strictObject({ change: approvable, peer: reference, force });
 export const rosterApproval = z.strictObject({
   state: z.enum(['done', 'waiting']),
   epoch: count.optional().meta({ description: 'The epoch of the change, once it is done' }),
   pending: pendingChange
     .optional()
     .meta({ description: 'Absent while the new host has not asked to join' }),
+  loss,
 });
 export type RosterApprovalResponse = ViewOf<typeof rosterApproval>;
 export const rosterDenialRequest = z.strictObject({

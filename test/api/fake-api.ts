@@ -19,6 +19,7 @@ import type { InviteRequest, JobRequest } from '../../src/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { loneChannelDeps } from '../net/channel-deps.ts';
+import { noDepartures } from '../support/departures.ts';
 import { type FakeNode, KEY, PEER_A, PEER_B } from './fake-node.ts';
 
 /** Any subset of T. The compiler checks the names of the members, but not their signatures. */
@@ -93,8 +94,9 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
         channels,
         names: { list: members, removed: () => [], of: (peerId: string) => ({ peerId }) },
         direct: { connected: () => members().map(({ peerId }) => peerId) },
-        membershipRequests: { leave: async () => (await fake.leave()).epoch },
       },
+      records: { transfer: { isEnabled: false } },
+      departures: { ...noDepartures, leave: async () => (await fake.leave()).epoch },
       leadership: {
         election: {
           transfer: fake.transferLeadership,
@@ -171,6 +173,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
+    'GET /v1/roster/loss': () => ({}),
     'GET /v1/records/unreadable': () => ({ count: 0, files: [], complete: true }),
     'GET /v1/results': () => result,
     'POST /v1/results/verify': () => result,

@@ -207,6 +207,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/records/announcers': [`/v1/records/announcers?address=${ADDRESS}`],
   'GET /v1/records/query': [`/v1/records/query?address=${ADDRESS}`],
   'GET /v1/records/under-replicated': ['/v1/records/under-replicated'],
+  'GET /v1/roster/loss': ['/v1/roster/loss?hosts=attic'],
   'GET /v1/records/unreadable': ['/v1/records/unreadable'],
   'GET /v1/records/contents': ['/v1/records/contents'],
   'POST /v1/records/purge': ['/v1/records/purge', { address: ADDRESS }],

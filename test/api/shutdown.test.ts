@@ -1,4 +1,5 @@
 /** Tests how requests end when the daemon shuts down. */
+
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Api } from '../../src/api/api.ts';
@@ -9,6 +10,7 @@ import { UNKNOWN_BUDGET } from '../../src/base/budgets.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { isOutcomeUnknown } from '../../src/client/retry-policy.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { noDepartures } from '../support/departures.ts';
 import { testClock } from '../support/world.ts';
 
 it.each([
@@ -18,7 +20,7 @@ it.each([
   ['DISK_FAILED', false, 'DISK_FAILED'],
 ] as const)('%s with the store closed: %s is reported as %s', async (thrown, closes, code) => {
   const node = { isClosed: false };
-  const context = async () => ({ node }) as NodeContext;
+  const context = async () => ({ node }) as unknown as NodeContext;
   const api = new Api({ clock: systemClock, context, record() {}, auditsReads: () => false });
   const failing = operation({
     scope: 'read',
@@ -38,7 +40,7 @@ it.each([
 /** Starts an expensive request that runs until `finish` is called. */
 async function startRequest(retry: 'always' | 'with-key' | 'joined') {
   const clock = testClock();
-  const context = async () => ({ node: {} }) as NodeContext;
+  const context = async () => ({ node: { departures: noDepartures } }) as unknown as NodeContext;
   const api = new Api({ clock, context, record() {}, auditsReads: () => false });
   const started = Promise.withResolvers<void>();
   const work = Promise.withResolvers<string>();

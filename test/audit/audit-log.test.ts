@@ -5,6 +5,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
+import { inheritRpc } from '../../src/audit/witness.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import { testSigner } from '../support/world.ts';
@@ -331,6 +332,21 @@ describe('witnesses', () => {
     await host.witness.idle();
     expect([...host.map.keys()].filter((key) => key.includes(peerOf(other)))).toEqual([]);
     expect((await other.witness.collect()).proofs).toEqual([]);
+  });
+
+  it('pass older checkpoints on to an heir, which takes none from their signer', async () => {
+    const { net, host, other } = await hosts();
+    const heir = new AuditHost(await testSigner('cyd'), net);
+    const seals = host.checkpoints;
+    const forged = inheritRpc.call(net.join(ann.peerId).direct, peerOf(heir), { seals });
+    await expect(forged).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await other.witness.bequeath(ann.peerId, peerOf(heir));
+    await other.witness.bequeath(ann.peerId, peerOf(heir));
+    net.cut(ann.peerId, bob.peerId);
+    const { proofs } = await new AuditHost(ann, net).witness.collect();
+    expect(proofs.map(({ seq, witness }) => [seq, witness])).toEqual(
+      [1, 2, 3, 4].map((seq) => [seq, peerOf(heir)]),
+    );
   });
 
   it('get a checkpoint again if they were busy or offline', async () => {

@@ -46,6 +46,7 @@ export class AuditHost {
     this.signer = signer;
     this.clock = clock;
     this.witness = new Witness({
+      isMember: () => true,
       kv: this.#kv('audit'),
       clusterId: CLUSTER,
       self: signer.peerId,

@@ -1,4 +1,5 @@
 /** What the listener allows anonymous clients of a managed CA. The CA itself is a stand-in. */
+
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
@@ -15,6 +16,7 @@ import { Api } from '../../src/api/api.ts';
 import type { NodeContext } from '../../src/api/core/context.ts';
 import { openNetworkAccess } from '../../src/auth/listener/network-access.ts';
 import { createControlServer } from '../../src/frontends/http/server.ts';
+import { noDepartures } from '../support/departures.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const clock = testClock();
@@ -55,7 +57,8 @@ const network = (await openNetworkAccess(
     }),
   },
 ))!;
-const context = async () => ({ node }) as unknown as NodeContext;
+const context = async () =>
+  ({ node: { ...node, departures: noDepartures } }) as unknown as NodeContext;
 const api = new Api({ clock, context, record: () => {}, auditsReads: () => false });
 const server = createControlServer(
   { socketPath: join(dataDir, 'sock'), version: '', graceMs: 0, headerMs: 1_000, bodyMs: 1_000 },

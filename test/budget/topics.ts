@@ -179,6 +179,21 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     },
     (n) => encode({ summary: { chain: '', lists: [hex(n)], inventory: hex(n), isWaiting: false } }),
   ),
+  'audit/inherit': ask(
+    (n, world) => {
+      const head = { seq: n, hash: hex(n), timeMs: n };
+      return encode({ seals: [signCheckpoint(clusterOf(world), world.honest.signer, head)] });
+    },
+    () => encode({}),
+  ),
+  'handover/pull': ask(
+    (n, { honest }) => encode({ run: hash(n).slice(0, 8), source: honest.peerId }),
+    (n) => encode({ isDone: false, storedBytes: n, lackingBytes: n }),
+  ),
+  'handover/push': ask(
+    (n) => encode({ run: hash(n).slice(0, 8) }),
+    () => encode({ isDone: false }),
+  ),
   'audit/seals': ask(
     (n) => encode({ n }),
     () => encode({ seals: junk(4, 512) }),

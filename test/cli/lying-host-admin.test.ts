@@ -34,6 +34,7 @@ async function setUp(hardened = true) {
     '/v1/roster': roster,
     '/v1/keys': [{ name: 'release', threshold: 2, parties: members }],
     '/v1/records/unreadable': { count: 0, complete: true },
+    '/v1/roster/loss': {},
     '/v1/roster/approve': { state: 'done', epoch: 7 },
     '/v1/roster/deny': { withdrawn: ['remove'] },
     '/v1/invitations/ab': { revoked: 'ab' },

@@ -97,6 +97,16 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'reject checkpoints that the sender did not sign, and return to each host only its own',
   ],
   [
+    ['audit/inherit'],
+    'audit/audit-log',
+    'pass older checkpoints on to an heir, which takes none from their signer',
+  ],
+  [
+    ['handover/pull', 'handover/push'],
+    'node/handover/rules',
+    'ends when its sender stops asking, or asks for another',
+  ],
+  [
     ['audit/key-use'],
     'node/key-usage',
     'is reported only to holders, and concurrent requests share one search',

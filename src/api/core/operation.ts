@@ -131,6 +131,11 @@ interface Properties<Query, Body, Response, Needs> {
   readonly auditRead?: (typeof READ_ACTIONS)[number];
   /** Whether the operation is queued while the daemon is overloaded (load shedding). */
   readonly isExpensive?: boolean;
+  /**
+   * Whether the operation adds to replicated state, so that a host refuses it while it leaves the
+   * cluster. The scopes `write`, `sign` and `revoke` imply it.
+   */
+  readonly isReplicated?: boolean;
   /** Whether the request or the result has a plaintext. HTTP caches must not store it. */
   readonly isSecret?: boolean;
   /** Schema of the named string options. By default there are none. */

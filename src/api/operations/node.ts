@@ -131,7 +131,7 @@ function resolveLost({ network, roster }: Node, references: string): readonly Pe
       });
     if (!isOnline(peer)) return peer;
     throw new BzzzError('BAD_REQUEST', `${reference} is online, so it is not lost`, {
-      hint: 'if it was stolen, first run `bzzz roster remove HOST` on another host',
+      hint: 'if it was stolen, first run `bzzz roster remove HOST --force` on another host',
     });
   });
 }

@@ -90,6 +90,7 @@ const announce = operation({
   budget: API_BUDGETS.work,
   retry: 'if-unsent',
   trust: { oneHost: 'files' },
+  isReplicated: true,
   audit: 'record.announce',
   body: o.announceRequest,
   response: o.announced,

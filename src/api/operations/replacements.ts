@@ -20,8 +20,9 @@ import { additionsOf, applyAdditions } from '../../node/new-hosts.ts';
 import type { Node } from '../../node/node.ts';
 import { endorsersOf } from '../../roster/endorsement.ts';
 import { matchesMember, resolvePreferring } from '../../roster/reference.ts';
+import { force, loss } from '../../schemas/schemas.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
-import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
+import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { tryApprove } from './roster-approvals.ts';
 import { explainingRoster } from './roster-errors.ts';
 
@@ -85,16 +86,36 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
   return hosts;
 }
 
-/** In a hardened cluster, the old hosts are removed once a second owner has approved the replacement. */
-async function approveRemovals(
+/**
+ * Removes the old hosts after their handover. In a hardened cluster, that takes effect once a second
+ * owner has approved the replacement.
+ * @returns the hosts that were still members.
+ */
+async function removeOldHosts(
   node: Node,
   hosts: readonly HostPair[],
-  caller: string,
-): Promise<void> {
-  for (const { old: peer } of hosts)
-    if (node.roster.view.members.has(peer))
-      await tryApprove(node, { kind: 'remove', peer }, caller);
+  {
+    body: { force },
+    caller,
+    signal,
+    onProgress,
+  }: Call<unknown, { readonly force?: boolean | undefined }>,
+): Promise<readonly PeerId[]> {
+  const { roster, network, departures } = node;
+  const isConnected = (peer: PeerId): number => Number(network.direct.connected().includes(peer));
+  const members = hosts.map(({ old }) => old).filter((peer) => roster.view.members.has(peer));
+  // A lost host must not wait for the handover of another.
+  for (const peer of members.toSorted((a, b) => isConnected(a) - isConnected(b))) {
+    await departures.depart(peer, { force, signal, onProgress }, async () => {
+      if (roster.view.hardenedAt === undefined) await roster.ensureRemoved(peer);
+      else if (roster.view.members.has(peer))
+        await tryApprove(node, { kind: 'remove', peer }, caller);
+    });
+  }
+  return members;
 }
+
+const replacementWithLoss = s.replacement.extend({ loss });
 
 const describe = (_call: unknown, result: s.ReplacementView | undefined): AuditDescription =>
   result === undefined
@@ -141,15 +162,19 @@ const startReplacement = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
   audit: { action: 'replacement.start', describe },
-  body: s.startReplacementRequest,
-  response: s.replacement,
-  run: async ({ node }, { body, caller }) => {
+  body: s.startReplacementRequest.extend({ force }),
+  response: replacementWithLoss,
+  run: async ({ node }, call) => {
+    const { body, caller } = call;
     const { replacements } = memberParty(node);
     const hosts = resolveHosts(node, body);
     await applyAdditions(node, hosts, body.additions ?? []);
-    if (node.roster.view.hardenedAt !== undefined) await approveRemovals(node, hosts, caller);
-    else for (const { old } of hosts) await node.roster.ensureRemoved(old);
-    return replacements.approve(hosts, body.changes, { by: caller, reason: body.reason });
+    const removed = await removeOldHosts(node, hosts, call);
+    const view = await replacements.approve(hosts, body.changes, {
+      by: caller,
+      reason: body.reason,
+    });
+    return { ...view, ...(await node.departures.lossAfter(removed)) };
   },
 });
 
@@ -160,18 +185,26 @@ const approveReplacement = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: { action: 'replacement.approve', describe },
-  body: s.approveReplacementRequest,
-  response: s.replacement,
-  run: async ({ node }, { params: { id = '' }, body, caller, grant }) => {
+  body: s.approveReplacementRequest.extend({ force }),
+  response: replacementWithLoss,
+  run: async ({ node }, call) => {
+    const {
+      params: { id = '' },
+      body,
+      caller,
+      grant,
+    } = call;
     const { changes, additions = [], reason } = body;
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
     if (additions.length > 0) checkScope('owner', grant, 'admitting or listing a new host');
     await applyAdditions(node, hosts, additions);
     const { view, self } = node.roster;
-    if (grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self))
-      await approveRemovals(node, hosts, caller);
-    return replacements.approve(hosts, changes, { by: caller, reason });
+    const endorses =
+      grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self);
+    const removed = endorses ? await removeOldHosts(node, hosts, call) : [];
+    const approved = await replacements.approve(hosts, changes, { by: caller, reason });
+    return { ...approved, ...(await node.departures.lossAfter(removed)) };
   },
 });
 
@@ -187,6 +220,7 @@ const denyReplacement = operation({
   run: async ({ node }, { params: { id = '' }, body: { reason }, caller }) => {
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
+    for (const { old } of hosts) node.departures.cancel(old);
     if (node.roster.view.hardenedAt !== undefined)
       for (const { old, new: added } of hosts) {
         await node.endorsements.withdraw(old);

@@ -125,6 +125,7 @@ const addList = operation({
         'This host signs no list above this number without all `serials`. Null if it cannot promise that.',
     }),
   }),
+  isReplicated: true,
   audit: {
     action: 'ca.merge-list',
     describe: (_, result) => (result?.isNew === false ? undefined : {}),

@@ -83,7 +83,7 @@ function stateOf(node: Node, subject: Subject): s.RosterApprovalResponse {
   return { state: 'waiting', ...(pending && { pending }) };
 }
 
-const resolveAny = ({ network: { names } }: Node, reference: string): PeerId =>
+export const resolveAny = ({ network: { names } }: Node, reference: string): PeerId =>
   resolveCurrentOrFormer(names.list(), names.removed(), reference) as PeerId;
 
 /** A name or a prefix would not do, because a compromised host can create a peer with the same one. */
@@ -104,18 +104,27 @@ const approveChange = operation({
   audit: { action: 'roster.approve', describe: (call) => ({ details: { ...call?.body } }) },
   body: s.rosterApprovalRequest,
   response: s.rosterApproval,
-  run: async ({ node }, { body: { change: kind, peer }, grant, caller, signal }) => {
+  run: async ({ node }, { body, grant, caller, signal, onProgress }) => {
+    const { change: kind, peer, force } = body;
     checkOperator(node, grant);
     if (loginOf(grant) === undefined)
       checkScope('owner', grant, 'approving a change of the members');
     const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
     const isDone = (): boolean => stateOf(node, subject).state === 'done';
-    if (node.roster.view.hardenedAt === undefined || !isDone())
-      await tryApprove(node, subject, caller);
+    const isHardened = node.roster.view.hardenedAt !== undefined;
+    const approve = async (): Promise<void> => {
+      if (!isHardened || !isDone()) await tryApprove(node, subject, caller);
+    };
+    if (kind !== 'remove' || !isHardened) await approve();
+    else await node.departures.depart(subject.peer, { force, signal, onProgress }, approve);
     const { clock } = node.deps;
     const end = clock.now() + WAIT.ms;
     while (!isDone() && clock.now() < end && !signal.aborted) await pause(clock, WAIT.pollMs);
-    return stateOf(node, subject);
+    const isRemoved = kind === 'remove' && isDone();
+    return {
+      ...stateOf(node, subject),
+      ...(isRemoved && (await node.departures.lossAfter([subject.peer]))),
+    };
   },
 });
 
@@ -132,10 +141,10 @@ const withdrawApproval = operation({
   body: s.rosterDenialRequest,
   response: s.rosterDenial,
   run: async ({ node }, { body: { peer } }) => {
-    const withdrawn = await node.endorsements.withdraw(
-      peer === undefined ? undefined : resolveAny(node, peer),
-    );
-    return { withdrawn: withdrawn.map(({ kind }) => kind) };
+    const host = peer === undefined ? undefined : resolveAny(node, peer);
+    const canceled = host !== undefined && node.departures.cancel(host) ? ['remove' as const] : [];
+    const withdrawn = await node.endorsements.withdraw(host);
+    return { withdrawn: [...new Set([...canceled, ...withdrawn.map(({ kind }) => kind)])] };
   },
 });
 

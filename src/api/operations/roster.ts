@@ -6,6 +6,7 @@
 
 import { z } from 'zod';
 import { type Grant, loginOf } from '../../auth/scope.ts';
+import { flagParam } from '../../base/api-input.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -18,7 +19,7 @@ import * as s from '../../schemas/schemas.ts';
 import { learnerOf, rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
-import { checkOperator, rosterApprovalRoutes } from './roster-approvals.ts';
+import { checkOperator, resolveAny, rosterApprovalRoutes } from './roster-approvals.ts';
 import { explainingRoster } from './roster-errors.ts';
 import { checkConfirmed, checkDistinct, rosterHistoryRoutes } from './roster-history.ts';
 
@@ -125,13 +126,40 @@ const removeMember = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
   audit: 'roster.remove',
-  body: s.memberRequest,
+  body: s.removeMemberRequest,
   response: s.removed,
-  run: async ({ node }, { body, grant, caller }) => {
+  run: async ({ node }, { body, grant, caller, signal, onProgress }) => {
     const peer = resolvePeer(node, body.peer);
     // Read this before the removal. Afterwards, no key lists the host as a share holder.
     const keysStillHeld = node.party.keysHeldBy(peer);
-    return { epoch: await applyChange(node, grant, caller, 'remove', peer), keysStillHeld };
+    const { roster } = node;
+    const wasMember = roster.view.members.has(peer);
+    const options = { force: body.force, signal, onProgress };
+    const epoch = await node.departures.depart(peer, options, async () =>
+      // Another request may have removed the host during the handover.
+      wasMember && !roster.view.members.has(peer)
+        ? (roster.chain.membership.removed.get(peer) ?? roster.view.epoch)
+        : applyChange(node, grant, caller, 'remove', peer),
+    );
+    return { epoch, keysStillHeld, ...(await node.departures.lossAfter([peer])) };
+  },
+});
+
+const predictLoss = operation({
+  summary: 'Show which data the removal of some hosts would put at risk',
+  scope: 'read',
+  budget: API_BUDGETS.scan,
+  retry: 'always',
+  trust: { oneHost: 'files' },
+  auditRead: 'record.contents',
+  query: z.strictObject({
+    hosts: z.string().max(4_096).meta({ description: 'Names or peer IDs, separated by commas' }),
+    force: flagParam,
+  }),
+  response: z.strictObject({ loss: s.loss }),
+  run: ({ node }, { query }) => {
+    const peers = query.hosts.split(',').map((host) => resolveAny(node, host));
+    return node.departures.predictLoss(peers, query.force === true);
   },
 });
 
@@ -159,14 +187,18 @@ const recoverRoster = operation({
 });
 
 const leave = operation({
-  summary: 'Remove this host from the cluster',
+  summary: 'Hand over the data of this host, and remove it from the cluster',
   scope: 'owner',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
   audit: 'roster.leave',
-  response: s.changed,
-  run: async ({ node }) => ({ epoch: await node.network.membershipRequests.leave() }),
+  query: z.strictObject({ force: flagParam }),
+  response: s.left,
+  run: async ({ node }, { query, signal, onProgress }) => {
+    const epoch = await node.departures.leave({ force: query.force, signal, onProgress });
+    return { epoch, ...(await node.departures.lossAfter([node.roster.self])) };
+  },
 });
 
 const createInvitation = operation({
@@ -254,6 +286,7 @@ export const rosterRoutes = {
   'POST /v1/roster/promote': { operation: explainingRoster(promoteMember) },
   'POST /v1/roster/demote': { operation: explainingRoster(demoteMember) },
   'POST /v1/roster/remove': { operation: explainingRoster(removeMember) },
+  'GET /v1/roster/loss': { operation: predictLoss },
   'POST /v1/roster/recover': { operation: recoverRoster },
   ...rosterHistoryRoutes,
   ...rosterApprovalRoutes,

@@ -19,6 +19,10 @@ import { refreshHosts } from '../terminal/failover.ts';
 
 type Request<T> = (host: ControlClient) => Promise<T>;
 
+import { PROBE_MS } from '../terminal/all-hosts.ts';
+import type { OnProgress } from '../terminal/routes.ts';
+import { withForce, withHandover } from './departure.ts';
+
 /** The other hosts learn of a new leader within a heartbeat. */
 const LEADER_POLLS = { forMs: 2_000, everyMs: 200 } as const;
 
@@ -70,6 +74,44 @@ async function onAnyHost<T>(context: Context, request: Request<T>): Promise<Host
   throw errorOf(failures);
 }
 
+type Approve = (
+  host: ControlClient,
+  call: { readonly onProgress?: OnProgress },
+) => Promise<s.RosterApprovalResponse>;
+
+/**
+ * Each host waits for the handover, and reports progress meanwhile. A compromised one could do so
+ * forever, so the others get a limited time once a remaining host has finished.
+ */
+async function approveRemoval(
+  context: Context,
+  hosts: readonly ControlClient[],
+  peer: string,
+  approve: Approve,
+): Promise<readonly HostResponse<s.RosterApprovalResponse>[]> {
+  const late = Promise.withResolvers<never>();
+  const ended = new AbortController();
+  let unsettled = hosts.filter(({ peerId }) => peerId !== peer).length;
+  let timer: NodeJS.Timeout | undefined;
+  const limitOthers = (): void => {
+    timer ??= setTimeout(
+      () => late.reject(new BzzzError('TIMEOUT', 'the host is still waiting for the handover')),
+      PROBE_MS,
+    );
+  };
+  return withHandover(context, (call) =>
+    onAllHosts(context, hosts, (host) => {
+      const approval = approve(host.until(ended.signal), call);
+      if (host.peerId !== peer)
+        approval.then(limitOthers, () => --unsettled === 0 && limitOthers());
+      return Promise.race([approval, late.promise]);
+    }),
+  ).finally(() => {
+    clearTimeout(timer);
+    ended.abort();
+  });
+}
+
 /**
  * Approves a change on all hosts, and believes that it is done only if two of them say so.
  * @param peer each host resolves a name for itself, and endorses only that host.
@@ -78,14 +120,19 @@ export async function approveOnAll(
   context: Context,
   change: Exclude<s.PendingChangeView['change'], 'harden'>,
   peer: string,
+  force?: boolean,
 ): Promise<s.RosterApprovalResponse> {
   const hosts = await allHosts(context);
-  const responses = await onAllHosts(context, hosts, async (host) =>
+  const approve: Approve = async (host, call) =>
     validated(
       s.rosterApproval,
-      await host.invoke('POST /v1/roster/approve', { json: { change, peer } }),
-    ),
-  );
+      await withForce(force, (more) =>
+        host.invoke('POST /v1/roster/approve', { ...call, json: { change, peer, ...more } }),
+      ),
+    );
+  const responses = await (change === 'remove' && !force
+    ? approveRemoval(context, hosts, peer, approve)
+    : onAllHosts(context, hosts, (host) => approve(host, {})));
   const results = responses.map(({ value }) => value);
   const epochs = results.flatMap(({ state, epoch }) => (state === 'done' ? (epoch ?? []) : []));
   // Of two hosts, the one that was removed may no longer respond.
@@ -96,7 +143,9 @@ export async function approveOnAll(
   if (epoch !== undefined) {
     // The next command must not go to a removed host.
     if (change === 'remove') await refreshHosts(await context.login(), context.signal);
-    return { state: 'done', epoch };
+    // Any host that reports a loss is believed, because that changes nothing but a warning.
+    const loss = results.find((one) => one.loss)?.loss;
+    return { state: 'done', epoch, ...(loss && { loss }) };
   }
   // Return no host's response as it is, because a waiting one could have an epoch too.
   const pending = results.find((one) => one.pending)?.pending;

@@ -19,6 +19,7 @@ import type { Context } from '../terminal/context.ts';
 import { nameLookup } from '../terminal/host-names.ts';
 import { visible, visibleLines } from '../terminal/text.ts';
 import { lostFilesText } from './content/unreadable.ts';
+import { riskText } from './departure.ts';
 import { fetchUsageText } from './texts/key-usage.ts';
 
 /** Each report searches the audit logs, so a host's removal shows only this many. */
@@ -73,17 +74,23 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
 }
 
 /** The prompt for `leave`. */
-export async function leavePrompt(client: ControlClient): Promise<Prompt> {
+export async function leavePrompt(client: ControlClient, force?: boolean): Promise<Prompt> {
   const { peerId, cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const text =
     `This host will leave cluster ${cluster} and will need a new invitation to rejoin.\n` +
-    (await sharesOf(client, peerId, 'this host')) +
-    (await lostFilesText(client, [peerId]));
+    (await lossesOf(client, peerId, 'this host', force));
   return { text, subject: 'cluster', names: [cluster] };
 }
 
-const lossesOf = async (client: ControlClient, peerId: string, hostName: string): Promise<string> =>
-  (await sharesOf(client, peerId, hostName)) + (await lostFilesText(client, [peerId]));
+const lossesOf = async (
+  client: ControlClient,
+  peerId: string,
+  hostName: string,
+  force: boolean | undefined,
+): Promise<string> =>
+  (await sharesOf(client, peerId, hostName)) +
+  (await lostFilesText(client, [peerId])) +
+  (await riskText(client, [peerId], force));
 
 function removalPrompt(members: readonly Named[], peerId: string, losses: string): Prompt {
   const hostName = nameLookup(members)(peerId);
@@ -105,10 +112,14 @@ function removalPrompt(members: readonly Named[], peerId: string, losses: string
 }
 
 /** The prompt for `roster remove`. */
-export async function removePrompt(client: ControlClient, who: string): Promise<Prompt> {
+export async function removePrompt(
+  client: ControlClient,
+  who: string,
+  force?: boolean,
+): Promise<Prompt> {
   const { members } = await fetchRoster(client);
   const peerId = resolveMember(members, who);
-  const losses = await lossesOf(client, peerId, nameLookup(members)(peerId));
+  const losses = await lossesOf(client, peerId, nameLookup(members)(peerId), force);
   return removalPrompt(members, peerId, losses);
 }
 
@@ -120,13 +131,17 @@ export async function witnessedRemovePrompt(
   context: Context,
   client: ControlClient,
   peerId: string,
+  force?: boolean,
 ): Promise<Prompt> {
   const { bestEffortRead, confirmedNames } = await import('../terminal/remote.ts');
   const members = await confirmedNames(client);
   const read = async (host: ControlClient): Promise<{ from: string; text: string }> => {
     if (host !== client && host.peerId === peerId)
       throw new BzzzError('DAEMON_UNREACHABLE', `${host.name} was not asked`);
-    return { from: host.name, text: await lossesOf(host, peerId, nameLookup(members)(peerId)) };
+    return {
+      from: host.name,
+      text: await lossesOf(host, peerId, nameLookup(members)(peerId), force),
+    };
   };
   const quoted = ({ from, text }: Awaited<ReturnType<typeof read>>): string =>
     `According to ${from}:\n${text.slice(0, REPORT_CHARS).trimEnd().replaceAll(/^/gm, '  ')}\n`;

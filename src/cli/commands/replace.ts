@@ -11,6 +11,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
 import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import { isUnderway } from '../../mpc/replacement/underway.ts';
+import type { DataLoss } from '../../schemas/schemas.ts';
 import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
@@ -18,6 +19,7 @@ import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { denyOnAll } from './approval-hosts.ts';
 import { lostFilesText } from './content/unreadable.ts';
+import { type DepartureFlags, riskText, warnOfLoss, withForce, withHandover } from './departure.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
 import {
   commandText,
@@ -27,13 +29,12 @@ import {
   resultText,
 } from './texts/replacement-text.ts';
 
-export interface ReplaceOptions {
+export interface ReplaceOptions extends DepartureFlags {
   readonly dryRun?: boolean;
   readonly deny?: boolean;
   readonly reason?: string;
   readonly recovery?: string;
   readonly wait: boolean;
-  readonly yes?: string;
 }
 
 type Hosts = { readonly old: string; readonly new: string };
@@ -61,6 +62,17 @@ const hostsOf = ({ hosts }: ReplacementView): Hosts => ({
 });
 
 const oldHostsOf = ({ hosts }: ReplacementView): string[] => hosts.map(({ old }) => old);
+
+/** What the removal of the old hosts loses, in complete lines. */
+const lossesText = async (
+  client: ControlClient,
+  plan: ReplacementView,
+  force?: boolean,
+): Promise<string> =>
+  (await lostFilesText(client, oldHostsOf(plan))) +
+  (await riskText(client, oldHostsOf(plan), force));
+
+type Outcome = ReplacementView & { readonly loss?: DataLoss | undefined };
 
 const needsApproval = ({ requested, keys, additions }: ReplacementView): boolean =>
   !requested || additions !== undefined || keys.some(({ answer }) => answer === 'waiting');
@@ -111,20 +123,24 @@ export async function replace(
   }
   if (options.dryRun) {
     const known = await fetchMembers(context, client);
-    const files = context.json ? '' : await lostFilesText(client, oldHostsOf(plan));
+    const files = context.json ? '' : await lossesText(client, plan, options.force);
     await show(context, client, plan, (view, nameOf) => {
       const progress = view.requested ? `${progressText(view, nameOf)}\n` : '';
       return reviewText(view, known, nameOf) + files + progress;
     });
     return 0;
   }
-  let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
+  let view: Outcome = needsApproval(plan)
+    ? await approve(context, client, plan, hosts, options)
+    : plan;
+  const { loss } = view;
+  warnOfLoss(context, loss);
   await reportWaitingRemovals(context, client, view);
   if (options.wait) {
     view = await waitForKeys(context, client, view);
     view = await waitForConfirmation(context, client, view);
   }
-  await show(context, client, view, resultText);
+  await show(context, client, { ...view, ...(loss && { loss }) }, resultText);
   context.inform('next: run `bzzz status`, which lists any remaining steps');
   const failure = failureOf(view, options.wait);
   // With --json, the result must be the only document on stdout.
@@ -205,14 +221,14 @@ async function approve(
   client: ControlClient,
   plan: ReplacementView,
   typed: Hosts,
-  { yes, reason = '' }: ReplaceOptions,
-): Promise<ReplacementView> {
+  { yes, force, reason = '' }: ReplaceOptions,
+): Promise<Outcome> {
   refuseLogin(client, 'replacing a host');
   const known = await fetchMembers(context, client);
   const nameOf = nameLookup(known, context.full);
   const isSilent = yes !== undefined && (context.json || context.quiet);
   if (!isSilent) {
-    const files = await lostFilesText(client, oldHostsOf(plan));
+    const files = await lossesText(client, plan, force);
     context.io.err.write(reviewText(plan, known, nameOf) + files);
     const waiting = plan.additions?.filter(({ admit }) => admit).length ?? 0;
     await (await import('./earlier-invitations.ts')).warnOfSpareInvitations(
@@ -236,9 +252,20 @@ async function approve(
   await requireName(context, yes, { text: '', subject: 'old host', names: [typed.old] });
   const { keys, additions } = plan;
   const json = { changes: keys.flatMap(({ changes }) => changes), additions, reason };
-  const view = plan.requested
-    ? await client.invoke('POST /v1/replacements/:id/approve', { params: { id: plan.id }, json })
-    : await client.invoke('POST /v1/replacements', { json: { ...json, ...hostsOf(plan) } });
+  const view = await withHandover(context, (call) =>
+    withForce(force, (more) =>
+      plan.requested
+        ? client.invoke('POST /v1/replacements/:id/approve', {
+            ...call,
+            params: { id: plan.id },
+            json: { ...json, ...more },
+          })
+        : client.invoke('POST /v1/replacements', {
+            ...call,
+            json: { ...json, ...more, ...hostsOf(plan) },
+          }),
+    ),
+  );
   if (!isSilent && view.keys.some(({ state }) => state === 'approval'))
     context.io.err.write(`other operators approve with: ${commandText(view, known)}\n`);
   return view;

@@ -3,7 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { PendingChangeView } from '../../schemas/schemas.ts';
+import type { DataLoss, PendingChangeView } from '../../schemas/schemas.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { idWithName, membersToShow } from '../terminal/host-names.ts';
@@ -18,16 +18,16 @@ const hostRequests = () => import('./host-requests.ts');
 
 /**
  * Removes, promotes or demotes a host as a logged-in administrator.
- * @returns the epoch of the change.
  * @throws APPROVAL_REQUIRED.
  */
 export async function changeAsAdministrator(
   context: Context,
   change: Kind,
   peer: string,
-): Promise<number> {
-  const { epoch } = await (await hostRequests()).approveOnAll(context, change, peer);
-  if (epoch !== undefined) return epoch;
+  force?: boolean,
+): Promise<{ readonly epoch: number; readonly loss?: DataLoss }> {
+  const { epoch, loss } = await (await hostRequests()).approveOnAll(context, change, peer, force);
+  if (epoch !== undefined) return { epoch, ...(loss && { loss }) };
   throw new BzzzError('APPROVAL_REQUIRED', 'two hosts have not confirmed the change yet', {
     why: 'the hosts that responded keep your approval for a day',
     hint: 'start the other hosts and repeat the command without --endpoint, or check `bzzz roster`',

@@ -14,6 +14,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
+import { type DepartureFlags, FORCE, warnOfLoss, withForce, withHandover } from './departure.ts';
 import { removePrompt, witnessedRemovePrompt } from './prompts.ts';
 import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
 import { approve, changeAsAdministrator, deny, harden, pendingLine } from './roster-approvals.ts';
@@ -87,33 +88,39 @@ async function isAdministering(client: ControlClient): Promise<boolean> {
 async function removeAsAdministrator(
   context: Context,
   who: string,
-  yes: string | undefined,
+  { yes, force }: DepartureFlags,
 ): Promise<void> {
   const { confirmedPeerId } = await import('../terminal/remote.ts');
   const timeoutMs = context.timeoutMs ?? PROBE_MS;
   const client = await context.client({ waitForStart: true, timeoutMs });
   const peerId = await confirmedPeerId(client, who);
-  await confirmLoss(context, yes, () => witnessedRemovePrompt(context, client, peerId));
-  const epoch = await changeAsAdministrator(context, 'remove', peerId);
-  context.result({ epoch }, () => fields([['removed at epoch', epoch]]));
+  await confirmLoss(context, yes, () => witnessedRemovePrompt(context, client, peerId, force));
+  const done = await changeAsAdministrator(context, 'remove', peerId, force);
+  context.result(done, ({ epoch }) => fields([['removed at epoch', epoch]]));
+  warnOfLoss(context, done.loss);
   context.warn([
     'any shares of the removed host stay valid until you reshare their keys; see `bzzz roster replace --help`',
   ]);
 }
 
-async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
+async function remove(context: Context, peer: string, flags: DepartureFlags): Promise<void> {
+  const { yes, force } = flags;
   const client = await context.client({ waitForStart: true });
-  if (await isAdministering(client)) return removeAsAdministrator(context, peer, yes);
+  if (await isAdministering(client)) return removeAsAdministrator(context, peer, flags);
   refuseLogin(client, 'removing a host');
-  await confirmLoss(context, yes, () => removePrompt(client, peer));
-  const json = { peer };
-  const done = await client.invoke('POST /v1/roster/remove', { json });
+  await confirmLoss(context, yes, () => removePrompt(client, peer, force));
+  const done = await withHandover(context, (call) =>
+    withForce(force, (more) =>
+      client.invoke('POST /v1/roster/remove', { ...call, json: { peer, ...more } }),
+    ),
+  );
   context.result(done, (d) =>
     fields([
       ['removed at epoch', d.epoch],
       ['shares it still holds', d.keysStillHeld.join(' ') || 'none'],
     ]),
   );
+  warnOfLoss(context, done.loss);
   if (done.keysStillHeld.length > 0) {
     context.warn([
       'the shares of the removed host stay valid until you reshare these keys; see `bzzz roster replace --help`',
@@ -128,7 +135,7 @@ async function changeVote(
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const done = (await isAdministering(client))
-    ? { epoch: await changeAsAdministrator(context, verb, peer) }
+    ? await changeAsAdministrator(context, verb, peer)
     : await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));
 }
@@ -176,7 +183,8 @@ export function addRoster(program: Command, act: Act): void {
     .examples('bzzz roster remove cellar', 'bzzz roster remove ..nQ7vQb --yes cellar')
     .argument('<host>', 'Host name or peer ID')
     .option(...YES)
-    .action(act<{ yes?: string }>((context, { yes }, [peer = '']) => remove(context, peer, yes)));
+    .option(...FORCE)
+    .action(act<DepartureFlags>((context, flags, [peer = '']) => remove(context, peer, flags)));
   members
     .command('replace')
     .description('Remove a lost host and move all its keys to a new host')
@@ -189,6 +197,7 @@ export function addRoster(program: Command, act: Act): void {
     .option('--no-wait', 'Exit after approving, without waiting for the keys to move')
     .option('--recovery <file>', "Recovery list to check the new host's line against")
     .option(...YES)
+    .option(...FORCE)
     .addHelpText(
       'after',
       '\nThe operators of the other holders approve by running the same command. The daemons\n' +

@@ -29,6 +29,7 @@ import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
+import { type DepartureFlags, FORCE, warnOfLoss, withForce, withHandover } from './departure.ts';
 import { leavePrompt } from './prompts.ts';
 import type { ChoiceOptions, Choices } from './setup-choices.ts';
 
@@ -496,15 +497,19 @@ export function addSetup(program: Command, act: Act): void {
 
   program
     .command('leave')
-    .description('Remove this host from the cluster')
+    .description('Hand over the data of this host, and remove it from the cluster')
     .examples('bzzz leave')
     .option(...YES)
+    .option(...FORCE)
     .action(
-      act<{ yes?: string }>(async (context, { yes }) => {
+      act<DepartureFlags>(async (context, { yes, force }) => {
         const client = await context.client({ waitForStart: true });
-        await confirmLoss(context, yes, () => leavePrompt(client));
-        const left = await client.invoke('POST /v1/leave');
+        await confirmLoss(context, yes, () => leavePrompt(client, force));
+        const left = await withHandover(context, (call) =>
+          withForce(force, (query) => client.invoke('POST /v1/leave', { ...call, query })),
+        );
         context.result(left, (l) => fields([['left at epoch', l.epoch]]));
+        warnOfLoss(context, left.loss);
       }),
     );
 

@@ -1,5 +1,5 @@
 /** Generated from /openapi.json by `npm run generate client-types`. @module */
-import type { Job, Replacement, Role } from './shared.ts';
+import type { Flag, Job, Replacement, Role } from './shared.ts';
 
 export interface ClusterRoutes {
   'GET /v1/peers': {
@@ -93,8 +93,28 @@ export interface ClusterRoutes {
   'POST /v1/roster/promote': { body: { peer: string }; result: { epoch: number } };
   'POST /v1/roster/demote': { body: { peer: string }; result: { epoch: number } };
   'POST /v1/roster/remove': {
-    body: { peer: string };
-    result: { epoch: number; keysStillHeld: string[] };
+    body: { peer: string; force?: boolean };
+    result: {
+      epoch: number;
+      keysStillHeld: string[];
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
+    };
+  };
+  'GET /v1/roster/loss': {
+    query: { hosts: string; force?: Flag };
+    result: {
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
+    };
   };
   'POST /v1/roster/recover': {
     body: { voters: string[]; confirm: string };
@@ -143,7 +163,7 @@ export interface ClusterRoutes {
   };
   'DELETE /v1/roster/rollback': { result: { epoch: number } };
   'POST /v1/roster/approve': {
-    body: { change: 'admit' | 'remove' | 'promote' | 'demote'; peer: string };
+    body: { change: 'admit' | 'remove' | 'promote' | 'demote'; peer: string; force?: boolean };
     result: {
       state: 'done' | 'waiting';
       epoch?: number;
@@ -155,6 +175,12 @@ export interface ClusterRoutes {
         text: string;
         remedy: string;
         command?: string;
+      };
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
       };
     };
   };
@@ -176,9 +202,26 @@ export interface ClusterRoutes {
         remedy: string;
         command?: string;
       };
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
     };
   };
-  'POST /v1/leave': { result: { epoch: number } };
+  'POST /v1/leave': {
+    query: { force?: Flag };
+    result: {
+      epoch: number;
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
+    };
+  };
   'POST /v1/invitations': {
     body: { role?: Role; noVoter?: boolean; ttlMs?: number; hosts?: number };
     result: {
@@ -216,8 +259,53 @@ export interface ClusterRoutes {
       reason?: string;
       old: string;
       new: string;
+      force?: boolean;
     };
-    result: Replacement;
+    result: {
+      id: string;
+      hosts: { old: string; new: string }[];
+      requested: boolean;
+      pending: boolean;
+      decisions: {
+        peerId: string;
+        state: 'approved' | 'denied';
+        by: string;
+        reason: string;
+        expiresAt: string;
+      }[];
+      keys: {
+        keyId: string;
+        name: string;
+        state: 'approval' | 'offline' | 'moving' | 'done' | 'denied' | 'blocked' | 'retired';
+        reason?: string;
+        waitingFor: string[];
+        answer: 'waiting' | 'approved' | 'none';
+        changes: string[];
+        threshold: number;
+        holders: string[];
+        requesters: string[];
+        unconfirmedBy?: string[];
+        losesHolder: boolean;
+      }[];
+      preparations?: {
+        peerId: string;
+        command: 'recovery set' | 'recovery unlock';
+        unlisted?: string[];
+        byApproval?: boolean;
+      }[];
+      additions?: {
+        peerId: string;
+        name?: string;
+        admit: boolean;
+        recoveryKey?: { recipient: string; passKey: string };
+      }[];
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
+    };
   };
   'GET /v1/replacements/plan': { query: { old: string; new: string }; result: Replacement };
   'POST /v1/replacements/{id}/approve': {
@@ -231,8 +319,53 @@ export interface ClusterRoutes {
         recoveryKey?: { recipient: string; passKey: string };
       }[];
       reason?: string;
+      force?: boolean;
     };
-    result: Replacement;
+    result: {
+      id: string;
+      hosts: { old: string; new: string }[];
+      requested: boolean;
+      pending: boolean;
+      decisions: {
+        peerId: string;
+        state: 'approved' | 'denied';
+        by: string;
+        reason: string;
+        expiresAt: string;
+      }[];
+      keys: {
+        keyId: string;
+        name: string;
+        state: 'approval' | 'offline' | 'moving' | 'done' | 'denied' | 'blocked' | 'retired';
+        reason?: string;
+        waitingFor: string[];
+        answer: 'waiting' | 'approved' | 'none';
+        changes: string[];
+        threshold: number;
+        holders: string[];
+        requesters: string[];
+        unconfirmedBy?: string[];
+        losesHolder: boolean;
+      }[];
+      preparations?: {
+        peerId: string;
+        command: 'recovery set' | 'recovery unlock';
+        unlisted?: string[];
+        byApproval?: boolean;
+      }[];
+      additions?: {
+        peerId: string;
+        name?: string;
+        admit: boolean;
+        recoveryKey?: { recipient: string; passKey: string };
+      }[];
+      loss?: {
+        count: number;
+        files: { address: string; version: number }[];
+        complete: boolean;
+        writes: 'none' | 'below-quorum' | 'any';
+      };
+    };
   };
   'POST /v1/replacements/{id}/deny': {
     path: { id: string };

@@ -29,6 +29,7 @@ export const DECLARED = {
   'POST /v1/roster/promote': ['if-unsent', 'one-host'],
   'POST /v1/roster/demote': ['if-unsent', 'one-host'],
   'POST /v1/roster/remove': ['if-unsent', 'one-host'],
+  'GET /v1/roster/loss': ['always', 'one-host'],
   'POST /v1/roster/recover': ['if-unsent', 'one-host'],
   'GET /v1/roster/history': ['always', 'one-host'],
   'POST /v1/roster/rollback': ['if-unsent', 'one-host'],

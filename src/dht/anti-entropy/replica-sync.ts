@@ -50,6 +50,14 @@ export interface PassResult {
 /** Number of peers served concurrently. It is low so that client requests are not delayed. */
 const PARALLEL = 2;
 
+const newPass = (covers: SyncPass['covers'], signal: AbortSignal): SyncPass => ({
+  signal,
+  covers,
+  checked: new Set(),
+  failed: new Set(),
+  declined: new Set(),
+});
+
 export class ReplicaSync {
   readonly #deps: ReplicaSyncDeps;
   readonly #inventory: Inventory;
@@ -138,6 +146,31 @@ export class ReplicaSync {
     return this.#sync((entry) => isOlder(entry) && isAssigned(entry), signal);
   }
 
+  /**
+   * Sends a member the records that it lacks, of those that it holds once only `remaining` are left.
+   * That includes the journal's records, and those that it has declined before.
+   * @returns the permanent records for which it has no space.
+   * @throws the errors of `SyncClient.sync`.
+   */
+  async handOver(
+    peer: PeerId,
+    remaining: readonly PeerId[],
+    signal: AbortSignal,
+    onSent: (bytes: number) => void,
+  ): Promise<readonly IndexEntry[]> {
+    await this.#settle(signal);
+    const pass = { ...newPass(() => true, signal), onSent };
+    const isHolder = holderTest(peer, remaining, this.#deps.replicas.sizes().replicas);
+    await this.#newClient(peer).sync(pass, (entry) => isHolder(positionOf(entry)));
+    return [...pass.declined].filter((entry) => !this.#inventory.isEvictable(entry));
+  }
+
+  #newClient(peer: PeerId): SyncClient {
+    const { direct } = this.#deps.network;
+    const parts = { direct, inventory: this.#inventory, digests: this.#digests };
+    return new SyncClient(peer, { ...this.#deps, ...parts });
+  }
+
   #settle(signal: AbortSignal): Promise<ReadonlySet<IndexEntry>> {
     return this.#inventory.settle(this.#shouldHold(this.#deps.self), signal);
   }
@@ -154,13 +187,7 @@ export class ReplicaSync {
     const { present, replicas } = this.#deps;
     const peers = present();
     const count = replicas.sizes().replicas;
-    const pass: SyncPass = {
-      signal,
-      covers,
-      checked: new Set(),
-      failed: new Set(),
-      declined: new Set(),
-    };
+    const pass = newPass(covers, signal);
     let failedPeers = 0;
     const queue = peers.values();
     const work = async (): Promise<void> => {
@@ -173,10 +200,9 @@ export class ReplicaSync {
 
   /** @returns false if the comparison failed. */
   async #compare(peer: PeerId, pass: SyncPass): Promise<boolean> {
-    const { network, log } = this.#deps;
+    const { log } = this.#deps;
     if (pass.signal.aborted) return false;
-    const parts = { direct: network.direct, inventory: this.#inventory, digests: this.#digests };
-    const client = this.#clients.get(peer) ?? new SyncClient(peer, { ...this.#deps, ...parts });
+    const client = this.#clients.get(peer) ?? this.#newClient(peer);
     this.#clients.set(peer, client);
     try {
       await client.sync(pass, this.#shouldHold(peer));

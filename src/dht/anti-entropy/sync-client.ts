@@ -55,6 +55,8 @@ export interface SyncPass {
   readonly failed: Set<IndexEntry>;
   /** The records for which a peer turned out to have no space. */
   readonly declined: Set<IndexEntry>;
+  /** Called with the size of the IDs and records that a peer has processed. */
+  readonly onSent?: (bytes: number) => void;
 }
 
 /** One pass with this client's peer. */
@@ -158,6 +160,7 @@ export class SyncClient {
       try {
         const { wanted } = await this.#call(recordOfferRpc, { v: 1, ids }, exchange);
         this.#requireCount(wanted.length, entries.length);
+        exchange.onSent?.(ids.length);
         const missing = entries.filter((_, i) => wanted[i] === 1);
         await this.#send(missing, exchange);
       } catch (thrown) {
@@ -195,6 +198,7 @@ export class SyncClient {
     const { outcomes } = await this.#call(pushRpc, { v: 1, records }, exchange);
     this.#requireCount(outcomes.length, batch.size);
     const bytes = records.reduce((sum, { value }) => sum + value.length, 0);
+    exchange.onSent?.(bytes);
     const creditMs = Math.min(slowestMs(bytes), exchange.creditLeftMs);
     exchange.creditLeftMs -= creditMs;
     exchange.allowanceMs += creditMs;

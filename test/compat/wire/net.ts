@@ -30,6 +30,7 @@ import { type Position, Positions } from '../../../src/net/positions.ts';
 import { headerSchema } from '../../../src/net/relay.ts';
 import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';
+import * as handover from '../../../src/node/handover/requests.ts';
 import { keyUsageRpc } from '../../../src/node/key-usage.ts';
 import * as repairs from '../../../src/node/leader-tasks/repairs.ts';
 import { ada } from '../../roster/support.ts';
@@ -197,6 +198,18 @@ export const topics: Record<string, Samples> = {
   },
   // The request has no body.
   'audit/seals': { response: plain(witness.checkpointsSchema, { seals: [bytes(9)] }) },
+  'audit/inherit': {
+    request: coded(witness.inheritRpc.request, { seals: [bytes(9)] }),
+    response: coded(witness.inheritRpc.response, {}),
+  },
+  'handover/pull': {
+    request: coded(handover.pullRpc.request, { run: bytes(8), source: peer }),
+    response: coded(handover.pullRpc.response, { isDone: false, storedBytes: 9, lackingBytes: 3 }),
+  },
+  'handover/push': {
+    request: coded(handover.pushRpc.request, { run: bytes(8) }),
+    response: coded(handover.pushRpc.response, { isDone: true }),
+  },
   'access/sync': {
     request: coded(accessRpc.request, { after: 'ef'.repeat(32) }),
     'request, invited': coded(accessRpc.request, { after: null, invited: 'ef'.repeat(32) }),

@@ -1,7 +1,9 @@
 /** Tests which keys get their own version in the transit API. */
+
 import { afterEach, expect, it } from 'vitest';
 import type { Call } from '../../../src/api/core/operation.ts';
 import { decryptInTime } from '../../../src/api/operations/transit.ts';
+import { noDepartures } from '../../support/departures.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
@@ -39,7 +41,7 @@ it('warns about a switch between two keys that both have version 1', async () =>
   const context = {
     clock,
     log: deps.log,
-    node: { party, roster: { status: 'member' } },
+    node: { party, departures: noDepartures, roster: { status: 'member' } },
     settings: { effective: { config: { sessionTimeout: 60_000 } } },
   };
   const empty = new Uint8Array();

@@ -94,6 +94,10 @@ export class ResultOutbox {
     return left;
   }
 
+  list(): readonly HeldResult[] {
+    return [...this.#held.values()];
+  }
+
   /** Looks up a result by the `seriesId` of its address. */
   at(id: string): HeldResult | undefined {
     return this.#held.get(id);

@@ -1,0 +1,6 @@
+/** Stands in for the departures of a node that has no data to hand over. */
+export const noDepartures = {
+  handover: { guardWrite: <T>(write: () => Promise<T>): Promise<T> => write() },
+  depart: <T>(_peer: unknown, _options: unknown, remove: () => Promise<T>): Promise<T> => remove(),
+  lossAfter: async (): Promise<object> => ({}),
+};
