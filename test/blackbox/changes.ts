@@ -13,6 +13,8 @@ import { read, writesByAddress } from './work/file-client.ts';
 
 /** A step may have to copy the whole store. */
 const STEP_MS = 600_000;
+/** A slow operator would give the hosts more time to copy the data than the manual demands. */
+const POLL_MS = 300;
 
 /** A step has timed out. The history says which. */
 class StuckError extends Error {}
@@ -110,13 +112,15 @@ class Operator {
         return ok({});
       });
       await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
-      const survivors = [...this.#hosts];
+      const unapproved = new Set(this.#hosts);
       const [added] = await this.#add(1);
       await this.#duringFault(`the keys move from ${old.name} to ${added!.name}`, async () => {
-        if (await this.#areHolders(this.#hosts)) return true;
-        const approval = ['replace', old.peerId, added!.peerId, '--no-wait', '--yes', old.name];
-        for (const host of survivors) must(await host.command('roster', ...approval));
-        return false;
+        const approval = ['replace', old.name, added!.name, '--no-wait', '--yes', old.name];
+        for (const host of unapproved) {
+          must(await host.command('roster', ...approval));
+          unapproved.delete(host);
+        }
+        return this.#areHolders(this.#hosts);
       });
       await this.#awaitVoters();
     }
@@ -124,7 +128,7 @@ class Operator {
 
   async #step(goal: string, isReached: Goal): Promise<void> {
     const { result } = await this.#round.recorder.record('recovery', 'all', { goal }, () =>
-      pollFor(STEP_MS, isReached),
+      pollFor(STEP_MS, isReached, POLL_MS),
     );
     if (result !== 'ok') throw new StuckError(goal);
   }

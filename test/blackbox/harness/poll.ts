@@ -8,8 +8,9 @@ export type Goal = () => boolean | Promise<boolean>;
 export async function poll(
   goal: Goal,
   deadline: () => number,
+  maxDelayMs = 3_000,
 ): Promise<Outcome<Output<'recovery'>>> {
-  for (let delay = 200; ; delay = Math.min(delay * 1.5, 3_000)) {
+  for (let delay = 200; ; delay = Math.min(delay * 1.5, maxDelayMs)) {
     const isLast = now() > deadline();
     let error = 'not reached';
     try {
@@ -23,9 +24,13 @@ export async function poll(
   }
 }
 
-export function pollFor(ms: number, goal: Goal): Promise<Outcome<Output<'recovery'>>> {
+export function pollFor(
+  ms: number,
+  goal: Goal,
+  maxDelayMs?: number,
+): Promise<Outcome<Output<'recovery'>>> {
   const deadline = now() + ms;
-  return poll(goal, () => deadline);
+  return poll(goal, () => deadline, maxDelayMs);
 }
 
 /** Waits for a step of the setup. @throws if it takes more than 90 seconds. */
