@@ -124,8 +124,8 @@ export class StoredData {
     const holders = this.#cluster.hosts.slice(0, HOLDERS);
     if (this.keys.length > 0 || holders.length < HOLDERS) return;
     const shape = { threshold: THRESHOLD, participants: holders.map(({ peerId }) => peerId) };
-    await this.#addSignatures(holders[0]!, shape);
-    await this.#addCertificates(holders[0]!, shape);
+    await this.#addSignatures(shape);
+    await this.#addCertificates(shape);
     this.keys.push(KEY, CA);
   }
 
@@ -137,15 +137,18 @@ export class StoredData {
     }
   }
 
-  /** Reads every item on one host, taking the hosts in turn, and records the results. */
+  /** Reads every item, and records the results. */
   async verify(recorder: Recorder): Promise<void> {
+    const hostsFor = ({ what }: Item): readonly Host[] =>
+      what === 'purge' || what === 'revocation' ? this.#cluster.hosts : [this.#nextHost()];
     const attempts = new Map<Item, Operation>();
-    const waiting = new Set(this.#items);
-    const attempt = async (item: Item): Promise<void> => {
+    const waiting = new Set(
+      this.#items.flatMap((item) => hostsFor(item).map((host) => ({ ...item, host }))),
+    );
+    const attempt = async (item: Item & { host: Host }): Promise<void> => {
       if (!attempts.has(item) && attempts.size >= MAX_MISSING) return;
-      const { what, name, expected } = item;
+      const { what, name, expected, host } = item;
       const own = new Recorder();
-      const host = this.#nextHost();
       const outcome = await own.record('earlier-data', host.name, { what, name, expected }, () =>
         item.look(host),
       );
@@ -166,6 +169,11 @@ export class StoredData {
       else await sleep(2_000);
     }
     recorder.operations.push(...attempts.values());
+  }
+
+  /** The oldest hosts hold the keys, also after a change of hosts. */
+  get #holder(): Host {
+    return this.#cluster.hosts[0]!;
   }
 
   #nextHost(): Host {
@@ -222,15 +230,15 @@ export class StoredData {
     });
   }
 
-  async #addSignatures(holder: Host, shape: object): Promise<void> {
+  async #addSignatures(shape: object): Promise<void> {
     await insist(`the key ${KEY}`, () =>
-      holder.post('/v1/keys', { name: KEY, suite: 'ed25519', ...shape }),
+      this.#holder.post('/v1/keys', { name: KEY, suite: 'ed25519', ...shape }),
     );
-    const pem = await exportKey(holder, KEY);
+    const pem = await exportKey(this.#holder, KEY);
     await inParallel(range(this.#size.files / 20), 4, async (i) => {
       const request = { key: KEY, message: `stored-${i}` };
       const { signature, address } = await insist(`the signature of ${request.message}`, () =>
-        requestSignature(holder, request),
+        requestSignature(this.#holder, request),
       );
       this.#items.push({
         what: 'signature',
@@ -249,26 +257,25 @@ export class StoredData {
       what: 'key',
       name: KEY,
       expected: 'signs',
-      // Only a holder may request a signature, so a retry on the next host may be needed.
-      look: async (host) =>
-        mapOutput(await requestSignature(host, fresh), ({ signature }) =>
+      look: async () =>
+        mapOutput(await requestSignature(this.#holder, fresh), ({ signature }) =>
           verifies(pem, fresh, signature) ? 'signs' : 'signs with another key',
         ),
     });
   }
 
-  async #addCertificates(holder: Host, shape: object): Promise<void> {
+  async #addCertificates(shape: object): Promise<void> {
     const route = `/v1/ca/${CA}`;
     await insist(`the CA ${CA}`, () =>
-      holder.post('/v1/ca', { name: CA, names: ['*.lab'], ...shape }),
+      this.#holder.post('/v1/ca', { name: CA, names: ['*.lab'], ...shape }),
     );
     const generate = 'req -new -newkey ed25519 -nodes -keyout /dev/null -subj /CN=web.lab';
     const csr = String(execFileSync('openssl', generate.split(' '), { stdio: 'pipe' }));
-    const issue = (host: Host) =>
-      host.post<{ serial: string }>(`${route}/certificates`, { csr, san: ['web.lab'] });
+    const issue = () =>
+      this.#holder.post<{ serial: string }>(`${route}/certificates`, { csr, san: ['web.lab'] });
     const revoked: string[] = [];
     for (const i of range(1 + this.#size.files / 200)) {
-      const { serial } = await insist('a certificate', () => issue(holder));
+      const { serial } = await insist('a certificate', issue);
       if (i % 2 === 1) revoked.push(serial);
       this.#items.push({
         what: 'certificate',
@@ -282,7 +289,7 @@ export class StoredData {
       });
     }
     await insist('the revocation', () =>
-      holder.post(`${route}/revoke`, { serials: revoked, reason: 'superseded' }),
+      this.#holder.post(`${route}/revoke`, { serials: revoked, reason: 'superseded' }),
     );
     for (const serial of revoked) {
       this.#items.push({
@@ -299,7 +306,7 @@ export class StoredData {
       what: 'key',
       name: CA,
       expected: 'signs',
-      look: async (host) => mapOutput(await issue(host), () => 'signs'),
+      look: async () => mapOutput(await issue(), () => 'signs'),
     });
   }
 }
