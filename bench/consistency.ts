@@ -2,14 +2,15 @@
  * Measures the cost of the consistency guarantees, on three freshly started daemons with filled
  * stores. Each row alternates between this checkout and its reference. Values have 256 bytes.
  *
- *     Row              Request                                        Reference     Clients
- *     put              Put at a shared address, without options       release 0.5   1
- *     put-quorum       The same with `ack: quorum`                    release 0.5   1
- *     get              Ordinary read on another host                  release 0.5   1
- *     sign             2-of-3 Ed25519 signature                       release 0.5   1
- *     put-conditional  Put with `ifVersion`; a transaction in etcd    etcd          1, 16
- *     get-consistent   Consistent read; a linearizable one in etcd    etcd          1, 16
+ *     Row              Request                                        References
+ *     put              Put at a shared address, without options       release
+ *     put-quorum       The same with `ack: quorum`                    release
+ *     get              Ordinary read on another host                  release
+ *     sign             2-of-3 Ed25519 signature                       release
+ *     put-conditional  Put with `ifVersion`; a transaction in etcd    release, etcd
+ *     get-consistent   Consistent read; a linearizable one in etcd    release, etcd
  *
+ * The previous release is compared with one client, and etcd with 1 and 16. Reads get settled values.
  * Each client writes four versions of an address and then takes a new one, so clients never compete.
  * etcd gets writes on its leader and reads on a follower.
  *
@@ -31,7 +32,7 @@ import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bzzzPath } from '../test/support/cluster.ts';
-import { commitOf, openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease } from '../test/support/old-release.ts';
 import { cpuLaps, type Processes } from './cpu.ts';
 import { ETCD_DEFAULTS, EtcdCluster, etcdVersion } from './etcd.ts';
 import { bodyOf } from './http.ts';
@@ -92,18 +93,19 @@ const read =
   async (side, { file }) =>
     assert.equal(await side.get(`file-${file}`, { consistent }), files[file]);
 
+const ETCD_ROWS: Rows<Side> = {
+  'put-conditional': (side, { name, version }) =>
+    side.put(name, randomValue(), { ack: 'quorum', ifVersion: version }),
+  'get-consistent': read(true),
+};
+
 const RELEASE_ROWS: Rows<HttpCluster> = {
   put: (side, { name }) => side.put(name, randomValue(), {}),
   'put-quorum': (side, { name }) => side.put(name, randomValue(), { ack: 'quorum' }),
   get: read(false),
   sign: ({ api }) =>
     bodyOf(api, '/v1/transit/sign/ed25519', { input: randomBytes(32).toString('base64') }),
-};
-
-const ETCD_ROWS: Rows<Side> = {
-  'put-conditional': (side, { name, version }) =>
-    side.put(name, randomValue(), { ack: 'quorum', ifVersion: version }),
-  'get-consistent': read(true),
+  ...ETCD_ROWS,
 };
 
 function select<S>(rows: Rows<S>): readonly [string, Request<S>][] {
@@ -182,9 +184,7 @@ async function prepare(
 async function compareWithRelease(): Promise<void> {
   const rows = select(RELEASE_ROWS);
   const program =
-    values.old === undefined
-      ? openOldRelease(commitOf('0.5.0')).program
-      : resolve(values.old, 'bin/bzzz');
+    values.old === undefined ? openOldRelease().program : resolve(values.old, 'bin/bzzz');
   await using cleanup = new AsyncDisposableStack();
   const release = await prepare(cleanup, 'release', program);
   const ours = await prepare(cleanup, 'bzzz', bzzzPath);

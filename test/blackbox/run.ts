@@ -43,14 +43,15 @@ interface RunOptions {
   log(text: string): void;
 }
 
-/** The cluster is removed when the process exits. */
+/** If it throws, the cluster is removed only when the process exits. */
 export async function run(options: RunOptions): Promise<{ hasPassed: boolean; counts: Counts }> {
   const { build, oldBuild, change, seed, rate, out, log } = options;
   const logs = join(out, 'logs');
   mkdirSync(logs, { recursive: true });
   const hasDisks = options.faults.some((name) => NEED_DISK.includes(name));
   const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, hasDisks });
-  process.on('exit', () => cluster.destroy());
+  const destroy = (): void => cluster.destroy();
+  process.on('exit', destroy);
   const { limitation } = cluster.network;
   if (limitation) log(`running on loopback, without partitions or full disks: ${limitation}`);
   const random = new Random(`${seed}/faults`);
@@ -144,6 +145,8 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
   if (idle.length > 0) log(`never succeeded: ${idle.join(', ')}`);
   const hasPassed = idle.length === 0 && Object.keys(counts.violations).length === 0;
   await Promise.all(cluster.hosts.map((host) => host.stop('SIGKILL')));
+  destroy();
+  process.off('exit', destroy);
   if (hasPassed) process.on('exit', () => rmSync(logs, { recursive: true }));
   return { hasPassed, counts };
 }
