@@ -123,6 +123,7 @@ it('each replica can unpin the content of a removed host, which frees the space'
   interface Listed {
     pin: string;
     storedBy: string[];
+    holders: string[];
   }
   const [first, second, lost] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const args = ['put', 'ucxl://self:a@lab:b/c', '-', '--ack', 'quorum'];
@@ -135,7 +136,10 @@ it('each replica can unpin the content of a removed host, which frees the space'
   await until('both hold it', async () => {
     const lists = both.map((node) => node.json<Listed[]>(['rm', '--list']));
     const rows = (await Promise.all(lists)).flat().filter((row) => row.pin === pin);
-    return rows.length === 2 && rows.every(({ storedBy }) => storedBy[0] === lost.peerId);
+    // A host lists the content before its blocks have arrived.
+    const isCopied = rows.some((row) => both.every(({ peerId }) => row.holders.includes(peerId)));
+    const isOrphaned = rows.every(({ storedBy }) => storedBy[0] === lost.peerId);
+    return rows.length === 2 && isCopied && isOrphaned;
   });
   const responses = [];
   for (const node of both) responses.push(await node.json(['rm', pin]));
