@@ -85,13 +85,16 @@ export const overlapsMajorities = (
   hosts: Pick<ReadonlySet<PeerId>, 'has'>,
 ): boolean => group.filter((host) => !hosts.has(host)).length < majority(group.length);
 
+export const isAhead = (roster: Configurations, status: SyncStatus | undefined): boolean =>
+  (status?.epoch ?? 0) > epochOf(roster);
+
 /**
  * Leaves out the hosts with a newer roster. Others may already have copied their data for a later
  * epoch, so their responses say nothing about that epoch's writes, and their acknowledgments come
  * too late for it.
  */
 export const notAhead = (roster: Configurations, responders: Responders): Responders =>
-  new Map([...responders].filter(([, status]) => (status?.epoch ?? 0) <= epochOf(roster)));
+  new Map([...responders].filter(([, status]) => !isAhead(roster, status)));
 
 /** Whether the responders together have every write that the group has acknowledged. */
 export const isReadQuorum = (roster: Configurations, group: Group, hosts: Responders): boolean =>
@@ -125,10 +128,8 @@ export function coversEpochs(
   const from = intact.size > 0 ? Math.max(...epochsOf(intact)) : Math.min(...epochsOf(responders));
   if (roster.slice(from, end).every((epoch) => overlapsMajorities(epoch[group], intact)))
     return true;
-  // A restored host cannot tell when it lost its data, so any earlier recovery applies to it.
-  const since = roster.slice(intact.size < responders.size ? 0 : from + 1);
   // If a majority is gone, any member may have the last copy of what it acknowledged.
-  return currentOf(roster).members.every((host) => responders.has(host) || isLeftOut(since, host));
+  return currentOf(roster).members.every((host) => responders.has(host) || isLeftOut(roster, host));
 }
 
 /** Whether the last recovery gave up a member, and no promotion has shown since that it is alive. */

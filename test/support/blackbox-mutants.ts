@@ -91,8 +91,8 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
       },
       {
         file: 'src/ucxl/versions/quorum/catch-up.ts',
-        snippet: 'if (latest === undefined) return;',
-        replacement: 'if (latest !== null) return;',
+        snippet: 'if (latest === undefined) return true;',
+        replacement: 'if (latest !== null) return true;',
       },
     ],
     options: { work: 'quorum', faults: 'partition', minutes: 0.3, rate: 4, seed: 2 },

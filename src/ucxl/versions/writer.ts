@@ -423,7 +423,7 @@ export class VersionWriter {
       if (optimistic === true && voters === undefined) end(0);
       if (isUnordered) end(STALE_WAIT_MS);
       await Promise.race([pushed, enough.promise]);
-      if (optimistic !== true && !isUnordered && quorum.hasRosterChanged)
+      if (required === 'quorum' && !isUnordered && quorum.hasRosterChanged)
         await quorum.complete(version, content, ROSTER_WAIT_MS, onAck);
     } else if (exchange.replicates(version.at)) {
       // The sync that followed the switch to the network may have missed this version.

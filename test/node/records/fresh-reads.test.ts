@@ -34,12 +34,16 @@ async function setup(backend: Backend = 'hybrid') {
   const store = new MemoryStore();
   const versions = versionsOf(lan, a);
   const kinds = [{ ...proposalKind, matches: ({ path }: { path: string }) => path === 'built-in' }];
+  const resolver = new Resolver(
+    {},
+    { store, rules: { ...rules, kinds }, clock, log, self, versions },
+  );
   const reads = new ResolverBackends({
     backend,
     clock,
     versions,
     exchange: a.exchange,
-    resolver: new Resolver({}, { store, rules: { ...rules, kinds }, clock, log, self, versions }),
+    resolver,
     emit: () => {},
     announcements: { has: () => false } as never,
     direct: { connected: () => a.exchange.syncPeers(), onPeer: () => () => {} },
@@ -50,7 +54,7 @@ async function setup(backend: Backend = 'hybrid') {
     watchStalls(clock);
     clock.skew(500);
   };
-  return { lan, a, b, c, store, reads, read, apart, stall };
+  return { lan, a, b, c, store, versions, resolver, reads, read, apart, stall };
 }
 
 describe('a consistent read', () => {
@@ -247,4 +251,17 @@ it('a stall is counted before the overdue timer runs, and idle time is not', () 
   expect(stallCount(clock)).toBe(0);
   lateMs = 500;
   expect([stallCount(clock), stallCount(clock)]).toEqual([1, 1]);
+});
+
+it('A11: a write gets CONFLICT only once a quorum has the version that refuses it', async () => {
+  const { lan, a, b, versions, resolver, apart } = await setup();
+  await lan.syncAll();
+  await apart(() => putText(a, 'winner'));
+  const put = () =>
+    lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes('loser'), { ifVersion: 2 }));
+  lan.cut = (_from, _to, topic) => topic === TOPICS.push;
+  await expect(put()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+  lan.cut = () => false;
+  await expect(put()).rejects.toMatchObject({ code: 'CONFLICT' });
+  expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3 });
 });

@@ -5,7 +5,12 @@ import { majority } from '../../../src/roster/entry.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
 import { MARK_UNSYNCED } from '../../../src/ucxl/versions/quorum/sync-state.ts';
-import { MAX_PAGE_BALLOTS, TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
+import {
+  decodeGetResponse,
+  encodeGetResponse,
+  MAX_PAGE_BALLOTS,
+  TOPICS,
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { createRng } from '../../sim/random.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { ChangingLan, idOf } from './changing-lan.ts';
@@ -78,6 +83,26 @@ describe('new hosts', () => {
     expect([x.exchange.transfer.isLearner, x.store.end]).toEqual([false, 20]);
   });
 
+  it('do not rely on a source with a corrupt version while another member may have it', async () => {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    await lan.write(a, 'text', QUORUM);
+    const x = await lan.admit('x');
+    await lan.sync(a);
+    lan.override(
+      a,
+      TOPICS.get,
+      (honest) => async (from, body) =>
+        encodeGetResponse({ ...decodeGetResponse((await honest(from, body))!), versions: [] }),
+    );
+    for (const host of [b, c]) lan.down.add(idOf(host));
+    await lan.sync(x);
+    expect(x.exchange.transfer.isLearner).toBe(true);
+    lan.down.delete(idOf(b));
+    for (let attempt = 0; attempt < 2; attempt++) await lan.sync(x);
+    expect([x.exchange.transfer.isLearner, x.store.end]).toEqual([false, 1]);
+  });
+
   it('acknowledge a write to a file whose history they have not copied yet', async () => {
     const lan = new ChangingLan();
     const [a] = (await lan.found('a')) as [TestHost];
@@ -114,6 +139,35 @@ describe('a host with an old roster', () => {
   it('A12: does not read from a majority of its own epoch', async () => {
     const { lan, a } = await behind();
     expect(await lan.read(a)).toBe('NO_QUORUM');
+  });
+
+  it('A11: gets no lock from voters that have been replaced and have returned', async () => {
+    const lan = new ChangingLan();
+    const [a] = (await lan.found('a')) as [TestHost];
+    const [b, w] = [await lan.admit('b'), await lan.admit('w')];
+    await lan.write(a, 'free', { ifVersion: 0 });
+    await lan.syncAll();
+    lan.lagging.set(idOf(w), 2);
+    lan.change('promote', b);
+    lan.change('demote', a);
+    await lan.sync(b);
+    lan.down.add(idOf(b));
+    expect(await lan.write(b, 'first owner', { ifVersion: 1 })).toBe(2);
+    lan.change('promote', a);
+    lan.change('demote', b);
+    expect(await lan.write(w, 'second owner', { ifVersion: 1 })).toBe('NO_QUORUM');
+  });
+
+  it('completes a conditional write once it has the new entry', async () => {
+    const lan = new ChangingLan();
+    const [a] = (await lan.found('a', 'b', 'c')) as [TestHost];
+    await lan.admit('x');
+    lan.lagging.set(idOf(a), 0);
+    lan.override(lan.hosts[1]!, TOPICS.reserve, (honest) => (from, body) => {
+      lan.clock.after(300, () => lan.lagging.clear());
+      return honest(from, body);
+    });
+    expect(await lan.write(a, 'owner', { ifVersion: 0 })).toBe(1);
   });
 
   it('does not count such a majority for a write', async () => {
@@ -184,6 +238,30 @@ describe('hosts that are gone', () => {
     for (const host of [a, restored]) await lan.sync(host);
     expect(restored.exchange.transfer.isLearner).toBe(false);
     expect(await lan.write(restored, 'next', { ifVersion: 1 })).toBe(2);
+  });
+
+  it('new hosts restore the quorum after a recovery, before the lost ones are removed', async () => {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    await lan.write(a, 'text', QUORUM);
+    lan.down.add(idOf(b)).add(idOf(c));
+    lan.log.push({ ...lan.current, voters: [idOf(a)], isRecovery: true });
+    await lan.sync(a);
+    for (const name of ['x', 'y']) await lan.admit(name);
+    expect(await lan.read(a)).toBe(1);
+  });
+
+  it('a sync does not claim an epoch that a rollback has undone in the meantime', async () => {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    lan.change('demote', c);
+    lan.override(b, TOPICS.feed, (honest) => (from, body) => {
+      lan.log.length = 1;
+      a.exchange.transfer.wake();
+      return honest(from, body);
+    });
+    await lan.sync(a);
+    expect(a.exchange.transfer.status).toEqual({ epoch: 0, members: 0, voters: 0 });
   });
 
   it('A11: a write of a removed sole voter is found on a member that never voted', async () => {

@@ -19,6 +19,7 @@ import {
   type Configurations,
   currentOf,
   epochOf,
+  isAhead,
   isReadQuorum,
   type SyncStatus,
 } from '../../../roster/quorums.ts';
@@ -104,6 +105,8 @@ interface Poll {
 const RETRY_MARGIN_MS = 1_000;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
 const RETRY_STEP_MS = 25;
+/** How long a writer waits for a roster entry that a voter already has. */
+const ROSTER_WAIT_MS = 2_000;
 /** Limits the rounds that a faulty voter can use up by reporting a false promise. */
 const MAX_ROUND_STEP = 1_048_576;
 
@@ -119,7 +122,16 @@ export class ReservationClient {
    * Reserves the right to publish `version`.
    * @throws NO_QUORUM; DISK_FAILED.
    */
-  async reserve(version: Claim, options: ReserveOptions): Promise<ReserveResult> {
+  reserve(version: Claim, options: ReserveOptions): Promise<ReserveResult> {
+    return this.#reserve(version, options, this.#deps.clock.now() + ROSTER_WAIT_MS);
+  }
+
+  /** @param rosterDeadline until then, the vote starts again if the roster changes. */
+  async #reserve(
+    version: Claim,
+    options: ReserveOptions,
+    rosterDeadline: number,
+  ): Promise<ReserveResult> {
     const { clock, timeoutMs } = this.#deps;
     const { isReplicated, round, signal } = options;
     const roster = this.#deps.roster();
@@ -145,6 +157,11 @@ export class ReservationClient {
       const accepted = [...votes.values()].filter(isYes).flatMap((vote) => vote.accepted ?? []);
       return { state: 'granted', voters, round: request.round ?? 0, accepted, responses };
     }
+    const isBehind = [...votes.values()].some(({ status }) => isAhead(roster, status));
+    if (isBehind && (await this.#awaitChange(roster, rosterDeadline, signal))) {
+      const next = request.round === undefined ? {} : { round: nextRound(request.round, votes) };
+      return this.#reserve(version, { ...options, ...next }, rosterDeadline);
+    }
     this.release(version, isReplicated);
     const diskError = votes.get(this.#deps.self)?.diskError;
     if (diskError !== undefined) throw diskError;
@@ -161,6 +178,20 @@ export class ReservationClient {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
       hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
     });
+  }
+
+  /** @returns whether this host has received a newer roster before the deadline. */
+  async #awaitChange(
+    roster: Configurations,
+    deadline: number,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean> {
+    const { clock } = this.#deps;
+    while (clock.now() < deadline && signal?.aborted !== true) {
+      if (epochOf(this.#deps.roster()) > epochOf(roster)) return true;
+      await pause(clock, RETRY_STEP_MS, signal);
+    }
+    return false;
   }
 
   /**
@@ -310,7 +341,8 @@ const count = (votes: Votes, matches: (vote: Vote) => boolean): number =>
   [...votes.values()].filter(matches).length;
 
 function isQuorum(roster: Configurations, votes: Votes, agrees: (vote: Vote) => boolean): boolean {
-  const agreeing = [...votes].filter(([, vote]) => agrees(vote));
+  // The hash of the voters does not reveal a newer roster if the same voters have returned.
+  const agreeing = [...votes].filter(([, vote]) => agrees(vote) && !isAhead(roster, vote.status));
   return isReadQuorum(
     roster,
     'voters',

@@ -169,9 +169,23 @@ export class CatchUp {
    * @throws NO_QUORUM; DISK_FAILED.
    */
   async writeBack(at: string, read: ReadResult): Promise<void> {
+    if (!(await this.#writeBack(at, read)))
+      throw new BzzzError('NO_QUORUM', 'too few hosts stored the version');
+  }
+
+  /**
+   * Like `writeBack`, for a caller that has read only from the store.
+   * @returns false if too few hosts respond.
+   */
+  async settle(at: string): Promise<boolean> {
+    const read = await this.quorum.read(at);
+    return read.ofMembers && this.#writeBack(at, read);
+  }
+
+  async #writeBack(at: string, read: ReadResult): Promise<boolean> {
     const { store, contents } = this.#deps;
     const latest = await store.latest(parseSeries(at));
-    if (latest === undefined) return;
+    if (latest === undefined) return true;
     const write = new QuorumWrite(this.#deps, read.holdersOf(latest.id));
     const version = write.isComplete ? undefined : await store.version(latest.id);
     if (version !== undefined) {
@@ -180,7 +194,7 @@ export class CatchUp {
         write.add(peer, status),
       );
     }
-    if (!write.isComplete) throw new BzzzError('NO_QUORUM', 'too few hosts stored the version');
+    return write.isComplete;
   }
 
   /** Whether this host has the versions that a majority of the voters has at an address. */

@@ -67,6 +67,8 @@ export class StateTransfer {
   readonly #task: Task;
   readonly #listeners = new Listeners<void>();
   #totalBytes = 0;
+  /** The highest epoch that a sync may be working on. */
+  #lastEpoch = 0;
   #failures = 0;
   #problem: string | undefined;
 
@@ -88,6 +90,7 @@ export class StateTransfer {
   }
 
   start(): void {
+    this.wake();
     this.#task.start();
   }
 
@@ -100,10 +103,11 @@ export class StateTransfer {
     const { roster, syncState } = this.#deps;
     const [epoch, synced] = [epochOf(roster()), syncState.current];
     // A rollback of the roster has undone epochs, whose numbers will be used again.
-    if (synced.members > epoch || synced.voters > epoch) {
+    if (Math.max(this.#lastEpoch, synced.members, synced.voters) > epoch) {
       const [members, voters] = [Math.min(synced.members, epoch), Math.min(synced.voters, epoch)];
       this.#invalidate({ ...synced, members, voters });
     }
+    this.#lastEpoch = epoch;
     this.#failures = 0;
     this.#task.wake();
   }
@@ -184,6 +188,7 @@ export class StateTransfer {
     const { self, syncState, log } = this.#deps;
     const [roster, before, save] = [this.#deps.roster(), this.status, syncState.begin()];
     const { epoch, restored } = before;
+    this.#lastEpoch = epoch;
     const wasLearner = this.isLearner;
     const sources = new Map<PeerId, SyncStatus | undefined>([[self, before]]);
     // A restored host has also lost its part of the current epoch's writes.
@@ -194,6 +199,7 @@ export class StateTransfer {
       if (GROUPS.every(isCovered)) break;
       try {
         sources.set(peer, await this.#copyVersions(peer, epoch, signal));
+        // Contents that do not fit are read from other hosts. A full store must not block new voters.
         if (wasLearner) await this.#deps.fetcher.fetchAllFrom(peer, signal);
       } catch (thrown) {
         if (signal.aborted) return;
@@ -252,12 +258,14 @@ export class StateTransfer {
     if (report !== undefined && report.status.epoch < epoch)
       throw new BzzzError('BUSY', `${peer} has not received roster epoch ${epoch} yet`);
     this.#totalBytes = Math.max(this.#totalBytes, report?.bytes ?? 0);
-    await antiEntropy.pullAll(peer, signal);
-    if (report === undefined || report.open === 0) return report?.status;
-    await this.#copyBallots(peer, signal);
-    // The peer has deleted the ballots of the versions that it stored in the meantime.
-    await antiEntropy.pullAll(peer, signal);
-    return report.status;
+    let isWhole = await antiEntropy.pullAll(peer, signal);
+    if (report !== undefined && report.open > 0) {
+      await this.#copyBallots(peer, signal);
+      // The peer has deleted the ballots of the versions that it stored in the meantime.
+      isWhole = await antiEntropy.pullAll(peer, signal);
+    }
+    // A damaged copy proves as little as a restored one.
+    return isWhole ? report?.status : { epoch, members: 0, voters: 0, restored: true };
   }
 
   async #copyBallots(peer: PeerId, signal: AbortSignal): Promise<void> {

@@ -187,14 +187,16 @@ export class VersionAntiEntropy {
 
   /**
    * Copies every version that a peer has now.
-   * @throws if one is still missing here.
+   * @returns false if some are corrupt there, and still missing here.
+   * @throws if any other is missing.
    */
-  async pullAll(peer: PeerId, signal: AbortSignal): Promise<void> {
+  async pullAll(peer: PeerId, signal: AbortSignal): Promise<boolean> {
     const isComplete = await unlessAborted(signal, this.sync(peer));
     const quotaError = this.#replicator.quotaErrorFor(peer);
     if (quotaError !== undefined) throw quotaError;
     if (!isComplete)
       throw new BzzzError('BUSY', `some versions of ${peer} could not be stored yet`);
+    return !(await this.#replicator.hasGapsOf(peer));
   }
 
   async #sync(peer: PeerId): Promise<boolean> {

@@ -87,6 +87,9 @@ export class PullReplicator {
     LIMITS.rosterMembers,
   );
 
+  /** For each peer, the last versions that it listed but could not deliver. */
+  readonly #undelivered = new BoundedMap<PeerId, readonly VersionId[]>(LIMITS.rosterMembers);
+
   constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
   }
@@ -119,6 +122,14 @@ export class PullReplicator {
   /** Why this host lacks versions of a peer although its last pull reached the end, if it does. */
   quotaErrorFor(peer: PeerId): BzzzError | undefined {
     return this.#overQuota.get(peer)?.reason;
+  }
+
+  /** Whether this host still lacks a version that is corrupt on a peer. */
+  async hasGapsOf(peer: PeerId): Promise<boolean> {
+    for (const id of this.#undelivered.get(peer) ?? [])
+      if (!(await this.#deps.store.has(id))) return true;
+    this.#undelivered.delete(peer);
+    return false;
   }
 
   async #pull(client: VersionSyncClient): Promise<boolean> {
@@ -229,6 +240,11 @@ export class PullReplicator {
       if (admission.state === 'refused' && admission.reason.code === 'BUSY')
         this.#overQuota.set(client.peer, { feed, reason: admission.reason });
     }
+    const delivered = new Set(versions.map(({ id }) => id));
+    const gaps = ids.filter((id) => !delivered.has(id));
+    const earlier = this.#undelivered.get(client.peer) ?? [];
+    if (gaps.length > 0)
+      this.#undelivered.set(client.peer, [...earlier, ...gaps].slice(-MAX_WANTS));
     return this.#recordRejections(feed, ids, arrivals);
   }
 
