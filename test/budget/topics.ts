@@ -188,7 +188,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   ),
   'handover/pull': ask(
     (n, { honest }) => encode({ run: hash(n).slice(0, 8), source: honest.peerId }),
-    (n) => encode({ isDone: false, storedBytes: n, lackingBytes: n }),
+    (n) => encode({ isDone: false, storedBytes: n }),
   ),
   'handover/push': ask(
     (n) => encode({ run: hash(n).slice(0, 8) }),

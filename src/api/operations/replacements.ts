@@ -23,7 +23,7 @@ import { matchesMember, resolvePreferring } from '../../roster/reference.ts';
 import { force, loss } from '../../schemas/schemas.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
-import { tryApprove } from './roster-approvals.ts';
+import { cancelRemoval, tryApprove } from './roster-approvals.ts';
 import { explainingRoster } from './roster-errors.ts';
 
 const badHosts = (message: string, hint: string): BzzzError =>
@@ -217,10 +217,10 @@ const denyReplacement = operation({
   audit: { action: 'replacement.deny', describe },
   body: s.denyReplacementRequest,
   response: s.replacement,
-  run: async ({ node }, { params: { id = '' }, body: { reason }, caller }) => {
+  run: async ({ node }, { params: { id = '' }, body: { reason }, caller, grant }) => {
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
-    for (const { old } of hosts) node.departures.cancel(old);
+    for (const { old } of hosts) cancelRemoval(node, grant, old);
     if (node.roster.view.hardenedAt !== undefined)
       for (const { old, new: added } of hosts) {
         await node.endorsements.withdraw(old);

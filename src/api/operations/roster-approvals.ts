@@ -128,6 +128,13 @@ const approveChange = operation({
   },
 });
 
+/**
+ * Cancels a removal that waits for data. Only the owner can remove a host from an ordinary cluster,
+ * so nobody else can cancel that. @returns whether there was one.
+ */
+export const cancelRemoval = ({ roster, departures }: Node, grant: Grant, peer: PeerId): boolean =>
+  (grant === 'owner' || roster.view.hardenedAt !== undefined) && departures.cancel(peer);
+
 const withdrawApproval = operation({
   summary: "Withdraw this host's approval of a change of the members",
   scope: 'operate',
@@ -140,9 +147,10 @@ const withdrawApproval = operation({
   },
   body: s.rosterDenialRequest,
   response: s.rosterDenial,
-  run: async ({ node }, { body: { peer } }) => {
+  run: async ({ node }, { body: { peer }, grant }) => {
     const host = peer === undefined ? undefined : resolveAny(node, peer);
-    const canceled = host !== undefined && node.departures.cancel(host) ? ['remove' as const] : [];
+    const isCanceled = host !== undefined && cancelRemoval(node, grant, host);
+    const canceled = isCanceled ? ['remove' as const] : [];
     const withdrawn = await node.endorsements.withdraw(host);
     return { withdrawn: [...new Set([...canceled, ...withdrawn.map(({ kind }) => kind)])] };
   },

@@ -99,7 +99,7 @@ export function warnOfLoss(context: Context, loss: DataLoss | undefined): void {
   const { count, files, complete } = loss;
   const writes = WRITES[loss.writes];
   const recovery =
-    'to recover what only the removed host has, keep its data directory and invite it again';
+    'to recover what only the removed host has, keep its data directory and invite it again, unless it was stolen or compromised';
   context.warn([
     ...files.map(({ address, version }) => `lost ${displayName(address)} (version ${version})`),
     ...(count > 0 ? [`no remaining online host has the content of ${filesText(loss)}`] : []),

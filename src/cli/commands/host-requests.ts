@@ -143,8 +143,9 @@ export async function approveOnAll(
   if (epoch !== undefined) {
     // The next command must not go to a removed host.
     if (change === 'remove') await refreshHosts(await context.login(), context.signal);
-    // Any host that reports a loss is believed, because that changes nothing but a warning.
-    const loss = results.find((one) => one.loss)?.loss;
+    // Any remaining host that reports a loss is believed, because that changes only a warning.
+    const loss = responses.find(({ client, value }) => client.peerId !== peer && value.loss)?.value
+      .loss;
     return { state: 'done', epoch, ...(loss && { loss }) };
   }
   // Return no host's response as it is, because a waiting one could have an epoch too.

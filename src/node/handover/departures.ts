@@ -6,7 +6,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import { endorsersOf } from '../../roster/endorsement.ts';
@@ -83,9 +83,14 @@ export class Departures {
       isMember: () => roster.status === 'member',
       hasLeft: () => clock.now() < this.#leftAt + REMOVAL_ENTRY_MS,
     });
-    pushRpc.handle(direct, async (from, { run }) => ({
-      isDone: await this.#pushes.poll(from, toHex(run), (signal) => this.#push(from, signal)),
-    }));
+    pushRpc.handle(direct, async (from, { run }) => {
+      // Check every request, so that a demotion ends the sender's lease.
+      const { view } = roster;
+      if (!(view.hardenedAt === undefined ? view.voters : endorsersOf(view)).includes(from))
+        throw new BzzzError('NOT_A_VOTER', `${from} cannot remove this host`);
+      const push = (signal: AbortSignal): Promise<void> => this.#push(from, signal);
+      return { isDone: await this.#pushes.poll(from, toHex(run), push) };
+    });
     roster.onChange(({ members }) => {
       for (const [peer, { end }] of this.#waits) if (!members.has(peer)) end.abort();
       if (!members.has(roster.self)) this.#leftAt = Number.NEGATIVE_INFINITY;
@@ -113,10 +118,7 @@ export class Departures {
     if (peer === roster.self)
       this.#ownLoss = options.force ? await this.predictLoss([peer], true) : {};
     if (options.force) return remove();
-    if (peer !== roster.self) {
-      if (await this.#wait(peer, options)) this.#copied.add(peer);
-      return remove();
-    }
+    if (peer !== roster.self) return this.#removeOther(peer, options, remove);
     const signal = AbortSignal.any([options.signal, this.#stop.signal]);
     return this.handover.run({ ...options, signal }, remove);
   }
@@ -139,16 +141,24 @@ export class Departures {
   }
 
   /** A repeated request joins the running wait. */
-  async #wait(peer: PeerId, { onProgress }: DepartureOptions): Promise<boolean> {
+  async #removeOther<T>(
+    peer: PeerId,
+    { onProgress }: DepartureOptions,
+    remove: () => Promise<T>,
+  ): Promise<T> {
     const wait = this.#waits.get(peer) ?? this.#beginWait(peer);
     this.#waits.set(peer, wait);
     wait.onProgress = onProgress;
     onProgress?.(0);
-    const isCopied = await wait.isCopied;
-    this.#stop.signal.throwIfAborted();
-    const { reason } = wait.end.signal;
-    if (reason instanceof BzzzError) throw reason;
-    return isCopied;
+    try {
+      if (await wait.isCopied) this.#copied.add(peer);
+      this.#stop.signal.throwIfAborted();
+      const { reason } = wait.end.signal;
+      if (reason instanceof BzzzError) throw reason;
+      return await remove();
+    } finally {
+      wait.end.abort();
+    }
   }
 
   #beginWait(peer: PeerId): Wait {
@@ -176,7 +186,7 @@ export class Departures {
       clock,
       log,
       connected: () => direct.connected(),
-      isLearner: (peer) => this.#isLearner(peer),
+      isLearner: () => records.transfer.isLearner,
       pull: async (peer, ...rest) => {
         if (!tags.supports(peer, 'handover/1'))
           throw new BzzzError('NOT_SUPPORTED', `${peer} runs an older release`);
@@ -185,24 +195,25 @@ export class Departures {
       async push(target, signal) {
         if (!tags.supports(target, 'handover/1')) return;
         const request = { run: random.bytes(RUN_BYTES) };
-        await pollUntil(
-          clock,
-          signal,
-          async () => (await pushRpc.call(direct, target, request)).isDone,
-        );
+        const ask = async (): Promise<boolean> =>
+          (await pushRpc.call(direct, target, request)).isDone;
+        await pollUntil(clock, signal, ask);
+        // Renew the lease. Otherwise the target would accept writes again before its removal.
+        pollUntil(clock, signal, async () => ask().then(() => false)).catch((thrown: unknown) => {
+          if (!signal.aborted) log.debug({ target, error: errorText(thrown) }, 'lost a handover');
+        });
       },
       large: {
         async absent(signal) {
-          const sizes = new Map<string, number>();
+          const roots = new Set<string>();
           const { store } = records.files;
           let left = store.end;
           for await (const { pin, size } of store.feed(0)) {
-            if (pin !== null && size > LIMITS.contentBytes && !blocks.has(pin))
-              sizes.set(pin, size);
+            if (pin !== null && size > LIMITS.contentBytes && !blocks.has(pin)) roots.add(pin);
             if (--left <= 0 || signal.aborted) break;
             if (left % YIELD_EVERY === 0) await nextTurn();
           }
-          return sizes;
+          return [...roots];
         },
         async onlyOn(target, roots, signal) {
           const others = direct.connected().filter((peer) => peer !== target);
@@ -235,10 +246,9 @@ export class Departures {
    * the lease ends. In a hardened cluster it keeps accepting them, because no single host may stop it.
    */
   #push(from: PeerId, signal: AbortSignal): Promise<void> {
-    const { roster, clock } = this.#deps;
+    const { roster, clock, log } = this.#deps;
     const staysWritable = roster.view.hardenedAt !== undefined;
-    if (!(staysWritable ? endorsersOf(roster.view) : roster.view.voters).includes(from))
-      throw new BzzzError('NOT_A_VOTER', `${from} cannot remove this host`);
+    log.info({ peer: from }, 'handing over the data, because another host is removing this one');
     return new Promise((resolve, reject) => {
       this.handover
         .run({ signal, staysWritable }, () => {

@@ -153,15 +153,16 @@ export class Handover {
 
   async #toEach(
     { what }: HandoverStore,
-    { peers, signal, onSent }: Pass,
+    { peers, signal, onSent, isFinal }: Pass,
     failed: Set<PeerId>,
     send: Send,
   ): Promise<readonly PeerId[]> {
     const { direct, clock, log } = this.#deps;
     const done: PeerId[] = [];
     let error: unknown = new BzzzError('PEER_UNREACHABLE', 'no other host is online');
-    // Of two members that claim to have finished, one is honest.
-    const isStraggler = (): boolean => done.length >= Math.max(2, peers.length - 1);
+    // Of two members that claim to have finished, one is honest. The final pass blocks writes, so
+    // it is less patient.
+    const isStraggler = (): boolean => done.length >= Math.max(isFinal ? 1 : 2, peers.length - 1);
     const copy = async (peer: PeerId): Promise<void> => {
       const lost = new AbortController();
       const unsubscribe = direct.onPeer((one, isLive) => {

@@ -2,38 +2,49 @@
  * Decides how long the removal of another host waits for its data. That host, the *target*, may be
  * dead or hostile, so its claims can only shorten the wait.
  *
- * | the target | the remaining hosts | the removal waits |
+ * | the target | this host | the removal waits |
  * | --- | --- | --- |
  * | is not connected | | not at all |
- * | is connected | have everything that they know of | for its handover, up to `GRACE_MS` |
- * | is connected | are learners, or lack large content | while that amount shrinks, and then as above |
+ * | is connected | knows of nothing that only the target has | for its handover, up to `GRACE_MS` |
+ * | is connected | is a learner, or lacks large content that only the target has | while the data arrives quickly, and then as above |
  *
- * The large content to wait for is fixed in advance, so the target cannot gain time by writing more.
+ * Only bytes that this host has received count as progress. The large content to wait for is fixed in
+ * advance, so the target cannot gain time by writing more. Other learners need no wait, because
+ * they can copy from this host.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { pause, unlessAborted } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
-import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
+import {
+  MIN_BYTES_PER_SECOND,
+  type ProgressDeadline,
+  progressDeadline,
+} from '../../base/progress-deadline.ts';
 import type { OnSent } from './handover.ts';
 import type { VersionCopies } from './version-copies.ts';
 
 const GRACE_MS = 3_000;
 const STALL_MS = 10_000;
 const CHECK_MS = 500;
+/** A hostile target sets the pace, so it must be much faster than other transfers. */
+const MIN_REMOVAL_BYTES_PER_SECOND = 262_144;
 
 export interface RemovalWaitDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   /** The other members that are connected. */
   readonly connected: () => readonly PeerId[];
-  readonly isLearner: (peer: PeerId) => boolean;
+  readonly isLearner: () => boolean;
   readonly pull: VersionCopies['pull'];
-  /** Asks the target to hand over. Resolves when it claims to have done so. */
+  /**
+   * Asks the target to hand over. Resolves when it claims to have done so. It then refuses writes until
+   * the signal aborts.
+   */
   readonly push: (target: PeerId, signal: AbortSignal) => Promise<void>;
   readonly large: {
-    /** The sizes of the large contents that this host lacks and its versions refer to, by root. */
-    absent(signal: AbortSignal): Promise<ReadonlyMap<string, number>>;
+    /** The roots of the large contents that this host lacks and its versions refer to. */
+    absent(signal: AbortSignal): Promise<readonly string[]>;
     /** Returns those that no remaining host has, unless the target denies having them. */
     onlyOn(
       target: PeerId,
@@ -47,8 +58,8 @@ export interface RemovalWaitDeps extends Pick<Env, 'clock' | 'log'> {
 }
 
 /**
- * Never rejects, and ends as soon as the signal aborts.
- * @returns whether a remaining host has copied all of the target's versions.
+ * Never rejects, and ends as soon as the signal aborts. Abort it after the removal.
+ * @returns whether the target has handed over, and a remaining host has copied all of its versions.
  */
 export async function waitForData(
   deps: RemovalWaitDeps,
@@ -64,10 +75,10 @@ export async function waitForData(
     log.debug({ target, error: errorText(thrown) }, 'failed to copy the data of a host to remove');
 
   /** Runs `work` while it reports progress. @returns false if it has stalled. */
-  const whileShrinking = async (work: (limit: ProgressDeadline) => Promise<unknown>) => {
+  const whileArriving = async (work: (limit: ProgressDeadline) => Promise<unknown>) => {
     const limit = progressDeadline(clock, { idleMs: STALL_MS }, signal);
     const advance: OnSent = (bytes) => {
-      limit.advance(bytes);
+      limit.advance((bytes * MIN_BYTES_PER_SECOND) / MIN_REMOVAL_BYTES_PER_SECOND);
       onSent(bytes);
     };
     await unlessAborted(limit.signal, work({ ...limit, advance })).catch(failed);
@@ -75,33 +86,30 @@ export async function waitForData(
     return !limit.signal.aborted;
   };
 
-  let isCopied = false;
-  const copy = (peer: PeerId, onShrunk: OnSent): Promise<void> => {
-    const lacking = shrinkage(onShrunk);
-    return pull(peer, target, signal, ({ lackingBytes }) => lacking(lackingBytes)).then(() => {
+  let [isCopied, isPushed] = [false, false];
+  const copy = (peer: PeerId, onStored: (bytes: number) => void): Promise<void> =>
+    pull(peer, target, signal, ({ storedBytes }) => onStored(storedBytes)).then(() => {
       isCopied = true;
     }, failed);
-  };
 
   try {
     let graceEndsAt = clock.now() + GRACE_MS;
-    const remaining = [self, ...connected()].filter((peer) => peer !== target);
-    const learners = remaining.filter(isLearner);
-    const others = remaining.filter((peer) => !learners.includes(peer));
+    let hasWaited = isLearner();
+    const others = [...(hasWaited ? [] : [self]), ...connected()].filter((peer) => peer !== target);
     const handedOver = Promise.all([
-      push(target, signal).catch(failed),
+      push(target, outer).then(() => {
+        isPushed = true;
+      }, failed),
       ...others.map((peer) => copy(peer, () => {})),
     ]);
-    // Learners come first, because this host may be one, and not know of all large content yet.
-    const learn = ({ advance }: ProgressDeadline) =>
-      Promise.all(learners.map((peer) => copy(peer, advance)));
-    if (!(await whileShrinking(learn))) return isCopied;
-    const sizes = await deps.large.absent(signal);
-    let hasWaited = learners.length > 0;
+    // A learner does not know of all large content yet.
+    const learn = ({ advance }: ProgressDeadline) => copy(self, growth(advance));
+    if (hasWaited && !(await whileArriving(learn))) return false;
+    const absent = await deps.large.absent(signal);
     const rescue = async (limit: ProgressDeadline): Promise<void> => {
-      if (await rescueLargeContent(deps, target, sizes, limit, failed)) hasWaited = true;
+      if (await rescueLargeContent(deps, target, absent, limit, failed)) hasWaited = true;
     };
-    if (!(await whileShrinking(rescue))) return isCopied;
+    if (!(await whileArriving(rescue))) return false;
     if (hasWaited) graceEndsAt = clock.now() + GRACE_MS;
     await Promise.race([handedOver, pause(clock, Math.max(0, graceEndsAt - clock.now()), signal)]);
   } catch (thrown) {
@@ -109,19 +117,15 @@ export async function waitForData(
   } finally {
     ended.abort();
   }
-  return isCopied;
+  return isCopied && isPushed;
 }
 
-/**
- * Returns a function that takes samples of an amount, and reports by how much it has fallen below its
- * minimum so far. Leading zeros mean that the amount is not known yet.
- */
-function shrinkage(onShrunk: OnSent): (amount: number) => void {
-  let least: number | undefined;
+/** Returns a function that takes samples of an amount, and reports by how much its maximum has risen. */
+function growth(onGrown: OnSent): (amount: number) => void {
+  let most: number | undefined;
   return (amount) => {
-    if (least === undefined && amount === 0) return;
-    if (least !== undefined && amount < least) onShrunk(least - amount);
-    least = Math.min(least ?? amount, amount);
+    if (most !== undefined && amount > most) onGrown(amount - most);
+    most = Math.max(most ?? amount, amount);
   };
 }
 
@@ -133,21 +137,21 @@ function shrinkage(onShrunk: OnSent): (amount: number) => void {
 async function rescueLargeContent(
   { clock, large, connected }: RemovalWaitDeps,
   target: PeerId,
-  sizes: ReadonlyMap<string, number>,
+  absent: readonly string[],
   { signal, advance }: ProgressDeadline,
   failed: (thrown: unknown) => void,
 ): Promise<boolean> {
-  let left = new Set(await large.onlyOn(target, [...sizes.keys()], signal));
+  let left = new Set(await large.onlyOn(target, absent, signal));
   if (left.size === 0) return false;
   const fetchAll = async (): Promise<void> => {
     for (const root of [...left])
       if (left.has(root) && !signal.aborted) await large.fetch(target, root).catch(failed);
   };
   void fetchAll();
-  const lacking = shrinkage(advance);
+  const roots = [...left];
+  const received = growth(advance);
   while (!signal.aborted && connected().includes(target)) {
-    const bytes = [...left].map((root) => (sizes.get(root) ?? 0) - large.receivedBytes(root));
-    lacking(bytes.reduce((sum, one) => sum + Math.max(0, one), 0));
+    received(roots.reduce((sum, root) => sum + large.receivedBytes(root), 0));
     if (left.size === 0) break;
     await pause(clock, CHECK_MS, signal);
     left = new Set(await large.onlyOn(target, [...left], signal));

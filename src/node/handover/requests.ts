@@ -29,8 +29,6 @@ const pullResponse = wireObject({
   isDone: z.boolean(),
   /** The size of the receiver's versions and small contents. */
   storedBytes: field.uint,
-  /** What it has yet to copy as a learner. */
-  lackingBytes: field.uint,
 });
 export type PullResponse = z.infer<typeof pullResponse>;
 

@@ -25,7 +25,7 @@ export interface VersionCopiesDeps extends Env {
   readonly tags: Pick<TagSupport, 'support'>;
   readonly store: VersionStore;
   readonly contents: ContentStore;
-  readonly transfer: Pick<StateTransfer, 'copyFrom' | 'sync' | 'isLearner' | 'progress'>;
+  readonly transfer: Pick<StateTransfer, 'copyFrom' | 'sync' | 'isLearner'>;
   /** Whether this host is in the final pass of its own handover. */
   readonly isLeaving: () => boolean;
 }
@@ -107,9 +107,7 @@ export class VersionCopies {
       // A learner may be unable to catch up once the source has left.
       if (transfer.isLearner) await transfer.sync(signal);
     });
-    const { done, total } = transfer.progress;
-    const lackingBytes = transfer.isLearner ? Math.max(0, total - done) : 0;
-    return { isDone, storedBytes: this.#storedBytes, lackingBytes };
+    return { isDone, storedBytes: this.#storedBytes };
   }
 
   /** One sync of versions has a time limit. @returns false if it got only part of the way. */

@@ -204,7 +204,7 @@ export const topics: Record<string, Samples> = {
   },
   'handover/pull': {
     request: coded(handover.pullRpc.request, { run: bytes(8), source: peer }),
-    response: coded(handover.pullRpc.response, { isDone: false, storedBytes: 9, lackingBytes: 3 }),
+    response: coded(handover.pullRpc.response, { isDone: false, storedBytes: 9 }),
   },
   'handover/push': {
     request: coded(handover.pushRpc.request, { run: bytes(8) }),

@@ -129,7 +129,7 @@ describe('the removal of a host', () => {
       pull: never,
       push: never,
       large: {
-        absent: async () => new Map([['root', 100 * MIB]]),
+        absent: async () => ['root'],
         onlyOn: async () => [],
         fetch: never,
         receivedBytes: () => 0,
@@ -159,22 +159,49 @@ describe('the removal of a host', () => {
     expect(await wait({}, { onlyOn: async (_, roots) => roots, receivedBytes: elapsed })).toBe(10);
   });
 
-  const learner = (lacking: () => number): Partial<RemovalWaitDeps> => ({
-    isLearner: (peer) => peer === B,
+  it('does not wait for content that arrives at the minimum rate of other transfers', async () => {
+    const receivedBytes = (): number => elapsed() * 8_192;
+    expect(await wait({}, { onlyOn: async (_, roots) => roots, receivedBytes })).toBe(10);
+  });
+
+  it('does not count content that the host stops claiming as progress', async () => {
+    const roots = Array.from({ length: 100 }, (_, n) => `root ${n}`);
+    const onlyOn = async () => roots.slice(Math.floor(elapsed()));
+    expect(await wait({}, { absent: async () => roots, onlyOn })).toBe(10);
+  });
+
+  const copying = (stored: () => number): Partial<RemovalWaitDeps> => ({
     async pull(_peer, _source, until, onReport) {
       while (!until.aborted) {
-        onReport({ isDone: false, storedBytes: 0, lackingBytes: lacking() });
+        onReport({ isDone: false, storedBytes: stored() });
         await pause(clock, 1_000, until);
       }
     },
   });
 
-  it('waits while a learner catches up', async () => {
-    expect(await wait(learner(() => Math.max(1, 41 - elapsed()) * MIB))).toBe(50);
+  it('waits while this host catches up as a learner', async () => {
+    const growing = copying(() => Math.min(40, elapsed()) * MIB);
+    expect(await wait({ ...growing, isLearner: () => true })).toBe(50);
   });
 
-  it('does not wait for a host that keeps giving a learner more to copy', async () => {
-    expect(await wait(learner(() => (1 + (elapsed() % 2)) * MIB))).toBe(10);
+  it('does not wait for the progress that another member reports', async () => {
+    expect(await wait(copying(() => elapsed() * MIB))).toBe(3);
+  });
+
+  it('keeps the host from accepting writes after the wait, and reports a failed handover', async () => {
+    const signals: AbortSignal[] = [];
+    const large = {
+      absent: async () => [],
+      onlyOn: async () => [],
+      fetch: never,
+      receivedBytes: () => 0,
+    };
+    const deps = { self: A, clock, log, connected: () => [TARGET], isLearner: () => false, large };
+    const isHandedOver = (push: RemovalWaitDeps['push']) =>
+      waitForData({ ...deps, pull: async () => {}, push }, TARGET, signal, () => {});
+    expect(await isHandedOver(async (_, until) => void signals.push(until))).toBe(true);
+    expect(signals[0]?.aborted).toBe(false);
+    expect(await isHandedOver(() => Promise.reject(new Error('failed')))).toBe(false);
   });
 });
 

@@ -3,8 +3,10 @@ import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { majority } from '../../../src/roster/entry.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
+import { MAX_BALLOTS } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
 import { MARK_UNSYNCED } from '../../../src/ucxl/versions/quorum/sync-state.ts';
+import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import {
   decodeGetResponse,
   encodeGetResponse,
@@ -14,7 +16,7 @@ import {
 import { createRng } from '../../sim/random.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { ChangingLan, idOf } from './changing-lan.ts';
-import { PAGE, putText, type TestHost } from './support.ts';
+import { CLUSTER, PAGE, putText, type TestHost } from './support.ts';
 
 const QUORUM = { require: 'quorum' } as const;
 const LOCK = `${PAGE}.lock`;
@@ -207,6 +209,49 @@ describe('ballots', () => {
     await lan.sync(x);
     expect(x.ballots.size).toBe(MAX_PAGE_BALLOTS + 1);
     expect(await x.ballots.get(`${PAGE}0`, 1)).toEqual({ promised: 7 });
+  });
+});
+
+describe('a faulty member', () => {
+  const claim = { seq: 1, id: 'ef'.repeat(32) as VersionId, old: null, ends: false, round: 1 };
+
+  it("cannot use up another host's ballots through a transfer", async () => {
+    const lan = new ChangingLan();
+    const [b, c, faulty] = (await lan.found('b', 'c', 'faulty')) as [TestHost, TestHost, TestHost];
+    const voters = hashOfVoters(lan.current.voters);
+    for (let n = 0; n < MAX_BALLOTS; n++)
+      await b.exchange.voter.vote(idOf(faulty), { ...claim, voters, at: `${PAGE}${n}` });
+    await c.exchange.transfer.copyFrom(idOf(b), signal);
+    lan.down.add(idOf(faulty));
+    expect(await lan.write(b, 'owner', { at: LOCK, ifVersion: 0 })).toBe(1);
+  });
+
+  it('cannot block transfers with more proposals than one host keeps', async () => {
+    const lan = new ChangingLan();
+    const [b, c, faulty] = (await lan.found('b', 'c', 'faulty')) as [TestHost, TestHost, TestHost];
+    const voters = hashOfVoters(lan.current.voters);
+    for (let n = 0; n <= MAX_BALLOTS; n++) {
+      const body = { at: `${PAGE}${n}`, pin: null, size: 0, type: 'text/plain', timeMs: 0 };
+      const version = signVersion(faulty.signer, CLUSTER, { ...body, seq: 1, parents: [] });
+      const accepted = {
+        round: Number.MAX_SAFE_INTEGER,
+        proposal: { version, content: undefined },
+      };
+      await (n === 0 ? c : b).exchange.voter.accept(idOf(faulty), voters, accepted);
+    }
+    await c.exchange.transfer.copyFrom(idOf(b), signal);
+    expect(c.ballots.size).toBe(MAX_BALLOTS);
+  });
+
+  it('cannot block a handover with content that fits on neither host', async () => {
+    const lan = new ChangingLan();
+    const [faulty] = (await lan.found('faulty')) as [TestHost];
+    const small = { maxContentBytes: 200_000 };
+    const [a, b] = [await lan.admit('a', small), await lan.admit('b', small)];
+    for (let n = 0; n < 10; n++)
+      await lan.write(faulty, `${n}`.repeat(30_000), { at: `${PAGE}${n}` });
+    await expect(b.exchange.transfer.copyFrom(idOf(faulty), signal)).rejects.toThrow('no space');
+    await expect(b.exchange.transfer.copyFrom(idOf(a), signal)).resolves.toBeUndefined();
   });
 });
 

@@ -67,6 +67,11 @@ export interface ReservationVoterDeps extends Pick<Env, 'clock' | 'log'> {
 const MAX_RESERVATIONS = 4_096;
 /** A page of ballots is closed at this size, so that it suits a slow link. */
 const MAX_PAGE_BYTES = 131_072;
+/**
+ * The owner of the promises that were copied from other hosts, which is no host's ID. Charging them
+ * to the source would let a third member use up that host's rows.
+ */
+const ADOPTED_PROMISES = `12D3KooW${'1'.repeat(44)}` as PeerId;
 
 /** The key includes the voter set, so reservations made before the voters changed do not count. */
 const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
@@ -220,30 +225,32 @@ export class ReservationVoter {
    * Merges another host's ballot into this host's. The caller has copied that host's versions, so a
    * ballot for a later number is too new to need a transfer.
    * @param open validates the accepted proposal.
-   * @throws the errors of `open`; BAD_MESSAGE; BUSY; DISK_FAILED.
+   * @throws the errors of `open`, except BUSY; BAD_MESSAGE; DISK_FAILED.
    */
   async adopt(
-    from: PeerId,
     { at, seq, ...theirs }: WireBallot,
     open: (proposal: WireProposal) => Promise<Proposal>,
   ): Promise<void> {
     const { store, ballots, clock, onAccepted } = this.#deps;
     const isNext = async (): Promise<boolean> =>
       seq === 1 + ((await store.latest(parseSeries(at)))?.seq ?? 0);
-    if (!(await isNext())) return;
-    const proposed = theirs.accepted && (await open(theirs.accepted.proposal)).version;
-    if (proposed !== undefined && (proposed.at !== at || proposed.seq !== seq))
-      throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
-    await this.#queue.run(at, async () => {
+    const merge = async (): Promise<void> => {
       const next = (await isNext()) ? mergeBallots(await ballots.get(at, seq), theirs) : undefined;
       if (next === undefined) return;
-      const owner = this.#proposalIn(next)?.version.author ?? from;
-      await ballots.set({ at, seq, owner, sinceMs: clock.now() }, next).catch((thrown: unknown) => {
-        // A full table evicts bare promises anyway, so one that does not fit need not be kept.
-        if (next.accepted !== undefined || toBzzzError(thrown).code !== 'BUSY') throw thrown;
-      });
+      const owner = this.#proposalIn(next)?.version.author ?? ADOPTED_PROMISES;
+      await ballots.set({ at, seq, owner, sinceMs: clock.now() }, next);
       if (next.accepted !== undefined) onAccepted();
-    });
+    };
+    if (!(await isNext())) return;
+    try {
+      const proposed = theirs.accepted && (await open(theirs.accepted.proposal)).version;
+      if (proposed !== undefined && (proposed.at !== at || proposed.seq !== seq))
+        throw new BzzzError('BAD_MESSAGE', 'the accepted proposal is for another version');
+      await this.#queue.run(at, merge);
+    } catch (thrown) {
+      // An author beyond its limits must not block every transfer. Bare promises are evicted anyway.
+      if (toBzzzError(thrown).code !== 'BUSY') throw thrown;
+    }
   }
 
   /**

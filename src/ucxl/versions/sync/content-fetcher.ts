@@ -112,7 +112,7 @@ export class SmallContentFetcher {
 
   /**
    * Fetches every missing content that a peer has.
-   * @returns false if this host has no space for one.
+   * @returns false if this host has no space for one of them.
    * @throws the errors of `VersionSyncClient.get`; DISK_FAILED.
    */
   async fetchAllFrom(peer: PeerId, signal: AbortSignal): Promise<boolean> {
@@ -124,9 +124,21 @@ export class SmallContentFetcher {
     for await (const wants of wantList.batches(MAX_WANTS)) {
       const missing = await this.#stillMissing(wants);
       const left = await unlessAborted(signal, this.#fetchWithTimeout(peer, missing));
-      hasFit &&= left.every(({ by }) => this.#hasDiskRoom && contents.hasCapacity(by));
+      const unfit = left.filter(({ by }) => !this.#hasDiskRoom || !contents.hasCapacity(by));
+      hasFit &&= !(await this.#hasAny(peer, unfit, signal));
     }
     return hasFit;
+  }
+
+  async #hasAny(peer: PeerId, wants: readonly Want[], signal: AbortSignal): Promise<boolean> {
+    const client = new VersionSyncClient(this.#deps, peer, signal);
+    const pins = wants.map(({ pin }) => pin);
+    for (let at = 0; at < pins.length; ) {
+      const { contents, done } = await client.get({ ids: [], pins: pins.slice(at) });
+      if (contents.some((bytes) => pins.includes(contentPin(bytes)))) return true;
+      at += done;
+    }
+    return false;
   }
 
   /** Call when the disk has room again. */
