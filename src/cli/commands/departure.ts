@@ -77,7 +77,9 @@ export async function riskText(
     const { loss } = await client.invoke('GET /v1/roster/loss', { query });
     if (loss === undefined) return '';
     const writes = WRITES[loss.writes];
-    const outcome = writes ? 'It will be lost' : 'It will be lost unless the handover succeeds';
+    const outcome = writes
+      ? 'It will be lost unless an offline host has it'
+      : 'It will be lost unless the handover succeeds or an offline host has it';
     return [
       loss.count > 0 && `No other online host has the content of ${filesText(loss)}. ${outcome}.\n`,
       writes && `Without a handover, the cluster may lose ${writes}.\n`,
@@ -99,7 +101,7 @@ export function warnOfLoss(context: Context, loss: DataLoss | undefined): void {
   const { count, files, complete } = loss;
   const writes = WRITES[loss.writes];
   const recovery =
-    'to recover what only the removed host has, keep its data directory and invite it again, unless it was stolen or compromised';
+    'to recover what only the removed host has, invite it again with its data directory and run `bzzz leave` there, unless it was stolen or compromised';
   context.warn([
     ...files.map(({ address, version }) => `lost ${displayName(address)} (version ${version})`),
     ...(count > 0 ? [`no remaining online host has the content of ${filesText(loss)}`] : []),

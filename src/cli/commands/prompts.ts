@@ -52,7 +52,7 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
     // No host can tell what is on another's disk, least of all after a restore without it.
     const old =
       'If it was one before a restore, recovery or reshare that it missed, its disk still has\n' +
-      'those shares. Erase the disk, because a threshold of old shares reveals a key.\n';
+      'those shares. Erase the disk once you need no files from it, because a threshold of old\nshares reveals a key.\n';
     return `The host is not a current holder of any key.\n${keys.length === 0 ? '' : old}`;
   }
   const list = held.map(

@@ -498,7 +498,12 @@ export function addSetup(program: Command, act: Act): void {
   program
     .command('leave')
     .description('Hand over the data of this host, and remove it from the cluster')
-    .examples('bzzz leave')
+    .examples('bzzz leave', 'bzzz leave --yes CLUSTER')
+    .addHelpText(
+      'after',
+      '\nKeep the daemon running until the command ends. If you interrupt it, the host stays a member.\n' +
+        'Without a terminal, there is no confirmation prompt.',
+    )
     .option(...YES)
     .option(...FORCE)
     .action(

@@ -209,6 +209,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     blocks: deps.blocks,
     hasLargeOfSize: (size) => deps.blocks.own.list().some((one) => one.size === size),
     members,
+    isRemoved: () => roster.status === 'removed',
     connected,
     self: signer.peerId,
     nextTurn,

@@ -265,3 +265,11 @@ it('A11: a write gets CONFLICT only once a quorum has the version that refuses i
   await expect(put()).rejects.toMatchObject({ code: 'CONFLICT' });
   expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3 });
 });
+
+it('a removed host refuses writes, which no member would receive', async () => {
+  const { lan, a, resolver } = await setup();
+  const versions = versionsOf(lan, a, { isRemoved: () => true });
+  const refusal = { code: 'REMOVED_FROM_ROSTER' };
+  await expect(versions.put(resolver, PAGE, utf8Bytes('late'), {})).rejects.toMatchObject(refusal);
+  await expect(versions.remove(resolver, PAGE, {})).rejects.toMatchObject(refusal);
+});

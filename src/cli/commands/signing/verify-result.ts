@@ -60,6 +60,7 @@ export async function verifyAddress(
       'NOT_SUPPORTED',
       'this host cannot verify the signature without its message',
       {
+        why: 'only the hosts that signed have received the message',
         hint: 'add --file FILE with a message of up to 1 MiB, or run the command on a host that signed',
       },
     );

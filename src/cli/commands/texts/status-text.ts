@@ -110,7 +110,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['peer id', s.peerId],
     ...nameRow(s, members),
     ['cluster', `${s.cluster} (${s.clusterId})`],
-    ['role', s.role ?? 'not admitted yet'],
+    ['role', s.role ?? 'not a member'],
     ['ready', s.draining ? 'draining' : s.ready ? 'yes' : 'no'],
     ['leader', leaderText(s, members)],
     ['term', s.leader?.term ?? s.term],
