@@ -198,7 +198,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/records/content': atPage,
   'GET /v1/records/under-replicated': plain,
   'GET /v1/records/unreadable': plain,
-  'GET /v1/roster/loss': plain,
+  'GET /v1/roster/loss': query((n) => ({ hosts: `host-${n}` })),
   'GET /v1/records/contents': plain,
   'GET /v1/records/discover': atPage,
   'GET /v1/records/get': atPage,

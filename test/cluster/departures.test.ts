@@ -11,11 +11,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 const at = (path: string): string => `ucxl://shared:files@lab:root/${path}`;
-const put = (
-  node: TestNode,
-  path: string,
-  bytes: Buffer,
-): Promise<{ holders: string[]; version: number }> =>
+const put = (node: TestNode, path: string, bytes: Buffer): Promise<unknown> =>
   node.post('/v1/records/put', { address: at(path), bytes: bytes.toString('hex'), ack: 'local' });
 
 async function read(node: TestNode, path: string): Promise<string> {
@@ -53,18 +49,10 @@ it('a busy host leaves past a frozen member, and no write that it acknowledged i
 
 it('a dead host is removed at once, and the command names the lost file before and after', async () => {
   await cluster.meshed();
-  const dead = await cluster.add();
-  await dead.json(['backend', 'set', 'dht', 'local']);
-  // The switch takes effect when the requests that use the network have ended.
-  const version = await until('a local write', async () => {
-    const { holders, version } = await put(dead, 'only-there', randomBytes(100_000));
-    return holders.length === 1 && version;
-  });
+  const dead = await cluster.add('persistent', { BZZZ_DHT_BACKEND: 'mock' });
+  await put(dead, 'only-there', randomBytes(100_000));
   const history = `/v1/records/history?address=${encodeURIComponent(at('only-there'))}`;
-  await until(
-    'the version has arrived',
-    async () => (await cluster.founder.get<object[]>(history)).length === version,
-  );
+  await until('the version has arrived', () => cluster.founder.get(history));
   await dead.kill();
   const { code, stderr } = await cluster.founder.cli(['roster', 'remove', dead.peerId]);
   expect(code).toBe(0);

@@ -3,20 +3,32 @@
  * row for each family of topics, and a new family does not compile without one.
  * @module
  */
+import { isInChain } from '../../access/replication/replica.ts';
 import type { AccessLists } from '../../access/replication/service.ts';
+import type { Audit } from '../../audit/audit.ts';
+import type { PeerId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { counted } from '../../base/counted.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import type { Env } from '../../base/ports.ts';
 import type { Authorities } from '../../ca/service/authorities.ts';
+import type { Config } from '../../config/config.ts';
 import type { ResultOutbox } from '../../mpc/protocols/sign/outbox.ts';
-import type { Core } from '../core.ts';
+import type { Network } from '../../net/network.ts';
+import type { RosterService } from '../../roster/service.ts';
 import type { Leadership } from '../leader-tasks/leadership.ts';
+import type { Records } from '../records/records.ts';
 import type { HandoverStore, Pass } from './handover.ts';
 import { pollUntil } from './requests.ts';
 import type { VersionCopies } from './version-copies.ts';
 
-export interface StoresDeps extends Core {
+export interface StoresDeps extends Env {
+  readonly config: Config;
+  readonly roster: RosterService;
+  readonly network: Network;
+  readonly records: Records;
+  readonly audit: Audit;
   readonly copies: VersionCopies;
   readonly outbox: ResultOutbox;
   readonly accessLists: AccessLists;
@@ -89,13 +101,14 @@ async function dhtRecords({ records, outbox, config }: StoresDeps, pass: Pass): 
 async function accessList({ accessLists, clock }: StoresDeps, pass: Pass): Promise<void> {
   // A list that is suspended or forked is not one that the others should adopt.
   if (accessLists.mode !== 'serving' && accessLists.mode !== 'starting') return;
-  await pass.toEach((peer, signal) =>
-    pollUntil(
-      clock,
-      signal,
-      async () => (await accessLists.ask(peer)) === accessLists.current?.hash,
-    ),
-  );
+  const isUpToDate = async (peer: PeerId): Promise<boolean> => {
+    const head = await accessLists.ask(peer);
+    const { replica, current } = accessLists;
+    // Only its owner can give a list to a member that has another chain, or none and awaits none.
+    if (head === null) return replica.reports.get(peer)?.isSuspended !== true;
+    return head === current?.hash || !isInChain(replica, { hash: head });
+  };
+  await pass.toEach((peer, signal) => pollUntil(clock, signal, () => isUpToDate(peer)));
 }
 
 async function caState({ authorities }: StoresDeps, pass: Pass): Promise<void> {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import { firstAccessList } from '../../../src/storage/pending-setup.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { contentLocation } from '../../../src/ucxl/locations.ts';
 import { type Host, startHost } from '../../budget/world.ts';
@@ -112,6 +113,19 @@ it('does the same when another host removes it', async () => {
   await expectOnFounder(files);
 });
 
+it('is copied by the host that removes it, if it makes no handover', async () => {
+  const host = await admit('older');
+  vi.spyOn(host.node.departures.handover, 'run').mockRejectedValue(new Error('no handover'));
+  const { large, small } = await storeLocally(host, 'older');
+  const { namespace, suffix } = contentLocation(large.pin);
+  const list = host.node.records.content.blocks.describe(large.pin).list!;
+  await founder.node.records.backends.store.put(namespace, suffix, list);
+  expect(await remove(host)).not.toHaveProperty('loss');
+  await stop(host);
+  for (const { address, hash } of [large, small])
+    expect(contentPin((await founder.node.records.resolver.resolve(address)).bytes)).toBe(hash);
+});
+
 it('stays, and accepts writes, if no other host has space', async () => {
   const host = await admit('stays');
   const { large } = await storeLocally(host, 'stays');
@@ -135,4 +149,20 @@ it('reports what a forced removal loses, before and after', async () => {
   const report = { loss: { files, complete: true, writes: 'below-quorum' } };
   expect(await founder.call('GET', '/v1/roster/loss?hosts=stolen&force')).toMatchObject(report);
   expect(await remove(host, true)).toMatchObject(report);
+});
+
+it('waits for a member that is fetching the access list, but not for one that has none', async () => {
+  const admins = [{ name: 'ada', sshKeys: [`SHA256:${'A'.repeat(43)}`] }];
+  const list = firstAccessList(admins, founder.node.roster.view.clusterId);
+  const host = await admit('users');
+  const { accessLists } = host.node;
+  await accessLists.install(list);
+  const report = { head: null, isSuspended: true, after: null };
+  const fetching = { ...accessLists.replica, reports: new Map([[founder.peerId, report]]) };
+  const replica = vi.spyOn(accessLists, 'replica', 'get').mockReturnValue(fetching);
+  const left = host.call('POST', '/v1/leave');
+  await vi.waitUntil(() => replica.mock.calls.length > 10, WAIT);
+  expect(host.node.roster.status).toBe('member');
+  replica.mockRestore();
+  await left;
 });
