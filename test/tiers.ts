@@ -46,6 +46,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/automatic-refresh',
   'cluster/automatic-snapshots',
   'cluster/backup',
+  'cluster/blackbox-hosts',
   'cluster/block-files',
   'cluster/ca-restore',
   'cluster/churn',

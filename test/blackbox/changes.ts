@@ -6,7 +6,7 @@ import type { Faults } from './faults.ts';
 import type { Roster } from './harness/cluster.ts';
 import type { Host } from './harness/host.ts';
 import { type Goal, pollFor } from './harness/poll.ts';
-import { mapOutput, must, ok } from './history.ts';
+import { mapOutput, must, now, ok } from './history.ts';
 import type { Round } from './round.ts';
 import { HOLDERS, type StoredData, THRESHOLD } from './stored-data.ts';
 import { read, writesByAddress } from './work/file-client.ts';
@@ -46,9 +46,10 @@ export async function changeHosts(
   round: Round,
   faults: Faults,
   data: StoredData,
+  log: (text: string) => void,
 ): Promise<boolean> {
   try {
-    await CHANGES[change](new Operator(round, faults, data));
+    await CHANGES[change](new Operator(round, faults, data, log));
     return true;
   } catch (thrown) {
     if (thrown instanceof StuckError) return false;
@@ -62,12 +63,14 @@ class Operator {
   readonly #hosts: Host[];
   readonly #faults: Faults;
   readonly #data: StoredData;
+  readonly #log: (text: string) => void;
 
-  constructor(round: Round, faults: Faults, data: StoredData) {
+  constructor(round: Round, faults: Faults, data: StoredData, log: (text: string) => void) {
     this.#round = round;
     this.#hosts = round.cluster.hosts;
     this.#faults = faults;
     this.#data = data;
+    this.#log = log;
   }
 
   get size(): number {
@@ -127,9 +130,11 @@ class Operator {
   }
 
   async #step(goal: string, isReached: Goal): Promise<void> {
+    const begin = now();
     const { result } = await this.#round.recorder.record('recovery', 'all', { goal }, () =>
       pollFor(STEP_MS, isReached, POLL_MS),
     );
+    this.#log(`  waited ${((now() - begin) / 1_000).toFixed(1)} s until ${goal}`);
     if (result !== 'ok') throw new StuckError(goal);
   }
 

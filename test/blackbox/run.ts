@@ -112,7 +112,7 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
     await sleep(CALM_MS);
     if (from) await rollingUpgrade(round, from);
     const isChanged =
-      !change || (await timed('changes', () => changeHosts(change, round, faults, data)));
+      !change || (await timed('changes', () => changeHosts(change, round, faults, data, log)));
     while (!change && now() < faultsEnd) await nextFault(round);
 
     round.endFaults();
