@@ -49,8 +49,11 @@ export const varintBytes = (n: number): Uint8Array =>
   varint.encodeTo(n, new Uint8Array(varint.encodingLength(n)));
 
 /** The client package supports Node 20.11, which lacks `crypto.hash`. */
-const hashOnce: (name: string, data: Uint8Array | string, encoding: 'binary' | 'hex') => string =
-  crypto.hash ?? ((name, data, encoding) => crypto.createHash(name).update(data).digest(encoding));
+const hashOnce: (name: string, data: Uint8Array | string, encoding: 'binary' | 'hex') => string = (
+  name,
+  data,
+  encoding,
+) => crypto.hash?.(name, data, encoding) ?? crypto.createHash(name).update(data).digest(encoding);
 
 /** A string is hashed as UTF-8. */
 export const sha256 = (data: Uint8Array | string): Uint8Array =>

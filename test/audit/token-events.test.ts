@@ -4,6 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { PEER_A } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 
 const READ_ROUTES = Object.fromEntries(
@@ -89,6 +90,7 @@ it('the row for a refused write names its address', async () => {
 describe('a read', () => {
   const pathOf = (route: string): string => {
     const path = route.slice('GET '.length).replace(':id', 'abcd');
+    if (path.endsWith('/loss')) return `${path}?hosts=${PEER_A}`;
     if (path.includes('/channels/')) return `${path}?channel=deploy`;
     return /sessions|contents$|under-replicated$|unreadable$/.test(path)
       ? path
@@ -135,9 +137,9 @@ describe('a read', () => {
     ]);
   });
 
-  it('is audited on every record and channel route, and every route within a session', () => {
+  it("is audited on every route that returns files, their names, messages or a session's content", () => {
     const reading = ALL_ROUTES.map(({ name }) => name).filter((name) =>
-      /^GET \/v1\/(?:records|results|channels|sessions\/:id\/)/.test(name),
+      /^GET \/v1\/(?:records|results|roster\/loss|channels|sessions\/:id\/)/.test(name),
     );
     expect(Object.keys(READ_ROUTES).sort()).toEqual(reading.sort());
   });

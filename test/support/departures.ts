@@ -2,5 +2,6 @@
 export const noDepartures = {
   handover: { guardWrite: <T>(write: () => Promise<T>): Promise<T> => write() },
   depart: <T>(_peer: unknown, _options: unknown, remove: () => Promise<T>): Promise<T> => remove(),
+  predictLoss: async (): Promise<object> => ({}),
   lossAfter: async (): Promise<object> => ({}),
 };

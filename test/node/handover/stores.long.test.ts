@@ -120,7 +120,8 @@ it('is copied by the host that removes it, if it makes no handover', async () =>
   const { namespace, suffix } = contentLocation(large.pin);
   const list = host.node.records.content.blocks.describe(large.pin).list!;
   await founder.node.records.backends.store.put(namespace, suffix, list);
-  expect(await remove(host)).not.toHaveProperty('loss');
+  // Without a handover, the host could have accepted a last write.
+  expect(await remove(host)).toMatchObject({ loss: { count: 0, writes: 'below-quorum' } });
   await stop(host);
   for (const { address, hash } of [large, small])
     expect(contentPin((await founder.node.records.resolver.resolve(address)).bytes)).toBe(hash);

@@ -96,32 +96,48 @@ describe('the voters task', () => {
   /**
    * Creates the task for a leader with two spare members, so that it keeps proposing a promotion.
    */
-  const task = (propose: Propose, announced?: { restored: string }) => (clock: Clock) => {
-    const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
-    const status = { position: { rosterEpoch: 2 }, announcement: { ...announced } };
-    const deps = {
-      clock,
-      log: quietLogger,
-      jobsReplicated: () => true,
-      ranking: { scores: () => new Map() },
-      election: { longestRequestMs: 15_000 },
-      roster: {
-        self: A,
-        view: { voters: [A], members, epoch: 2 },
-        chain: { genesis: { policy: { maxVoters: 5 } } },
-        propose: () => propose(clock),
-        onChange: () => () => {},
-      },
-      network: {
-        peers: () => [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, ...status })),
-        announcer: { isReady: () => true, onChange: () => () => {} },
-        positions: { onChange: () => () => {} },
-        direct: { onPeer: () => () => {} },
-        presence: { absentMs: () => 0 },
-      },
+  const task =
+    (propose: Propose, announced?: object, isSynced = true) =>
+    (clock: Clock) => {
+      const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
+      const status = { position: { rosterEpoch: 2 }, announcement: { ...announced } };
+      const deps = {
+        clock,
+        log: quietLogger,
+        jobsReplicated: () => true,
+        transfer: { isEnabled: true, isSynced: async () => isSynced },
+        ranking: { scores: () => new Map() },
+        election: { longestRequestMs: 15_000 },
+        roster: {
+          self: A,
+          view: { voters: [A], members, epoch: 2 },
+          chain: { genesis: { policy: { maxVoters: 5 } } },
+          propose: () => propose(clock),
+          onChange: () => () => {},
+        },
+        network: {
+          peers: () =>
+            [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, ...status })),
+          announcer: { isReady: () => true, onChange: () => () => {} },
+          positions: { onChange: () => () => {} },
+          direct: { onPeer: () => () => {}, connected: () => [B, C] },
+          presence: { absentMs: () => 0 },
+        },
+      };
+      return votersTask(
+        { autoPromote: () => true, minTermMs: 0 },
+        deps as unknown as VotersTaskDeps,
+      );
     };
-    return votersTask({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersTaskDeps);
-  };
+
+  it.each([
+    ['a learner', { learner: { done: 0, total: 1 } }, true],
+    ['a host that has not synced since the last change', {}, false],
+  ])('does not promote %s', async (_, announced, isSynced) => {
+    const propose = vi.fn(never);
+    expect(await faultsOf(task(propose, announced, isSynced))).toEqual([]);
+    expect(propose).not.toHaveBeenCalled();
+  });
 
   it('does not raise the quorum with a restored host that still abstains', async () => {
     const propose = vi.fn(never);
