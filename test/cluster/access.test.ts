@@ -167,6 +167,7 @@ console.log(JSON.stringify([
       '/v1/records/under-replicated': '',
       '/v1/records/unreadable': '',
       '/v1/results': `?address=${(signed as { address: string }).address}`,
+      '/v1/roster/loss': `?hosts=${cluster.node(2).name}&force`,
       '/v1/replacements/plan': `?old=${cluster.node(2).name}&new=${cluster.node(1).name}`,
     };
     for (const [path, { get }] of Object.entries(api.paths)) {

@@ -288,7 +288,8 @@ export class Hosts {
       announcer: { isReady: () => true },
       presence: { absentMs: (peer: PeerId) => (this.#isLost(host, peer) ? NEVER : 0) },
     };
-    const observed = { roster: { self: host.id, chain, view: chain.view }, network };
+    const transfer = { isEnabled: true };
+    const observed = { roster: { self: host.id, chain, view: chain.view }, network, transfer };
     return wouldPlan(observed as unknown as Parameters<typeof wouldPlan>[0], change);
   }
 }
