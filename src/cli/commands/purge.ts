@@ -2,9 +2,11 @@
  * `bzzz rm --purge`, which erases the content of all versions of files on every host.
  * @module
  */
+
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { forEachConcurrently } from '../../base/worker-pool.ts';
 import type { PurgeResponse } from '../../schemas/purge-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { confirm, type Prompt } from '../terminal/confirm.ts';
@@ -12,7 +14,7 @@ import type { Context } from '../terminal/context.ts';
 import { addressRows, displayName, withPath } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { fields } from '../terminal/text.ts';
-import { forEachConcurrently, listingWarnings, waitingForRateLimit } from './content/batch.ts';
+import { listingWarnings, waitingForRateLimit } from './content/batch.ts';
 import {
   directoryError,
   directoryName,
@@ -126,7 +128,7 @@ async function purgeEach(
     done.set(address, await waitingForRateLimit(context, request));
   };
   try {
-    await forEachConcurrently(addresses, purgeOne, PARALLEL);
+    await forEachConcurrently(addresses, PARALLEL, purgeOne);
   } catch (thrown) {
     if (done.size > 0) context.warn([`only ${done.size} of ${addresses.length} files were purged`]);
     throw thrown;

@@ -8,6 +8,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Direct } from '../../base/ports.ts';
+import { forEachConcurrently } from '../../base/worker-pool.ts';
 import type { Counters } from '../counters.ts';
 import { isFullyReplicated, type ReplicationResult } from '../kad/replicas.ts';
 import { holderTest } from '../replica-set.ts';
@@ -189,11 +190,9 @@ export class ReplicaSync {
     const count = replicas.sizes().replicas;
     const pass = newPass(covers, signal);
     let failedPeers = 0;
-    const queue = peers.values();
-    const work = async (): Promise<void> => {
-      for (const peer of queue) if (!(await this.#compare(peer, pass))) failedPeers++;
-    };
-    await Promise.all(Array.from({ length: PARALLEL }, work));
+    await forEachConcurrently(peers, PARALLEL, async (peer) => {
+      if (!(await this.#compare(peer, pass))) failedPeers++;
+    });
     if (peers.length >= count) await this.#placeElsewhere(pass);
     return { checked: pass.checked, failed: pass.failed, failedPeers };
   }

@@ -3,9 +3,11 @@
  * among all members, at its own pace. A handover places them among the remaining members, at once.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { forEachConcurrently } from '../../base/worker-pool.ts';
 import { holderOrder } from './holder-order.ts';
 import type { Holders } from './holders.ts';
 import type { BlockStore, Pin } from './store.ts';
@@ -52,17 +54,13 @@ export class ContentHandover {
     );
     const roots = due.map(({ root }) => root);
     const { answers } = await this.#deps.survey.ask(roots, () => [peer], signal);
-    const queue = due.values();
-    const work = async (): Promise<void> => {
-      for (const pin of queue) {
-        signal.throwIfAborted();
-        const answer = answers.get(pin.root)?.get(peer);
-        if (answer === undefined)
-          throw new BzzzError('PEER_UNREACHABLE', `${peer} did not list its large content`);
-        if (answer !== 'held') await this.#place(pin, [peer], answer === 'missing', signal, onSent);
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL }, work));
+    await forEachConcurrently(due, PARALLEL, async (pin) => {
+      signal.throwIfAborted();
+      const answer = answers.get(pin.root)?.get(peer);
+      if (answer === undefined)
+        throw new BzzzError('PEER_UNREACHABLE', `${peer} did not list its large content`);
+      if (answer !== 'held') await this.#place(pin, [peer], answer === 'missing', signal, onSent);
+    });
   }
 
   /**

@@ -4,17 +4,19 @@
  * that failed.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { compareText } from '../../../base/bytes.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../../base/errors.ts';
+import { forEachConcurrently } from '../../../base/worker-pool.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName, withPath, withPlainPaths } from '../../terminal/file-arguments.ts';
 import { visible } from '../../terminal/text.ts';
 import { directoryName } from './directories.ts';
 
 /** The files in progress at one time. Each buffers at most a few MiB. */
-const WORKERS = 8;
+export const WORKERS = 8;
 /** How long one file waits for a rate limit. */
 const RATE_LIMIT_WAIT_MS = 60_000;
 /** A refusal prints this many problems. With `--json`, it has all of them. */
@@ -49,23 +51,6 @@ export interface Batch<T extends Item> {
 /** The initial warnings of a batch that is based on a listing. */
 export const listingWarnings = ({ partial }: { readonly partial: boolean }): Set<string> =>
   new Set(partial ? ['other hosts may have newer files than this host; check `bzzz peers`'] : []);
-
-/** Calls `work` for each item, a few at a time. After an error, it only finishes the running calls. */
-export async function forEachConcurrently<T>(
-  items: readonly T[],
-  work: (item: T) => Promise<void>,
-  workers = WORKERS,
-): Promise<void> {
-  let next = 0;
-  const errors: unknown[] = [];
-  const worker = async (): Promise<void> => {
-    while (next < items.length && errors.length === 0) {
-      await work(items[next++] as T).catch((thrown: unknown) => errors.push(thrown));
-    }
-  };
-  await Promise.all(Array.from({ length: workers }, worker));
-  if (errors.length > 0) throw errors[0];
-}
 
 /** Fails if the checks before the first write have found problems. */
 export function requireNoProblems(
@@ -102,7 +87,7 @@ export async function runBatch<T extends Item>(context: Context, batch: Batch<T>
   let cause: BzzzError | undefined;
   let isStopped = false;
   context.warn(skipped.map(({ file, reason }) => `skipped ${file}, which ${reason}`));
-  await forEachConcurrently(items, async (item) => {
+  await forEachConcurrently(items, WORKERS, async (item) => {
     context.signal.throwIfAborted();
     if (isStopped) return void remaining.push(entryOf(item));
     const name = displayName(item.address);

@@ -4,23 +4,19 @@
  * store lacks are kept.
  * @module
  */
+
 import { createReadStream, type Stats } from 'node:fs';
 import { lstat, mkdir, stat } from 'node:fs/promises';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError, systemCode, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { forEachConcurrently } from '../../../base/worker-pool.ts';
 import { peekPreamble } from '../../../ucxl/encrypted/preamble.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName } from '../../terminal/file-arguments.ts';
 import { failure, writeOutput } from '../../terminal/output-file.ts';
-import {
-  forEachConcurrently,
-  listingWarnings,
-  type Problem,
-  requireNoProblems,
-  runBatch,
-} from './batch.ts';
+import { listingWarnings, type Problem, requireNoProblems, runBatch, WORKERS } from './batch.ts';
 import {
   filesBelow,
   missingDirectory,
@@ -116,7 +112,7 @@ async function sourcesAt(
   time: string | undefined,
 ): Promise<Source[]> {
   const sources: Source[] = [];
-  await forEachConcurrently(files, async (latest) => {
+  await forEachConcurrently(files, WORKERS, async (latest) => {
     const { address } = latest;
     try {
       const isCurrent = time === undefined || latest.time <= time;

@@ -3,11 +3,13 @@
  * it writes the first one. Stored files that the directory lacks are kept.
  * @module
  */
+
 import { createReadStream } from 'node:fs';
 import type { PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { sizeText } from '../../../base/size-text.ts';
+import { forEachConcurrently } from '../../../base/worker-pool.ts';
 import { describeRefusals } from '../../../dht/refusal.ts';
 import type { PutResponse } from '../../../schemas/schemas.ts';
 import { checkDecision } from '../../../ucxl/decisions/decision.ts';
@@ -17,13 +19,7 @@ import { addressBelow } from '../../../ucxl/file-paths.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
-import {
-  forEachConcurrently,
-  listingWarnings,
-  type Problem,
-  requireNoProblems,
-  runBatch,
-} from './batch.ts';
+import { listingWarnings, type Problem, requireNoProblems, runBatch, WORKERS } from './batch.ts';
 import {
   directoryName,
   filesAbove,
@@ -73,7 +69,7 @@ export async function putTree(
   for (const text of directoryWildcards(upload.exclude)) warnings.add(text);
   const unchanged = new Set<Item>();
   const encrypted: Problem[] = [];
-  await forEachConcurrently(all, async (item) => {
+  await forEachConcurrently(all, WORKERS, async (item) => {
     const before = stored.get(item.key);
     const state = before && (await compare(context, client, upload, item, before, warnings));
     if (state === 'same') unchanged.add(item);
