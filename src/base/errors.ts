@@ -372,7 +372,7 @@ export class BzzzError extends Error {
  * trace.
  */
 function describeCause({ cause, message }: BzzzError): string | undefined {
-  if (!(cause instanceof Error) || cause.message === '') return undefined;
+  if (!isError(cause) || cause.message === '') return undefined;
   const text = systemReason(cause, message) ?? cause.message;
   return message.includes(text) || /\n\s+at |^\[/.test(text) ? undefined : text;
 }
@@ -383,7 +383,7 @@ export const knownCode = (code: string): ErrorCode =>
 
 /** Formats any thrown value for display, including its reason if it has one. */
 export function errorText(thrown: unknown): string {
-  if (!(thrown instanceof Error)) return String(thrown);
+  if (!isError(thrown)) return String(thrown);
   const why = thrown instanceof BzzzError ? (thrown.why ?? describeCause(thrown)) : undefined;
   const text = systemReason(thrown) ?? thrown.message;
   return why === undefined ? text : `${text}: ${why}`;
@@ -395,7 +395,7 @@ export const toBzzzError = (thrown: unknown, code: ErrorCode = 'INTERNAL'): Bzzz
 
 /** Returns the code of a system error, such as `ENOENT`, or `''` for any other value. */
 export const systemCode = (thrown: unknown): string =>
-  thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
+  isError(thrown) && 'code' in thrown ? String(thrown.code) : '';
 
 /** Whether the error reports malformed input rather than a failure of this node. */
 export const isBadMessage = (thrown: unknown): thrown is BzzzError =>

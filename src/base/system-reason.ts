@@ -2,6 +2,7 @@
  * Translates system error codes, such as `ENOSPC`, into explanations and hints for operators.
  * @module
  */
+import { isError } from './is-error.ts';
 
 const EXPLANATIONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
@@ -52,7 +53,7 @@ interface SystemError {
 }
 
 const isKnown = (thrown: unknown): thrown is SystemError =>
-  thrown instanceof Error &&
+  isError(thrown) &&
   'code' in thrown &&
   typeof thrown.code === 'string' &&
   Object.hasOwn(EXPLANATIONS, thrown.code);

@@ -230,7 +230,7 @@ describe('the source tree', () => {
     const manifest = JSON.parse(read('package.json'));
     for (const group of ['dependencies', 'devDependencies', 'optionalDependencies']) {
       for (const [name, version] of Object.entries(manifest[group])) {
-        expect(version, name).toMatch(/^\d+\.\d+\.\d+$/);
+        expect(version, name).toMatch(/^(?:npm:.+@)?\d+\.\d+\.\d+$/);
       }
     }
   });

@@ -1,38 +1,18 @@
 /**
- * Runs the user's editor on a text, and merges concurrent changes with the system's `diff3`. The
- * text is kept in a private temporary directory. If the command fails or is killed, the file stays
- * there, so that the user's work is never lost.
- *
- * `node-diff3` 4.0.0 is not used: its time is quadratic when many lines repeat, and it blocks the
- * event loop, so Ctrl-C would not work.
+ * Runs the user's editor on a text, which is kept in a private temporary directory. If the command
+ * fails or is killed, the file stays there, so that the user's work is never lost.
  * @module
  */
 import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { captureProgram, failureOf, Program } from '../../system/program.ts';
+import { failureOf, Program } from '../../system/program.ts';
 import type { Io } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
-
-/** A text, and its label in conflict markers. */
-export interface Side {
-  readonly label: string;
-  readonly text: Buffer;
-}
-
-export interface Merged {
-  readonly text: Buffer;
-  /** Whether both sides changed the same lines, so that the text has conflict markers. */
-  readonly hasConflicts: boolean;
-}
+import type { Merged } from './merge.ts';
 
 const CONFLICT_MARKER = /^(?:<{7}|>{7}) /m;
-/**
- * The size limit for the output of `diff3`. It is more than twice the largest content that bzzz
- * stores.
- */
-const MERGED_BYTES = 256 * 1_048_576;
 
 /** One editing session. End it with `close` or `abandon`. */
 export class Editor {
@@ -40,7 +20,7 @@ export class Editor {
   readonly #command: string;
   /**
    * The file with the user's text, which is named after the file that is being edited. The other
-   * temporary files start with `+`, and this one never does, so the names never collide.
+   * temporary file starts with `+`, and this one never does, so the names never collide.
    */
   readonly #file: string;
   readonly #stopListening: () => void;
@@ -108,32 +88,6 @@ export class Editor {
     return fault;
   }
 
-  /**
-   * Three-way merge of two texts that were derived from `base`.
-   * @throws CONFLICT if they are binary, or if `diff3` is not installed.
-   */
-  async merge(mine: Side, base: Buffer, theirs: Side): Promise<Merged> {
-    const paths: string[] = [];
-    try {
-      for (const text of [mine.text, base, theirs.text]) {
-        const path = join(this.#folder, `+side${paths.length}`);
-        paths.push(path);
-        await writeFile(path, withFinalNewline(text));
-      }
-      const args = ['-m', '-E', '-L', mine.label, '-L', 'before', '-L', theirs.label, ...paths];
-      const { exit, stdout, stderr } = await captureProgram('diff3', args, {
-        maxBytes: MERGED_BYTES,
-      }).catch((cause: unknown) => {
-        throw mergeError(errorText(cause), cause);
-      });
-      if (exit.code === 0 || exit.code === 1)
-        return { text: stdout, hasConflicts: exit.code === 1 };
-      throw mergeError(stderr.toString().trim() || `diff3: ${failureOf(exit)}`, undefined);
-    } finally {
-      await Promise.all(paths.map((path) => rm(path, { force: true })));
-    }
-  }
-
   /** Replaces the user's text atomically, so that a full disk cannot destroy it. */
   async save(text: Buffer): Promise<void> {
     const next = join(this.#folder, '+next');
@@ -156,10 +110,3 @@ export class Editor {
     await rm(this.#folder, { recursive: true, force: true });
   }
 }
-
-const mergeError = (why: string, cause: unknown): BzzzError =>
-  new BzzzError('CONFLICT', 'cannot merge the conflicting versions', { why, cause });
-
-/** Adds a final newline. Without it, `diff3` would join the last line to a conflict marker. */
-const withFinalNewline = (text: Buffer): Buffer =>
-  text.length === 0 || text.at(-1) === 10 ? text : Buffer.concat([text, Buffer.from('\n')]);

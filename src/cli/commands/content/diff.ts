@@ -1,6 +1,6 @@
 /**
  * The `diff` command, which compares two versions of a file and prints a unified diff. It runs the
- * system's `diff`, which comes in the same package as the `diff3` that `edit` uses.
+ * system's `diff`.
  * @module
  */
 
@@ -14,11 +14,11 @@ import { captureProgram, failureOf } from '../../../system/program.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import type { Side } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { beforeFatalSignal } from '../../terminal/fatal-signals.ts';
 import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { namesOrIds, userVia } from '../../terminal/host-names.ts';
+import type { Side } from '../../terminal/merge.ts';
 import { mebibytes, visible } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
 import { findVersion, VERSION_FORMS, type Version } from './find-version.ts';

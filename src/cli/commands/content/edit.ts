@@ -17,11 +17,12 @@ import { isPlainPath } from '../../../ucxl/file-paths.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import { Editor, type Merged } from '../../terminal/editor.ts';
+import { Editor } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { oneOf } from '../../terminal/input.ts';
+import { type Merged, mergeTexts } from '../../terminal/merge.ts';
 import { directoryName, onlyDirectory, withFileArgument } from './directories.ts';
 import { putKeepingReaders, putText } from './put.ts';
 import { readVersion } from './read.ts';
@@ -89,7 +90,7 @@ class EditSession {
         if (code !== 'CONFLICT' && !(this.#client.login && isNowEncrypted)) throw thrown;
         const now = await this.#readChanged(page, thrown);
         const theirs = { label: this.#labelOf(now.heads), text: now.text };
-        const both = await this.#editor.merge({ label: 'yours', text }, page.text, theirs);
+        const both = mergeTexts({ label: 'yours', text }, page.text, theirs);
         await this.#editor.save(both.text);
         this.#context.inform(
           `merged your changes with ${theirs.label}, written while you were editing`,
@@ -170,7 +171,7 @@ class EditSession {
         (await this.#merge(ancestors, graph, bases).catch(emptyIfDropped)).text;
       bases.set(listOf(ancestors), base);
       const ours = { label: this.#labelOf(done), text: merged.text };
-      const both = await this.#editor.merge(ours, base, theirs);
+      const both = mergeTexts(ours, base, theirs);
       merged = { text: both.text, hasConflicts: merged.hasConflicts || both.hasConflicts };
     }
     return merged;
