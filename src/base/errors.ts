@@ -14,6 +14,7 @@ import {
 } from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
+import { isError } from './is-error.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
 
 /**
