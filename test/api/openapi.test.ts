@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { inlineDocument, openApiDocument } from '../../src/frontends/http/openapi.ts';
-import type { OpenApi } from '../support/openapi.ts';
+import { closed, mismatches, type OpenApi } from '../support/openapi.ts';
 
 const api = openApiDocument(ROUTES, '1.0.0') as OpenApi;
 const operations = Object.values(api.paths).flatMap((methods) => Object.values(methods));
@@ -46,15 +46,26 @@ it('names every object in a request or a response', () => {
   expect(JSON.stringify(api.paths['/v1/keys/{name}'])).toContain('schemas/Key"');
 });
 
+const resolved = (document: OpenApi, part: unknown = document.paths): object =>
+  JSON.parse(JSON.stringify(part), (_key, value) => {
+    if (value?.$ref === undefined) return value;
+    const { $ref, ...rest } = value;
+    return {
+      ...resolved(document, document.components.schemas[$ref.split('/')[3]] ?? {}),
+      ...rest,
+    };
+  });
+
 it("has the operations' own schemas once the references are resolved", () => {
-  const resolved = (document: OpenApi, part: unknown = document.paths): object =>
-    JSON.parse(JSON.stringify(part), (_key, value) => {
-      if (value?.$ref === undefined) return value;
-      const { $ref, ...rest } = value;
-      return {
-        ...resolved(document, document.components.schemas[$ref.split('/')[3]] ?? {}),
-        ...rest,
-      };
-    });
-  expect(resolved(api)).toEqual(resolved(inlineDocument(ROUTES, '1.0.0') as OpenApi));
+  const inline = inlineDocument(ROUTES, '1.0.0') as OpenApi;
+  expect(closed(resolved(api))).toEqual(closed(resolved(inline)));
+});
+
+it('allows new fields in responses, but not in requests or in the checks of the tests', () => {
+  const responses = operations.map(({ responses }) => responses);
+  expect(JSON.stringify(resolved(api, responses))).not.toContain('"additionalProperties":false');
+  expect(api.components.schemas.PostSignRequest).toMatchObject({ additionalProperties: false });
+  const route = 'POST /v1/audit/archived';
+  expect(mismatches(api, route, 200, { rows: 1 })).toEqual([]);
+  expect(mismatches(api, route, 200, { rows: 1, more: 1 })).toHaveLength(1);
 });

@@ -20,6 +20,14 @@ export interface OpenApi {
 
 const ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false });
 
+/** The document allows new fields in responses, but the daemon must send only documented ones. */
+export const closed = <T>(part: T): T =>
+  JSON.parse(JSON.stringify(part), (_key, value) =>
+    value?.type === 'object' && value.properties
+      ? { additionalProperties: false, ...value }
+      : value,
+  );
+
 /**
  * @param route such as `GET /v1/keys/{name}`.
  * @returns one line for each way in which the JSON response violates the OpenAPI document.
@@ -30,7 +38,7 @@ export function mismatches(api: OpenApi, route: string, status: number, body: un
   const response = responses?.[status] ?? (status >= 400 ? responses?.default : undefined);
   const schema = response?.content?.['application/json']?.schema;
   if (schema === undefined) return [`${route}: no schema for status ${status}`];
-  const validate = ajv.compile({ ...schema, components: api.components });
+  const validate = ajv.compile(closed({ ...schema, components: api.components }));
   validate(body);
   return (validate.errors ?? []).map(
     ({ instancePath, message, params }) =>

@@ -297,7 +297,7 @@ const caFile = (file: (typeof CA_FILES)[number]): object => ({
   },
 });
 
-/** Returns the document with each schema spelled out where it is used. */
+/** Returns the document with each schema spelled out where it is used, and closed responses. */
 export function inlineDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {
     '/v1/events': { get: stream() },
@@ -325,5 +325,30 @@ export function inlineDocument(routes: readonly Route[], version: string): objec
   };
 }
 
+interface NamedDocument {
+  readonly paths: Record<string, Record<string, { readonly responses: object }>>;
+  readonly components: { readonly schemas: Record<string, object> };
+}
+
+/**
+ * Allows new fields in every schema that a response uses, so that a generated client accepts the
+ * responses of a later release. This runs after the naming, because a request and a response share
+ * a name only while their schemas are equal.
+ */
+function withOpenResponses(document: NamedDocument): NamedDocument {
+  const seen = new Set<object>();
+  const open = (part: unknown): void => {
+    if (typeof part !== 'object' || part === null || seen.has(part)) return;
+    seen.add(part);
+    const schema: { $ref?: string; additionalProperties?: unknown } = part;
+    if (schema.additionalProperties === false) delete schema.additionalProperties;
+    if (schema.$ref) open(document.components.schemas[schema.$ref.split('/')[3] ?? '']);
+    Object.values(part).forEach(open);
+  };
+  for (const methods of Object.values(document.paths))
+    for (const { responses } of Object.values(methods)) open(responses);
+  return document;
+}
+
 export const openApiDocument = (routes: readonly Route[], version: string): object =>
-  withNamedSchemas(inlineDocument(routes, version));
+  withOpenResponses(withNamedSchemas(inlineDocument(routes, version)) as NamedDocument);
