@@ -20,13 +20,3 @@ export function bytesOf(what: string, data: Uint8Array | ArrayBuffer | string): 
 /** Like {@link bytesOf}, for a request's body. The transports also accept a Blob. */
 export const bodyOf = (what: string, data: Uint8Array | string): Uint8Array =>
   typeof Object(data).stream === 'function' ? (data as Uint8Array) : bytesOf(what, data);
-
-/** Ignoring a misspelled option such as `message` would skip a check that the caller relies on. */
-export function checkOptions<T extends object>(options: T, ...names: (keyof T & string)[]): void {
-  const known: string[] = [...names, 'signal', 'timeoutMs'];
-  const hint = `use { ${known.join(', ')} }`;
-  if (Object.prototype.toString.call(options) !== '[object Object]')
-    throw badArgument('the options must be an object', hint);
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined) throw badArgument(`unknown option ${JSON.stringify(unknown)}`, hint);
-}

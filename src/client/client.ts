@@ -7,7 +7,7 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
-import { bodyOf, bytesOf, checkOptions } from './arguments.ts';
+import { bodyOf, bytesOf } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
@@ -23,6 +23,7 @@ import {
 } from './key-requests.ts';
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
+import { rejectUnknown } from './options.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
 import { type QueryValues, queryText, readJson } from './responses.ts';
@@ -80,7 +81,7 @@ export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'upd
   readonly isSticky?: boolean;
   /** Aborted by `close`. Every running call listens to it. */
   readonly closed?: AbortController;
-  /** Shows a warning to the user. In a browser, only the call's result has it. */
+  /** Shows a warning to the user. */
   readonly warn?: (text: string) => void;
 }
 
@@ -229,7 +230,7 @@ export class Client implements Connector {
   }
 
   async result(address: string, given: ResultOptions = {}): Promise<Result> {
-    checkOptions(given, 'message');
+    rejectUnknown('result', given);
     const { message, ...options } = given;
     if (message === undefined)
       return this.call('GET /v1/results', { ...options, query: { address } });

@@ -3,8 +3,9 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
-import { bytesOf, checkOptions } from './arguments.ts';
+import { bytesOf } from './arguments.ts';
 import { base64, toHex } from './hex.ts';
+import { rejectUnknown } from './options.ts';
 import { GRACE_MS } from './signatures.ts';
 import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
 
@@ -36,7 +37,7 @@ export function verifyInput(
 }
 
 function contextOf(options: EncryptionOptions): { label: string; associatedData: string } {
-  checkOptions(options, 'label', 'associatedData');
+  rejectUnknown('encrypt', options);
   const { label = '', associatedData = '' } = options;
   return { label, associatedData: base64(bytesOf('associated data', associatedData)) };
 }

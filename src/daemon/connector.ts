@@ -8,14 +8,17 @@ import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
 import { hasSavedLogin, temporaryCluster } from '../base/home-shell.ts';
 import { DEFAULT_TIMEOUT_MS } from '../client/client.ts';
+import { emitWarning } from '../client/node/cluster-client.ts';
 import {
   type ConnectOptions,
   type Connector,
   connect as connectTo,
 } from '../client/node/connect.ts';
 import { ownsDaemon } from '../client/node/local-sockets.ts';
+import { CONNECT_RULES, NO_TOKENS, overriddenOptions } from '../client/node/option-warnings.ts';
 import { readTokens, tokensFromEnv } from '../client/node/token-file.ts';
 import { endpointsFromEnv, hasTokens, loginFromEnv } from '../client/node/token-variables.ts';
+import { checkOptions, oncePerText, withOptionChecks } from '../client/options.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError, type ErrorCode } from '../base/errors.ts';
@@ -41,18 +44,29 @@ function checkIgnoredTokens(env: NodeJS.ProcessEnv): void {
   });
 }
 
+function withSavedLogin(options: ConnectOptions): ConnectOptions {
+  const io = { env: process.env, isBackground: true };
+  const login = readSavedLogin(io, options.onTokenWarning);
+  // Only `bzzz dev --hardened` saves a key. Any other login is the user's own choice.
+  if (options.login === undefined && login.credential.type === 'key') checkIgnoredTokens(io.env);
+  return { ...options, login };
+}
+
+/** Shared by all clients, because a program may create one for each request. */
+const warnProcess = oncePerText(emitWarning);
+
 /**
  * Creates a client, which connects on first use.
  * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login is; NO_TOKEN if
  * the saved login is required and there is none.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  if (!usesSavedLogin(options)) return connectTo(options);
-  const io = { env: process.env, isBackground: true };
-  const login = readSavedLogin(io, options.onTokenWarning);
-  // Only `bzzz dev --hardened` saves a key. Any other login is the user's own choice.
-  if (options.login === undefined && login.credential.type === 'key') checkIgnoredTokens(io.env);
-  return connectTo({ ...options, login });
+  const warn = typeof options.onWarning === 'function' ? options.onWarning : warnProcess;
+  checkOptions('connect', CONNECT_RULES, options, warn);
+  const isSaved = usesSavedLogin(options);
+  const resolved = isSaved ? withSavedLogin(options) : options;
+  for (const text of overriddenOptions(options, isSaved, process.env)) warn(`connect(): ${text}`);
+  return withOptionChecks(connectTo(resolved), warn);
 }
 
 type Settings = Pick<
@@ -89,13 +103,14 @@ export async function fromSettings(settings?: Settings): Promise<ConnectOptions>
   }
   const env = settings === undefined ? process.env : {};
   const endpoints = endpointsFromEnv(env);
+  const namesTokens = hasTokens(env) || config.connectorTokenFile !== undefined;
   return {
     backend,
     endpoints: endpoints.length > 0 ? endpoints : config.connectorEndpoints,
     // Progress extends the timeout only if the option is unset.
     ...(config.connectorTimeout !== DEFAULT_TIMEOUT_MS && { timeoutMs: config.connectorTimeout }),
     retryAttempts: config.connectorRetryAttempts,
-    tokens: await tokensFromEnv(env, config.connectorTokenFile),
+    tokens: namesTokens ? await tokensFromEnv(env, config.connectorTokenFile) : NO_TOKENS,
   };
 }
 

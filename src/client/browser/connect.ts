@@ -7,6 +7,15 @@ import { bearerOf, parseToken } from '../../base/token-text.ts';
 import { Client } from '../client.ts';
 import type { Host } from '../host.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
+import {
+  CALLBACK,
+  CONNECTOR_RULES,
+  checkOptions,
+  LIST,
+  oncePerText,
+  type Rules,
+  withOptionChecks,
+} from '../options.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
 import { memoryWrites } from '../write-store.ts';
 import { FetchHost } from './fetch-host.ts';
@@ -18,7 +27,17 @@ export type * from '../types.ts';
 export interface ConnectOptions extends ConnectorOptions {
   /** At most one token, created with `bzzz token create` on the host that serves the page. */
   readonly tokens?: readonly string[] | undefined;
+  /**
+   * Called for an unknown, invalid or overridden option, or a queued conditional write.
+   * @default console.warn, once per text
+   */
+  readonly onWarning?: ((text: string) => void) | undefined;
 }
+
+const RULES: Rules<ConnectOptions> = { ...CONNECTOR_RULES, tokens: LIST, onWarning: CALLBACK };
+
+// biome-ignore lint/suspicious/noConsole: a page has no other place for a warning.
+const toConsole = oncePerText((text) => console.warn(`bzzz: ${text}`));
 
 /** The mock is loaded lazily, because few pages need it. */
 function mockHost(): Host {
@@ -36,16 +55,21 @@ function mockHost(): Host {
  * @throws BAD_REQUEST if the token is malformed.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  const [token] = options.tokens ?? [];
+  const warn = typeof options.onWarning === 'function' ? options.onWarning : toConsole;
+  checkOptions('connect', RULES, options, warn);
+  const [token, second] = options.tokens ?? [];
+  if (second !== undefined) warn('connect(): a browser uses only the first of "tokens"');
   const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
   const isMock = options.backend === 'mock';
   // The IndexedDB queue needs Web Locks and Web Crypto, which a page served over plain HTTP lacks.
   const isPersistent = browser.isSecureContext && !isMock;
-  return new Client(options, {
+  const client = new Client(options, {
     clock: hostClock,
     idleClock,
     random: hostRandom,
     hosts: [isMock ? mockHost() : new FetchHost(browser.location.origin, bearer)],
     store: isPersistent ? new WriteDatabase(browser) : memoryWrites(),
+    warn,
   });
+  return withOptionChecks(client, warn);
 }

@@ -14,6 +14,7 @@ import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
 import { encryptInput, keyPath, verifyInput } from '../key-requests.ts';
+import { oncePerText } from '../options.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type {
   CallOptions,
@@ -63,13 +64,7 @@ function withPlaceholders(route: string, input: object): readonly [route: string
   return [declared, { ...given, ...input }];
 }
 
-function warnOncePerText(): (text: string) => void {
-  const warned = new Set<string>();
-  return (text) => {
-    if (!warned.has(text)) process.emitWarning(text, 'BzzzWarning');
-    warned.add(text);
-  };
-}
+export const emitWarning = (text: string): void => process.emitWarning(text, 'BzzzWarning');
 
 export class ClusterClient extends Client {
   readonly #options: Options;
@@ -77,7 +72,7 @@ export class ClusterClient extends Client {
   readonly #warn: (text: string) => void;
 
   constructor(options: Options, platform: Platform) {
-    const warn = options.onWarning ?? warnOncePerText();
+    const warn = options.onWarning ?? oncePerText(emitWarning);
     super(options, { ...platform, warn });
     this.#warn = warn;
     this.#options = options;

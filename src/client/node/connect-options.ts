@@ -29,7 +29,8 @@ export interface ConnectOptions extends ConnectorOptions {
    */
   readonly requireQuorum?: boolean | undefined;
   /**
-   * Called for an unconfirmed response, a risky new key or a queued conditional write.
+   * Called for an unknown, invalid or overridden option, an unconfirmed response, a risky new key or
+   * a queued conditional write.
    * @default process.emitWarning, once per text
    */
   readonly onWarning?: ((text: string) => void) | undefined;
