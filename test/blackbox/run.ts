@@ -48,8 +48,8 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
   const { build, oldBuild, change, seed, rate, out, log } = options;
   const logs = join(out, 'logs');
   mkdirSync(logs, { recursive: true });
-  const hasDisks = options.faults.some((name) => NEED_DISK.includes(name));
-  const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, hasDisks });
+  const disks = options.faults.some((name) => NEED_DISK.includes(name)) ? 'tmpfs' : undefined;
+  const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, disks });
   const destroy = (): void => cluster.destroy();
   process.on('exit', destroy);
   const { limitation } = cluster.network;

@@ -134,7 +134,7 @@ describe.skipIf(missing !== undefined)('a temporary shortage', () => {
       BZZZ_MIN_TERM: '5s',
     };
     const build = buildAt(root);
-    cluster = new Cluster({ size: 3, isHardened: false, build, logs, hasDisks: true, env });
+    cluster = new Cluster({ size: 3, isHardened: false, build, logs, disks: 'tmpfs', env });
     await cluster.setUp();
     const participants = cluster.hosts.map(({ peerId }) => peerId);
     const key = { name: 'all', suite: 'ed25519', threshold: 3, participants };

@@ -69,6 +69,15 @@ export class Lan {
     return `port${i}`;
   }
 
+  /** Returns the switch's end of a host's cable, and the command that runs a program on the switch. */
+  port(i: number): { prefix: readonly string[]; bridge: string; device: string } {
+    return {
+      prefix: ['ip', 'netns', 'exec', this.#switch],
+      bridge: BRIDGE,
+      device: this.#cable(i),
+    };
+  }
+
   #addHost(i: number): void {
     const ns = this.namespace(i);
     ip('netns', 'add', ns);

@@ -6,7 +6,8 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { must, Recorder, RequestError } from '../history.ts';
-import { Disk } from './disk.ts';
+import { Application } from './application.ts';
+import { Disk, type FileSystem } from './disk.ts';
 import { type Build, Host } from './host.ts';
 import { Network } from './network.ts';
 import { waitFor } from './poll.ts';
@@ -26,7 +27,7 @@ interface ClusterOptions {
   readonly build: Build;
   readonly logs: string;
   /** Gives each permanent member its own disk, if namespaces are available. */
-  readonly hasDisks: boolean;
+  readonly disks: FileSystem | undefined;
   /** Further settings for all machines. */
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -46,6 +47,8 @@ export class Cluster {
   /** The places in the network that no permanent member has. The longest unused is first. */
   readonly #freePlaces = Array.from({ length: MAX_HOSTS }, (_, i) => i);
   #created = 0;
+  #laptop: Promise<Host> | undefined;
+  #registration: Promise<void> | undefined;
   /** The administrator's private SSH key. */
   readonly adminKey = join(this.#root, 'ada');
 
@@ -92,8 +95,18 @@ export class Cluster {
     return this.#machine(name, MAX_HOSTS);
   }
 
+  /** Returns the machine on which the administrator is logged in. The first call enables users. */
   laptop(): Promise<Host> {
-    return this.#machine('laptop', MAX_HOSTS + 1);
+    this.#laptop ??= this.#logIn();
+    return this.#laptop;
+  }
+
+  /** Starts an application on the laptop. The first call creates its user and its keys. */
+  async startApplication(): Promise<Application> {
+    const laptop = await this.laptop();
+    this.#registration ??= Application.register(laptop);
+    await this.#registration;
+    return Application.start(laptop);
   }
 
   /** Invites a host and starts its daemon, which then asks for admission. */
@@ -135,6 +148,25 @@ export class Cluster {
     rmSync(this.#root, { recursive: true, force: true, maxRetries: 10 });
   }
 
+  async #logIn(): Promise<Host> {
+    const { hosts, adminKey } = this;
+    const laptop = await this.#machine('laptop', MAX_HOSTS + 1);
+    for (const host of this.isHardened ? [] : hosts) {
+      must(await host.command('access', 'init', 'ada', '--ssh-key', `${adminKey}.pub`));
+    }
+    await waitFor('the login', async () => {
+      const links: string[] = [];
+      for (const host of hosts.slice(-2)) {
+        const access = must(await host.get<{ link: string | null; hosts: object[] }>('/v1/access'));
+        if (access.link === null || access.hosts.length < hosts.length) return false;
+        links.push(access.link);
+      }
+      must(await laptop.command('login', ...links, '--ssh-key', adminKey));
+      return true;
+    });
+    return laptop;
+  }
+
   async #initialize(host: Host, ...command: string[]): Promise<void> {
     const admin = this.isHardened ? ['--admin', `ada=${this.adminKey}.pub`] : [];
     host.peerId = JSON.parse(must(await host.command(...command, ...admin, '--json'))).peerId;
@@ -146,14 +178,14 @@ export class Cluster {
     index: number,
     resolver: Host['resolver'] = 'hybrid',
   ): Promise<Host> {
-    const { logs, hasDisks, env } = this.#options;
+    const { logs, disks, env } = this.#options;
     const home = join(this.#root, name);
-    const hasDisk = hasDisks && index < MAX_HOSTS && this.network.limitation === undefined;
+    const hasDisk = disks && index < MAX_HOSTS && this.network.limitation === undefined;
     const host = new Host({
       name,
       build: this.build,
       home,
-      disk: hasDisk ? await Disk.mount(join(home, 'disk')) : undefined,
+      disk: hasDisk ? await Disk.mount(join(home, 'disk'), disks) : undefined,
       env,
       log: join(logs, `${name}.log`),
       place: await this.network.place(index),

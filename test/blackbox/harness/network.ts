@@ -39,6 +39,10 @@ export class Network {
     return () => neighbor('del', ...entry);
   }
 
+  portOf({ index }: Place): ReturnType<Lan['port']> {
+    return this.#lan!.port(index);
+  }
+
   remove(): void {
     this.#lan?.remove();
   }

@@ -1,7 +1,6 @@
 /** In each round, an administrator adds and removes a user, who makes requests before and after. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host } from '../harness/host.ts';
-import { waitFor } from '../harness/poll.ts';
 import { mapOutput, must, type Outcome } from '../history.ts';
 import type { Workload } from '../round.ts';
 
@@ -9,21 +8,8 @@ const isDenied = (outcome: Outcome<object>): boolean =>
   outcome.result !== 'ok' && outcome.code === 'EXIT_7';
 
 export const users: Workload = async (cluster) => {
-  const { hosts, adminKey, isHardened } = cluster;
+  const { hosts } = cluster;
   const laptop = await cluster.laptop();
-  for (const host of isHardened ? [] : hosts) {
-    must(await host.command('access', 'init', 'ada', '--ssh-key', `${adminKey}.pub`));
-  }
-  await waitFor('the login', async () => {
-    const links: string[] = [];
-    for (const host of hosts.slice(-2)) {
-      const access = must(await host.get<{ link: string | null; hosts: object[] }>('/v1/access'));
-      if (access.link === null || access.hosts.length < hosts.length) return false;
-      links.push(access.link);
-    }
-    must(await laptop.command('login', ...links, '--ssh-key', adminKey));
-    return true;
-  });
   must(await laptop.command('key', 'create', 'guarded', '--guard'));
   const run = async (...args: string[]) => mapOutput(await laptop.command(...args), () => ({}));
 
