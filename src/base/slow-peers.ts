@@ -26,6 +26,8 @@ const FACTOR = 3;
 const MARGIN_MS = 30;
 /** A peer is not judged by a topic on which it has had no request for this long. */
 const IDLE_MS = 15_000;
+/** How often an idle peer is probed while another peer may be slow. */
+const COMPARE_MS = 10_000;
 const EXPIRY_MS = 60_000;
 /**
  * How long a peer stays slow after it was last an outlier. The time doubles with each relapse,
@@ -40,8 +42,9 @@ export interface PeerSpeed {
   /** Whether to prefer other peers, and not to wait for this one unless it is needed. */
   isSlow(peer: PeerId): boolean;
   /**
-   * Whether a slow peer should get a request that no caller waits for, to show if it has recovered.
-   * True about once a second, and never while a request on the topic is pending.
+   * Whether the peer should get a request that no caller waits for. A slow peer needs one a second, to
+   * show if it has recovered. An idle peer needs one now and then as a standard for a peer that may be
+   * slow. False while a request on the topic is pending.
    */
   needsProbe(peer: PeerId, topic: Topic): boolean;
 }
@@ -85,14 +88,16 @@ const upperMedian = (values: readonly number[]): number | undefined =>
   values.toSorted((a, b) => a - b)[values.length >> 1];
 
 /** The lower median, so that a peer is judged slow only if most of its intervals were. */
-const latencyOf = ({ intervals }: Series): number | undefined =>
-  intervals.map(({ ms }) => ms).sort((a, b) => a - b)[(intervals.length - 1) >> 1];
+const latencyOf = ({ intervals }: Series): number =>
+  intervals.map(({ ms }) => ms).sort((a, b) => a - b)[(intervals.length - 1) >> 1] ?? 0;
 
 /** It has no timer: verdicts are updated on use, at most once in each interval. */
 export class SlowPeers implements PeerSpeed {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #series = new Map<PeerId, Map<Topic, Series>>();
   readonly #verdicts = new Map<PeerId, Verdict>();
+  /** The topics on which some peer's latency is high enough for an outlier. */
+  readonly #suspectTopics = new Set<Topic>();
   /** The start of the current interval. */
   #intervalAt = Number.NEGATIVE_INFINITY;
 
@@ -119,7 +124,7 @@ export class SlowPeers implements PeerSpeed {
     };
   }
 
-  /** Forgets a peer that has disconnected. Its pending requests no longer count. */
+  /** Forgets a peer that was offline. Its pending requests no longer count. */
   forget(peer: PeerId): void {
     this.#series.delete(peer);
     this.#verdicts.delete(peer);
@@ -130,10 +135,12 @@ export class SlowPeers implements PeerSpeed {
   }
 
   needsProbe(peer: PeerId, topic: Topic): boolean {
-    if (!this.isSlow(peer)) return false;
+    const now = this.#advance();
     const series = this.#series.get(peer)?.get(topic);
-    if (series === undefined) return true;
-    return series.pending.size === 0 && this.#clock.now() - series.begunAt >= INTERVAL_MS;
+    if (series !== undefined && series.pending.size > 0) return false;
+    const idleMs = now - (series?.begunAt ?? Number.NEGATIVE_INFINITY);
+    if (this.#isHeld(peer, now)) return idleMs >= INTERVAL_MS;
+    return idleMs >= COMPARE_MS && this.#suspectTopics.has(topic);
   }
 
   /** The peers that are outliers now. It omits those that are slow only until their hold ends. */
@@ -150,7 +157,7 @@ export class SlowPeers implements PeerSpeed {
   }
 
   #record(series: Series, ms: number, isCompleted: boolean): void {
-    if (!isCompleted && ms <= Math.max(MARGIN_MS, latencyOf(series) ?? 0)) return;
+    if (!isCompleted && ms <= Math.max(MARGIN_MS, latencyOf(series))) return;
     const { intervals } = series;
     const last = intervals.at(-1);
     if (last?.at === this.#intervalAt) last.ms = Math.max(last.ms, ms);
@@ -161,11 +168,14 @@ export class SlowPeers implements PeerSpeed {
   #advance(): number {
     const now = this.#clock.now();
     if (now - this.#intervalAt < INTERVAL_MS) return now;
+    this.#suspectTopics.clear();
     for (const topics of this.#series.values()) {
-      for (const series of topics.values()) {
+      for (const [topic, series] of topics) {
         const [oldest] = series.pending;
         if (oldest !== undefined) this.#record(series, now - oldest.at, false);
         while (now - (series.intervals[0]?.at ?? now) > EXPIRY_MS) series.intervals.shift();
+        if (latencyOf(series) > MARGIN_MS && series.intervals.length > 1)
+          this.#suspectTopics.add(topic);
       }
     }
     for (const peer of this.#series.keys()) this.#judge(peer, now);
@@ -196,7 +206,7 @@ export class SlowPeers implements PeerSpeed {
     for (const [topic, series] of this.#series.get(peer) ?? []) {
       const { intervals } = series;
       if (intervals.length < MIN_INTERVALS || now - (intervals.at(-1)?.at ?? 0) > IDLE_MS) continue;
-      const latencyMs = latencyOf(series) ?? 0;
+      const latencyMs = latencyOf(series);
       const othersMs = upperMedian(
         others.flatMap((other) => {
           const theirs = this.#series.get(other)?.get(topic)?.intervals ?? [];

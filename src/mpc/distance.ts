@@ -10,16 +10,20 @@
  * | RTT up to about twice that of the nearest | also near; ring order breaks ties    |
  * | higher RTT                                | its RTT                              |
  * | has not answered a ping yet               | greater than any RTT                 |
- * | recently slow, or not ready               | greater than that of all other peers |
+ * | slow (base/slow-peers.ts), or not ready   | greater than that of any other peer  |
+ * | missed a timeout in a recent session      | greater still; the latest miss last  |
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
+import type { PeerSpeed } from '../base/slow-peers.ts';
 
 /** Returns the RTT to a peer in ms, or null if none has been measured. */
 export type RoundTrip = (peer: PeerId) => number | null;
 
 /** Allowance for RTT variation while this host is busy. */
 const JITTER_MS = 10;
+/** Above any RTT. */
+const UNMEASURED_MS = 2 ** 40;
 
 /**
  * Returns the other connected holders in ring order, starting after `self`. Different coordinators
@@ -56,20 +60,37 @@ export function distances(
   roundTrip: RoundTrip,
 ): ReadonlyMap<PeerId, number> {
   const near = 2 * slowestOfNearestMs(peers, count, roundTrip) + JITTER_MS;
-  const distanceOf = (peer: PeerId): number =>
-    Math.max(near, roundTrip(peer) ?? Number.MAX_SAFE_INTEGER);
+  const distanceOf = (peer: PeerId): number => Math.max(near, roundTrip(peer) ?? UNMEASURED_MS);
   return new Map(peers.map((peer) => [peer, distanceOf(peer)]));
 }
 
-/** Like {@link distances}, but a peer for which `isPrompt` is false is farther than all others. */
+/** What this host knows about the other holders. */
+export interface Standing extends Pick<PeerSpeed, 'isSlow'> {
+  readonly roundTrip: RoundTrip;
+  /** False if the member announces that it is not ready. */
+  isReady(peer: PeerId): boolean;
+}
+
+/**
+ * Like {@link distances}, but peers that are likely to delay a signature are farther than all others.
+ * A recent miss ranks after slowness, because a slow holder is better than one that never signs.
+ * @param penaltyMs how much longer a peer is penalized for a missed timeout; 0 or less if it is not.
+ */
 export function penalizedDistances(
   peers: readonly PeerId[],
   count: number,
-  roundTrip: RoundTrip,
-  isPrompt: (peer: PeerId) => boolean,
+  reach: Standing,
+  penaltyMs: (peer: PeerId) => number = () => 0,
 ): ReadonlyMap<PeerId, number> {
-  const prompt = distances(peers.filter(isPrompt), count, roundTrip);
-  return new Map(peers.map((peer) => [peer, prompt.get(peer) ?? Number.MAX_VALUE]));
+  const penalties = peers.map((peer) => {
+    const lags = reach.isSlow(peer) || !reach.isReady(peer);
+    return [peer, 2 * Math.max(0, Math.ceil(penaltyMs(peer))) + Number(lags)] as const;
+  });
+  const prompt = penalties.flatMap(([peer, penalty]) => (penalty === 0 ? [peer] : []));
+  const near = distances(prompt, count, reach.roundTrip);
+  return new Map(
+    penalties.map(([peer, penalty]) => [peer, near.get(peer) ?? UNMEASURED_MS + penalty]),
+  );
 }
 
 /** Sorts peers by distance. Peers that tie keep their order. */

@@ -5,6 +5,7 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
+import type { Outlier } from '../base/slow-peers.ts';
 import type { Announcement } from './announcement.ts';
 import type { Source } from './peering/address-book.ts';
 import type { Position } from './positions.ts';
@@ -22,6 +23,8 @@ export interface PeerStatus {
   readonly minRttMs: number | null;
   /** Time since the last frame on the direct stream; null if there is no stream. */
   readonly silentMs: number | null;
+  /** Set while the member is connected, and slow enough to tell the operator. */
+  readonly slow?: Outlier | undefined;
   readonly sources: readonly Source[];
   readonly announcement: Announcement | undefined;
   /** The member's roster epoch and term. Those in the announcement may be older. */
@@ -39,3 +42,10 @@ export const isReady = ({
   clockErrorMs,
 }: Pick<PeerStatus, 'announcement' | 'fresh' | 'clockErrorMs'>): boolean =>
   fresh && announcement?.partyReady === true && !announcement.draining && clockErrorMs === 0;
+
+/**
+ * Whether an outlier needs the operator's attention. Routing reacts to much smaller and shorter
+ * differences, which a busy but healthy cluster has all the time.
+ */
+export const isNoticeable = ({ latencyMs, othersMs, forMs }: Outlier): boolean =>
+  latencyMs - othersMs >= 150 && forMs >= 5_000;

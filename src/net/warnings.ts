@@ -1,6 +1,6 @@
 /**
- * The network warnings of `bzzz status`: misbehaving members, slow handshakes, clock skew, relayed
- * connections and high latency.
+ * The network warnings of `bzzz status`: misbehaving and slow members, slow handshakes, clock skew,
+ * relayed connections and high latency.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -16,7 +16,10 @@ import type { Peering } from './peering/peering.ts';
 
 /** The parts of `Network` that the warnings use. */
 export interface WarningSources {
-  peers(): readonly Pick<PeerStatus, 'peerId' | 'connected' | 'minRttMs' | 'clockErrorMs'>[];
+  peers(): readonly Pick<
+    PeerStatus,
+    'peerId' | 'connected' | 'minRttMs' | 'clockErrorMs' | 'slow'
+  >[];
   readonly violations: { list(): readonly Offender[] };
   readonly peering: Pick<Peering, 'slowHandshakes' | 'relayed'>;
   readonly clockSkew: Pick<ClockSkew, 'disputed'>;
@@ -33,7 +36,7 @@ export function networkWarnings(network: WarningSources): readonly Warning[] {
   const peers = network.peers();
   const names = network.names.list();
   const nameOf = (peer: PeerId): string => shortNameOf(names, peer);
-  const slow = peers.flatMap(({ peerId, connected, minRttMs }) =>
+  const far = peers.flatMap(({ peerId, connected, minRttMs }) =>
     connected && minRttMs !== null && minRttMs >= SLOW_RTT_MS
       ? [`${nameOf(peerId)} (${Math.round(minRttMs)} ms)`]
       : [],
@@ -48,6 +51,14 @@ export function networkWarnings(network: WarningSources): readonly Warning[] {
   for (const peer of network.peering.slowHandshakes()) {
     const what = `${nameOf(peer)} accepts connections but is too slow to complete the handshake`;
     out.push(warning('slow-handshake', what, 'check its load and network link'));
+  }
+  for (const { peerId, slow } of peers) {
+    if (slow === undefined) continue;
+    const name = nameOf(peerId);
+    const times = `requests take ${Math.round(slow.latencyMs)} ms there and ${Math.round(slow.othersMs)} ms on other hosts`;
+    const what = `${name} is slow: ${times}, so this host avoids it where it can`;
+    const fix = run('bzzz doctor', ` on ${name}, and check its disk, CPU load and network link`);
+    out.push(warning('slow-host', what, fix));
   }
   for (const { peerId, clockErrorMs } of peers) {
     if (clockErrorMs === 0) continue;
@@ -65,12 +76,12 @@ export function networkWarnings(network: WarningSources): readonly Warning[] {
       warning('detour', what, 'open TCP port 4750 on either side to allow a direct connection'),
     );
   }
-  if (slow.length > 0) {
+  if (far.length > 0) {
     const what = `signing and elections slow down at round-trip times of ${SLOW_RTT_MS} ms or more`;
     out.push(
       warning(
         'high-latency',
-        `high latency to ${slow.join(', ')}: ${what}`,
+        `high latency to ${far.join(', ')}: ${what}`,
         run('bzzz peers', ' to see the round-trip times'),
       ),
     );

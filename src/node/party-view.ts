@@ -47,6 +47,8 @@ export function announcementView(
 export const reachPort = (network: Network): ReachPort => ({
   roundTrip: (peer) => network.roundTrip(peer),
   isReady: (peer) => network.announcer.isReady(peer),
+  isSlow: (peer) => network.slowPeers.isSlow(peer),
+  needsProbe: (peer, topic) => network.slowPeers.needsProbe(peer, topic),
   addresses: () => network.addresses(),
   addAddresses: (peer, addresses) => network.discovery.record('token', peer, addresses),
 });
@@ -76,7 +78,8 @@ function announcedParties(network: Network): readonly AnnouncedParty[] {
     const { role, partyReady: ready, draining, capabilities } = announcement;
     const { suites } = capabilities;
     const fresh = peer.fresh && peer.connected;
-    const isLastChoice = clockErrorMs !== 0 || (peer.silentMs ?? 0) > SILENT_MS;
+    const isLastChoice =
+      clockErrorMs !== 0 || peer.slow !== undefined || (peer.silentMs ?? 0) > SILENT_MS;
     return [{ peerId, role, ready, draining, suites, fresh, isLastChoice }];
   });
 }

@@ -290,6 +290,9 @@ export const peer = z.strictObject({
   ready: z.boolean(),
   connected: z.boolean(),
   rttMs: z.number().nullable(),
+  slow: z.boolean().optional().meta({
+    description: 'True while the host completes requests much more slowly than the other hosts',
+  }),
   version: z.string().nullable(),
   epoch: count.nullable(),
   /** The highest term that the peer has acknowledged or announced; null if none is known. */

@@ -91,6 +91,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
       ready: isReady(peer),
       connected,
       rttMs: peer.rttMs,
+      ...(peer.slow && { slow: true }),
       version: announcement?.version ?? null,
       epoch: epoch < 0 ? null : epoch,
       term: acked?.term ?? position?.term ?? null,

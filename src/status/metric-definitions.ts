@@ -149,6 +149,18 @@ export const METRICS: readonly MetricDefinition[] = [
         .length,
   ),
   gauge(
+    'peer_slow',
+    'Whether each connected host completes requests much more slowly than the others',
+    ({ network }) => {
+      const names = network.names.list();
+      const connected = network.peers().filter((peer) => peer.connected);
+      return new Map(
+        connected.map(({ peerId, slow }) => [shortNameOf(names, peerId), slow ? 1 : 0]),
+      );
+    },
+    'peer',
+  ),
+  gauge(
     'peer_round_trip_seconds',
     'Most recent round-trip time to each connected host, in seconds',
     ({ network }) => {

@@ -111,6 +111,17 @@ describe('outlier detection', () => {
     expect(slow()).toEqual([]);
   });
 
+  it('asks for a probe of an idle peer only if the peer in use may be slow', () => {
+    const { peers, run, slow } = setUp();
+    run(5, { b: 5 });
+    expect(peers.needsProbe(C, TOPIC)).toBe(false);
+    run(4, { b: 400 });
+    expect(peers.needsProbe(C, TOPIC)).toBe(true);
+    run(1, { b: 400, c: 5 });
+    run(1, { b: 400 });
+    expect([peers.needsProbe(C, TOPIC), slow()]).toEqual([false, [B]]);
+  });
+
   it('asks for one probe of a slow peer at a time, once a second', () => {
     const { peers, run } = setUp();
     run(5, { b: 400, c: 5 });

@@ -39,8 +39,20 @@ describe('distances', () => {
     expect(slowestOfNearestMs(PEERS, 2, at())).toBe(0);
   });
 
-  it('ranks a near but slow holder after the far and the unmeasured ones', () => {
-    const found = penalizedDistances(PEERS, 1, at(1, null, 120, 3), (one) => one !== peer(1));
+  const reach = { roundTrip: at(1, null, 120, 3), isReady: () => true, isSlow: () => false };
+
+  it.each([
+    ['slow', { isSlow: (one: PeerId) => one === peer(1) }],
+    ['unready', { isReady: (one: PeerId) => one !== peer(1) }],
+  ])('ranks a near but %s holder after the far and the unmeasured ones', (_name, standing) => {
+    const found = penalizedDistances(PEERS, 1, { ...reach, ...standing });
+    expect(nearestFirst(found)).toEqual([4, 3, 2, 1].map(peer));
+  });
+
+  it('ranks holders that missed a timeout after a slow one, and the latest miss last', () => {
+    const isSlow = (one: PeerId): boolean => one === peer(3);
+    const penaltyMs = (one: PeerId): number => at(4_000, 10, 0, -10)(one) ?? 0;
+    const found = penalizedDistances(PEERS, 1, { ...reach, isSlow }, penaltyMs);
     expect(nearestFirst(found)).toEqual([4, 3, 2, 1].map(peer));
   });
 });

@@ -68,7 +68,7 @@ async function peers(context: Context, { can }: { readonly can?: string }): Prom
           p.name ?? '',
           p.role,
           p.learner ? `learner ${learnerPercent(p.learner)}%` : p.voter ? 'yes' : '',
-          p.connected ? (p.ready ? 'ready' : 'connected') : 'offline',
+          p.connected ? (p.slow ? 'slow' : p.ready ? 'ready' : 'connected') : 'offline',
           p.rttMs === null ? '' : `${p.rttMs.toFixed(1)}ms`,
           number(p.term),
           number(p.lag),

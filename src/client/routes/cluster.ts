@@ -14,6 +14,7 @@ export interface ClusterRoutes {
       ready: boolean;
       connected: boolean;
       rttMs: number | null;
+      slow?: boolean;
       version: string | null;
       epoch: number | null;
       term: number | null;

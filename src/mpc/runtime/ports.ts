@@ -9,6 +9,7 @@ import type { AccessLists } from '../../access/replication/service.ts';
 import type { StatementVerifier } from '../../access/verifier.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import type { PeerSpeed } from '../../base/slow-peers.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { Suites } from '../../threshold/types.ts';
 import type { RoundTrip } from '../distance.ts';
@@ -51,7 +52,7 @@ export interface RecordsPort {
 }
 
 /** Connectivity information about members. */
-export interface ReachPort {
+export interface ReachPort extends PeerSpeed {
   /** The round-trip time to a connected member in ms, or null if none was measured. */
   readonly roundTrip: RoundTrip;
   /** False if the member announces that it is not ready. */

@@ -175,6 +175,9 @@ export class TestCluster {
   discoveryError: string | undefined;
   /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
+  /** Hosts that outlier detection reports as slow, and those that it wants probed. */
+  readonly slow = new Set<PeerId>();
+  readonly probes = new Set<PeerId>();
   /** Hosts that have raised their data format for an ECDSA key with a delegate. */
   readonly raisedFormat = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
@@ -297,6 +300,8 @@ export class TestCluster {
       reach: {
         roundTrip: (peer) => this.net.roundTrip(peerId, peer),
         isReady: (peer) => !this.unready.has(peer),
+        isSlow: (peer) => this.slow.has(peer),
+        needsProbe: (peer) => this.probes.has(peer),
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
         addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
       },

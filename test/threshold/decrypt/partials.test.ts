@@ -200,6 +200,23 @@ describe("the requester's tally", () => {
     );
   });
 
+  it('asks a slow holder only after 100 ms, or if the others are too few', () => {
+    const all = new Set([a, b, c]);
+    const isSlow = (peer: PeerId): boolean => peer === c;
+    const begin = (): Tally => {
+      const tally = new Tally(request as unknown as DecryptionRequest, at(0));
+      expect(tally.takeDue(at(0), all, isSlow)).toEqual([a, b]);
+      tally.record(a, answer(1), at(1));
+      expect(tally.takeDue(at(1), all, isSlow)).toEqual([]);
+      return tally;
+    };
+    expect(begin().takeDue(at(100), all, isSlow)).toEqual([c]);
+    expect(begin().takeDue(at(2), new Set([a, c]), isSlow)).toEqual([c]);
+    const refused = begin();
+    refused.record(b, new BzzzError('BUSY', 'busy'), at(2));
+    expect(refused.takeDue(at(2), all, isSlow)).toEqual([c]);
+  });
+
   it('asks a rate-limited holder again, and reports a temporary refusal at the deadline', () => {
     const tally = asked();
     const limited = new BzzzError('REFUSED_BY_POLICY', 'too many', { details: { rule: 'rate' } });

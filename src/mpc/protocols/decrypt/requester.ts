@@ -1,7 +1,7 @@
 /**
- * The requester's side of the exchange. It asks all connected holders at once, and repeats the
- * request until its {@link Tally} has an outcome. There is no proposal, record or takeover as in
- * signing, because nobody needs the result if the requester fails.
+ * The requester's side of the exchange. It asks all connected holders at once, except slow ones, and
+ * repeats the request until its {@link Tally} has an outcome. There is no proposal, record or takeover
+ * as in signing, because nobody needs the result if the requester fails.
  * @module
  */
 import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
@@ -104,7 +104,12 @@ export class Requester {
         const { request } = tally;
         const needsApproval = key.policy === 'approve';
         if (needsApproval) this.#approvals.trackOwn(request, tally.isWaiting);
-        for (const peer of tally.takeDue(clock.now(), connectedPeers(deps))) {
+        // Every holder's operator must see a request for approval.
+        const isSlow = (peer: PeerId): boolean =>
+          !needsApproval &&
+          deps.reach.isSlow(peer) &&
+          !deps.reach.needsProbe(peer, decryptRpc.topic);
+        for (const peer of tally.takeDue(clock.now(), connectedPeers(deps), isSlow)) {
           const asked = this.#ask(peer, tally, input, job).finally(() => wakeup.wake());
           this.#services.background('request a partial decryption', asked);
         }

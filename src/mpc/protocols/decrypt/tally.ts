@@ -31,6 +31,7 @@ import type { DecryptionRequest } from './request.ts';
 import type { ResponseMessage } from './wire.ts';
 
 const POLL_MS = 1_000;
+const HEDGE_MS = 100;
 const MISSING_MS = 10_000;
 /** Limits the text that another host can put into this host's error. */
 const REASON_LENGTH = 512;
@@ -64,10 +65,12 @@ export class Tally {
   readonly #partials = new Map<number, readonly Pick<PartialResult, 'value'>[]>();
   /** The last time at which enough holders were available. */
   #availableAt: Millis;
+  readonly #hedgeAt: number;
 
   constructor(request: DecryptionRequest, now: Millis) {
     this.request = request;
     this.#availableAt = now;
+    this.#hedgeAt = now + HEDGE_MS;
     this.#holders = request.key.parties.map(({ peerId, index }) => ({
       peerId,
       index,
@@ -77,10 +80,28 @@ export class Tally {
     }));
   }
 
-  /** Returns the holders to ask now. The caller must {@link record} a response for each. */
-  takeDue(now: Millis, connected: ReadonlySet<PeerId>): readonly PeerId[] {
+  /**
+   * Returns the holders to ask now. The caller must {@link record} a response for each.
+   * @param isSlow such a holder is asked only after `HEDGE_MS`, or if the others may be too few.
+   * More requests would only lengthen its queue.
+   */
+  takeDue(
+    now: Millis,
+    connected: ReadonlySet<PeerId>,
+    isSlow: (peer: PeerId) => boolean = () => false,
+  ): readonly PeerId[] {
+    const prompt = this.#holders.filter(
+      ({ peerId, status, askAt }) =>
+        status === 'answered' ||
+        (status === 'unavailable' &&
+          (askAt <= now || askAt === Number.POSITIVE_INFINITY) &&
+          connected.has(peerId) &&
+          !isSlow(peerId)),
+    );
+    const maySpare = now < this.#hedgeAt && prompt.length >= this.request.key.threshold;
     const due: PeerId[] = [];
     for (const holder of this.#holders.filter(({ askAt }) => askAt <= now)) {
+      if (maySpare && isSlow(holder.peerId)) continue;
       if (connected.has(holder.peerId)) {
         holder.askAt = Number.POSITIVE_INFINITY;
         due.push(holder.peerId);

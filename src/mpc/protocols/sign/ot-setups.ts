@@ -478,15 +478,15 @@ export class OtSetups {
   }
 
   /**
-   * Orders the connected holders: this host, then the nearest. Holders that are not ready or were in
-   * a failed attempt come last. Ties are broken in ring order.
+   * Orders the connected holders: this host, then the nearest. Holders that are slow, not ready or
+   * were in a failed attempt come last. Ties are broken in ring order.
    */
   #rank(holders: readonly PeerId[], threshold: number): readonly PeerId[] {
     const { self, direct, reach, clock } = this.#deps;
     const ring = ringAfter(self, holders, direct.connected());
-    const isPrompt = (peer: PeerId): boolean =>
-      reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now();
-    const others = nearestFirst(penalizedDistances(ring, threshold - 1, reach.roundTrip, isPrompt));
+    const now = clock.now();
+    const penaltyMs = (peer: PeerId): number => (this.#peers.get(peer)?.slowUntil ?? now) - now;
+    const others = nearestFirst(penalizedDistances(ring, threshold - 1, reach, penaltyMs));
     return holders.includes(self) ? [self, ...others] : others;
   }
 }

@@ -340,6 +340,7 @@ export class SignRequests {
       throw thrown;
     });
     session.replicateProposal();
+    session.probe();
     const { distribution } = request;
     if (distribution !== undefined)
       session.onEnd(distribution.onHolderReady(() => session.replicateProposal()));

@@ -20,7 +20,7 @@ async function distribute(haveAt: (seconds: number) => number) {
     return wire.progress({ have, isHere: have >= 3 * MIB });
   };
   const direct = { request, connected: () => ['b'], send: async () => {} };
-  const reach = { isReady: () => true, roundTrip: () => 1 };
+  const reach = { isReady: () => true, isSlow: () => false, roundTrip: () => 1 };
   const context = { self: 'a', deps: { clock, direct, reach } } as unknown as SignContext;
   const over = new AbortController();
   const outcome = new PayloadDistribution(KEY, Uint8Array.of(1), {}, context)
