@@ -1,4 +1,5 @@
 /** The amount of work with which a holder checks the replicas of large content. */
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { contentPin } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -9,6 +10,7 @@ import { rootOf } from '../../src/dht/blocks/list.ts';
 import { decodeBlockRequest, encodeBlockFrame } from '../../src/dht/blocks/wire.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { steadyClock as clock } from '../support/steady-clock.ts';
+import { NONE_SLOW } from '../support/world.ts';
 import {
   type BlockClusterOptions,
   type BlockNode,
@@ -46,7 +48,10 @@ describe('a check of the ends of blocks', () => {
         onStatements: async () => {},
       },
     );
-    const holders = new Holders({ graceMs: 20_000 }, { client, clock, random, counters });
+    const holders = new Holders(
+      { graceMs: 20_000 },
+      { client, clock, random, counters, speed: NONE_SLOW },
+    );
     return async () => {
       let reads = 0;
       const { held } = await holders.find({

@@ -23,7 +23,7 @@ import {
 } from '../../src/dht/blocks/wire.ts';
 import { requireAck } from '../../src/dht/quorum.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { quietLogger, testClock } from '../support/world.ts';
+import { NONE_SLOW, quietLogger, testClock } from '../support/world.ts';
 
 const peer = 'holder' as PeerId;
 const block = new Uint8Array(LIMITS.chunkBytes);
@@ -87,7 +87,7 @@ describe('a holder', () => {
       { requestMs: 30_000, parallel: 1, holds: 1, waiting: 8 },
       { ...deps, direct: null, statementsFor: () => undefined, onStatements: async () => {} },
     );
-    const holders = new Holders({ graceMs: 0 }, { ...deps, client });
+    const holders = new Holders({ graceMs: 0 }, { ...deps, client, speed: NONE_SLOW });
     const search = {
       list: encodeBlockList(list),
       peers: [peer],

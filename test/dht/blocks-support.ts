@@ -17,7 +17,7 @@ import { BlockStreams } from '../../src/net/block-streams.ts';
 import { spoolFiles } from '../../src/storage/spool-file.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { quietLogger } from '../support/world.ts';
+import { NONE_SLOW, quietLogger } from '../support/world.ts';
 import { cluster, type Node } from './support.ts';
 
 export const PROTOCOL = '/bzzz/test/blocks/1';
@@ -91,6 +91,7 @@ export async function blockCluster(
           direct: direct?.(self) ?? streamsOnly(roster),
           providers,
           net: streams,
+          speed: NONE_SLOW,
           random: systemRandom,
           log: quietLogger,
           disk,

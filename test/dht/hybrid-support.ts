@@ -8,6 +8,7 @@ import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import {
   memoryKeyValue,
+  NONE_SLOW,
   quietLogger,
   type TestClock,
   testClock,
@@ -63,7 +64,14 @@ export async function hybridFixture(
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
   const dht = new DhtStore(
     { repairAfterMs: 1e9 },
-    { ...shared, journal, kad: network.kad, host: network.host, direct: network.direct },
+    {
+      ...shared,
+      journal,
+      kad: network.kad,
+      host: network.host,
+      direct: network.direct,
+      speed: NONE_SLOW,
+    },
   );
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });

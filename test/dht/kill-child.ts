@@ -15,7 +15,7 @@ import { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.
 import type { RecordStore } from '../../src/dht/store.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
-import { quietLogger } from '../support/world.ts';
+import { NONE_SLOW, quietLogger } from '../support/world.ts';
 import { FakeNetwork, MEMBERS, SELF } from './fake-kad.ts';
 import { checksummed, KILL_RULES } from './kill-records.ts';
 
@@ -40,7 +40,14 @@ async function hybrid(): Promise<RecordStore> {
   network.mode = 'gone';
   const dht = new DhtStore(
     {},
-    { ...shared, journal, kad: network.kad, host: network.host, direct: network.direct },
+    {
+      ...shared,
+      journal,
+      kad: network.kad,
+      host: network.host,
+      direct: network.direct,
+      speed: NONE_SLOW,
+    },
   );
   const store = new HybridStore({ fallbackThresholdErrors: 1 }, { ...base, dht, local });
   await dht.start();

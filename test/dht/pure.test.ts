@@ -76,6 +76,14 @@ describe('the backlog', () => {
     expect(backlog.belowQuorum).toBe(3);
   });
 
+  it('retries the records below quorum before older ones', () => {
+    const backlog = new Backlog(options);
+    backlog.add('a', key, 0, false);
+    backlog.add('b', key, 50, true);
+    expect(backlog.due(100, 9).map(({ name }) => name)).toEqual(['a']);
+    expect(backlog.due(150, 9).map(({ name }) => name)).toEqual(['b']);
+  });
+
   it('doubles the delay after each failure, up to the limit, with jitter', () => {
     const backlog = new Backlog(options);
     const note = () => backlog.due(Number.MAX_VALUE, 1)[0]!;
@@ -254,6 +262,25 @@ describe('fanOut', () => {
     expect(over).toBe(false);
     clock.advance(1);
     expect([...(await result).keys()]).toEqual(['b']);
+  });
+
+  it('ends the grace period when only peers that are known to be slow are left', async () => {
+    const { clock, result } = ask({
+      replies: { a: 40, b: 'yes', c: 10 },
+      width: 3,
+      decide: () => 'enough',
+      isSlow: (who) => who === 'a',
+    });
+    await settle();
+    clock.advance(10);
+    expect([...(await result).keys()]).toEqual(['b', 'c']);
+  });
+
+  it('waits for a slow peer as long as it has too few responses', async () => {
+    const { clock, result } = ask({ replies: { a: 500, b: 'yes' }, isSlow: () => true });
+    await settle();
+    clock.advance(500);
+    expect([...(await result).keys()]).toEqual(['b', 'a']);
   });
 
   it('returns the responses so far at the timeout', async () => {

@@ -1,5 +1,5 @@
 /** Tests the replication of small evictable records in batches, and its fallback to kad-dht. */
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -19,12 +19,17 @@ let reported: PeerId[];
 /** Replaces the response of `third`. */
 let respond: (() => Uint8Array) | undefined;
 
+/** While it is set, `third` counts as slow, and its batches wait for it. */
+let stall: Promise<void> | undefined;
+const speed = { isSlow: (peer: PeerId) => stall !== undefined && peer === third.id };
+
 const direct = (self: PeerId) => ({
   handle(topic: string, handler: DirectHandler) {
     if (topic === storeRpc.topic) handlers.set(self, handler);
   },
   async request(to: PeerId, _topic: string, body: Uint8Array) {
     batches.push(to);
+    if (to === third.id) await stall;
     if (to === third.id && respond !== undefined) return respond();
     return (await handlers.get(to)?.(self, body)) as Uint8Array;
   },
@@ -33,7 +38,7 @@ const direct = (self: PeerId) => ({
 beforeAll(async () => {
   const members = () => nodes.map(({ id }) => id);
   const refused = (by: PeerId) => void reported.push(by);
-  for (let i = 0; i < 3; i++) nodes.push(await storeNode(members, { direct, refused }));
+  for (let i = 0; i < 3; i++) nodes.push(await storeNode(members, { direct, refused, speed }));
   [writer, other, third] = nodes as [Node, Node, Node];
   await mesh(nodes);
   for (const { id, dht } of nodes) {
@@ -46,7 +51,7 @@ beforeAll(async () => {
   }
 });
 beforeEach(() => {
-  [batches, kadRequests, reported, respond] = [[], [], [], undefined];
+  [batches, kadRequests, reported, respond, stall] = [[], [], [], undefined, undefined];
 });
 afterAll(stopAll);
 
@@ -54,6 +59,30 @@ const ONE = Uint8Array.of(1);
 const publish = (suffix: string, value = ONE) =>
   writer.store.put('r', suffix, value, { shared: true });
 const storedOn = (node: Node, suffix: string) => node.datastore.stored(RULES.key('r', suffix));
+
+describe('a slow member', () => {
+  it('delays no write, and gets no second copy of a record that it stores late', async () => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    stall = promise;
+    const { backlog } = writer.store;
+    expect(await publish('late')).toMatchObject({ ack: 'quorum', pending: 1 });
+    resolve();
+    await expect.poll(() => storedOn(third, 'late')).toBeDefined();
+    expect(writer.store.backlog).toBe(backlog);
+  });
+
+  it('leaves a record in the backlog if it fails after the write has returned', async () => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    stall = promise;
+    const { backlog } = writer.store;
+    await publish('lost');
+    respond = () => new Uint8Array();
+    const store = vi.spyOn(third.datastore, 'put').mockRejectedValue(new Error('disk error'));
+    resolve();
+    await expect.poll(() => writer.store.backlog).toBe(backlog + 1);
+    store.mockRestore();
+  });
+});
 
 describe('a writer', () => {
   it('sends concurrent records in batches, without kad-dht', async () => {

@@ -36,6 +36,7 @@ import { excessOf, measureMessage } from '../../src/system/limits/measure.ts';
 import { STORED_BYTES } from '../../src/ucxl/records.ts';
 import {
   memoryKeyValue,
+  NONE_SLOW,
   quietLogger,
   testClock,
   testRandom,
@@ -109,6 +110,7 @@ class World {
       ...deps,
       own: new LocalReplicas(deps),
       replicas: new Replicas(options, {
+        speed: NONE_SLOW,
         ...deps,
         requests: this.#kad(present),
         batches: { offer: async () => undefined },

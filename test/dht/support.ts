@@ -35,7 +35,7 @@ import { muxer } from '../../src/net/wire/muxer.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { quietLogger, testKey } from '../support/world.ts';
+import { NONE_SLOW, quietLogger, testKey } from '../support/world.ts';
 
 /** Content-addressed values: the key is the hash of the value. */
 export const CONTENT: Namespace = {
@@ -273,6 +273,7 @@ export async function storeNode(
   options: DhtOptions & {
     datastore?: DatastoreOptions;
     refused?: DhtDeps['refused'];
+    speed?: DhtDeps['speed'];
     direct?: (self: PeerId) => DhtDeps['direct'];
   } = {},
 ): Promise<Node> {
@@ -294,6 +295,7 @@ export async function storeNode(
       self: bare.id,
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
+      speed: options.speed ?? NONE_SLOW,
       direct: options.direct?.(bare.id) ?? directOf(bare),
       datastore,
       journal,

@@ -5,7 +5,7 @@ import { systemRandom } from '../../src/system/system.ts';
 import { CLUSTER_ID, MIB, PROTOCOL, randomContent, streamsOnly } from '../dht/blocks-support.ts';
 import { cluster, internals, type Node } from '../dht/support.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { quietLogger } from '../support/world.ts';
+import { NONE_SLOW, quietLogger } from '../support/world.ts';
 
 /** Repairs records soon, and contents only when told to. */
 const TIMING = { repairAfterMs: 400, repairRankMs: 600_000, republishSoonMs: 600_000 };
@@ -27,6 +27,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       disk: node.level.root.sub('blocks'),
       files: node.level.blockFiles,
       direct: streamsOnly(() => members.map(({ id }) => id)),
+      speed: NONE_SLOW,
       signer: node.signer,
       clusterId: CLUSTER_ID,
       wasStoredHere: async () => false,

@@ -80,3 +80,6 @@ export const quietLogger: Logger = {
   debug: () => {},
   child: () => quietLogger,
 };
+
+/** An outlier detector that finds no slow peer. */
+export const NONE_SLOW = { isSlow: (): boolean => false };

@@ -9,6 +9,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
+import { type PeerSpeed, slowLast } from '../../base/slow-peers.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaDeps } from '../service/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
@@ -34,6 +35,7 @@ const NEW_ORDER_MS = 3_000;
 
 export interface QuorumDeps extends Pick<CaDeps, 'self' | 'clock' | 'direct' | 'peers'> {
   readonly nameOf: (peer: PeerId) => string;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   /** Shared by all CAs. */
   readonly validations: Validations;
 }
@@ -91,7 +93,10 @@ export class Quorum {
       isHolder(this.#state.key, self) &&
       !this.#holder.hasSeen(order.serial, index);
     if (isNew) return { status: 'pending' };
-    const survey = await this.#poll(order, () => this.#known(order, index)?.status === 'invalid');
+    const survey = await this.#poll(order, (soFar) => {
+      if (this.#known(order, index)?.status === 'invalid') return true;
+      return this.#isConclusive(soFar, order, [index]);
+    });
     const state = this.#ownState(order, index) ?? this.#tally(survey, index);
     const isWaiting = (this.#patience.get(id) ?? -Infinity) > clock.now();
     if (state.status === 'valid' && isWaiting && isProbing(survey.reports, index))
@@ -108,9 +113,9 @@ export class Quorum {
   /** Asks the holders if the certificate has not reached this host. */
   async certificate(order: Order): Promise<Uint8Array | undefined> {
     const stored = await this.#holder.certificate(order.serial);
-    return (
-      stored ?? (await this.#poll(order, () => this.progress(order) === 'invalid')).certificate
-    );
+    const isEnough = (soFar: Survey): boolean =>
+      this.progress(order) === 'invalid' || this.#isConclusive(soFar, order, order.names.keys());
+    return stored ?? (await this.#poll(order, isEnough)).certificate;
   }
 
   /**
@@ -141,9 +146,10 @@ export class Quorum {
       type,
       sender,
       attempt: async (onFailed) => {
-        const survey = await this.#askAll(order, { op: 'validate', keyId, jws }, () => {
-          if (this.#known(order, index)?.status === 'invalid') onFailed();
-          return false;
+        const survey = await this.#askAll(order, { op: 'validate', keyId, jws }, (soFar) => {
+          const status = this.#known(order, index)?.status;
+          if (status === 'invalid') onFailed();
+          return status !== undefined && this.#lacksOnlySlow(soFar);
         });
         this.#patience.delete(id);
         return this.#known(order, index) ? undefined : undecided(survey);
@@ -170,7 +176,8 @@ export class Quorum {
       Number(verdicts().every((one) => one?.status === 'valid' && one.holders.includes(peer)));
     const request = { op: 'finalize', keyId: this.#state.key.keyId, jws } as const;
     const survey = newSurvey();
-    for (const peer of this.#holders().sort((a, b) => hasValidated(b) - hasValidated(a))) {
+    const holders = this.#holders().sort((a, b) => hasValidated(b) - hasValidated(a));
+    for (const peer of slowLast(holders, this.#deps.speed)) {
       await this.#ask(peer, order, request, survey);
       const { certificate } = survey;
       if (certificate === undefined) continue;
@@ -215,12 +222,32 @@ export class Quorum {
     return [self, ...peers()].filter((peer) => isHolder(this.#state.key, peer));
   }
 
-  #poll(order: Order, isEnough: () => boolean): Promise<Survey> {
+  #lacksOnlySlow({ reports, errors }: Survey): boolean {
+    const { speed } = this.#deps;
+    return this.#holders().every(
+      (peer) => reports.has(peer) || errors.has(peer) || speed.isSlow(peer),
+    );
+  }
+
+  /**
+   * Whether a poll about some names can do without the slow holders. It cannot if the others have
+   * seen a response to a challenge but give no verdict, because a slow holder's vote may decide.
+   */
+  #isConclusive(survey: Survey, order: Order, indexes: Iterable<number>): boolean {
+    const reports = [...survey.reports.values()];
+    if (reports.length < this.#state.key.threshold || !this.#lacksOnlySlow(survey)) return false;
+    const isUndecided = (index: number): boolean =>
+      !this.#known(order, index) &&
+      reports.some(({ results }) => results.some((one) => one.index === index));
+    return ![...indexes].some(isUndecided);
+  }
+
+  #poll(order: Order, isEnough: (survey: Survey) => boolean): Promise<Survey> {
     const request = { op: 'status', keyId: this.#state.key.keyId, serial: order.serial } as const;
     return this.#askAll(
       order,
       request,
-      ({ certificate }) => isEnough() || (!!certificate && this.progress(order) === 'ready'),
+      (survey) => isEnough(survey) || (!!survey.certificate && this.progress(order) === 'ready'),
     );
   }
 

@@ -1,7 +1,7 @@
 /**
  * Runs the validations that this host's clients have started, in the background (RFC 8555, sections
- * 7.5.1 and 8.2). Each counts against its client's address until every holder has responded, even
- * if the verdict came earlier, so that one address cannot fill the holders' slots.
+ * 7.5.1 and 8.2). Each counts against its client's address until every holder that is not slow has
+ * responded, even if the verdict came earlier, so that one address cannot fill the holders' slots.
  * @module
  */
 import { deadline } from '../../base/deadline.ts';

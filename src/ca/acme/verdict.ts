@@ -7,8 +7,8 @@
  * | `processing` | `valid` | A threshold of holders has passed, and no holder is still probing. |
  * | `processing` | `invalid` | The holders that have not failed are too few to sign, or the retries are used up. |
  *
- * Success waits for slow holders because the client withdraws its response next, and the fastest
- * holders may include one that will not sign.
+ * Success waits for the other holders because the client withdraws its response next, and the fastest
+ * holders may include one that will not sign. It does not wait for a holder that is known to be slow.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';

@@ -72,14 +72,12 @@ export class Backlog {
     return this.#entries.get(name);
   }
 
-  /** Returns up to `max` entries that are due, oldest first. */
+  /** Returns up to `max` entries that are due: those below quorum first, and then the oldest. */
   due(now: number, max: number): readonly BacklogEntry[] {
-    const due: BacklogEntry[] = [];
-    for (const entry of this.#entries.values()) {
-      if (due.length >= max) break;
-      if (entry.dueAt <= now) due.push(entry);
-    }
-    return due;
+    const due = [...this.#entries.values()].filter(({ dueAt }) => dueAt <= now);
+    const urgent = due.filter(({ isBelowQuorum }) => isBelowQuorum);
+    // A batch has only one kind, because the other kind waits for slow members.
+    return (urgent.length > 0 ? urgent : due).slice(0, max);
   }
 
   /** Returns the time of the next attempt, or undefined if the backlog is empty. */

@@ -81,18 +81,20 @@ export class ReplicaSync {
   /**
    * Creates the missing replicas of a record.
    * @param journalledMs the age to assume if the record is only in the journal.
+   * @param awaitsSlow see `ReplicateOptions`.
    * @returns undefined if this node no longer has the record.
    */
   async ensure(
     key: Uint8Array,
     signal: AbortSignal,
     journalledMs = ASSUMED_AGE_MS,
+    awaitsSlow = true,
   ): Promise<ReplicationResult | undefined> {
     const { own, replicas, datastore, timeoutMs } = this.#deps;
     const value = await own.read(key);
     if (value === undefined) return undefined;
     const ageMs = (await datastore.ageOf(key)) ?? journalledMs;
-    const options = { first: 'ask', ageMs } as const;
+    const options = { first: 'ask', ageMs, awaitsSlow } as const;
     const result = await replicas.replicate(key, value, options, timeoutMs, signal);
     if (!isFullyReplicated(result)) this.#deps.onUnderReplicated();
     return result;

@@ -23,10 +23,11 @@ export interface ReplicatorDeps extends Env {
   readonly counters: Counters;
   /**
    * Creates missing replicas.
+   * @param isUrgent whether the record is below quorum. Others like it may be waiting.
    * @returns whether the record is now fully replicated, or `belowQuorum` if it does not even have
    * a quorum.
    */
-  ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'belowQuorum'>;
+  ensure(key: Uint8Array, signal: AbortSignal, isUrgent: boolean): Promise<boolean | 'belowQuorum'>;
   /** Called after each batch of retries. */
   readonly afterBatch?: () => void;
 }
@@ -151,7 +152,7 @@ export class Replicator {
     const { name, key } = entry;
     let isBelowQuorum = entry.isBelowQuorum;
     try {
-      const result = await ensure(key, signal);
+      const result = await ensure(key, signal, isBelowQuorum);
       if (result === true) {
         this.backlog.remove(entry);
         counters.add('replicated');

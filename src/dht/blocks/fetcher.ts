@@ -8,6 +8,7 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
+import { type PeerSpeed, slowLast } from '../../base/slow-peers.ts';
 import { RequestLimiter } from '../kad/request-limiter.ts';
 import type { Block } from './block-disk.ts';
 import { BlockWriter } from './block-writer.ts';
@@ -34,6 +35,7 @@ export interface FetcherDeps {
   readonly store: BlockStore;
   readonly client: BlockClient;
   readonly clock: Clock;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly random: Random;
   readonly counters: BlockCounters;
   /** Called when all blocks have arrived. */
@@ -168,11 +170,11 @@ export class ContentFetcher {
     signal: AbortSignal,
     first: PeerId | undefined,
   ): AsyncGenerator<PeerId> {
-    const { self, members, providers } = this.#deps;
+    const { self, members, providers, speed } = this.#deps;
     const { replication } = this.#options;
     if (first !== undefined) yield first;
     const order = holderOrder(root, members()).filter((peer) => peer !== self);
-    yield* order.slice(0, replication);
+    yield* slowLast(order.slice(0, replication), speed);
     for await (const peer of providers.find(root, signal)) if (peer !== self) yield peer;
     yield* order.slice(replication, SEARCHED_MEMBERS);
   }

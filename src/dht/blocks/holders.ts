@@ -11,6 +11,7 @@ import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { slowestMs } from '../../base/progress-deadline.ts';
+import type { PeerSpeed } from '../../base/slow-peers.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import type { Refusal } from '../refusal.ts';
 import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
@@ -28,6 +29,7 @@ export interface HoldersOptions {
 export interface HoldersDeps {
   readonly client: BlockClient;
   readonly clock: Clock;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly random: Random;
   readonly counters: BlockCounters;
 }
@@ -135,7 +137,7 @@ export class Holders {
   async find(search: HolderSearch): Promise<HoldersFound> {
     const { list, peers, wanted, quorum, signal, own, known } = search;
     if (wanted <= 0) return { held: [], gone: [], refusals: [] };
-    const { client, counters, clock } = this.#deps;
+    const { client, counters, clock, speed } = this.#deps;
     const blocks = decodeBlockList(list);
     const { size, chunks } = blocks;
     const { nonce, verify } = this.#createCheck(search, blocks);
@@ -174,6 +176,7 @@ export class Holders {
       // A repair must get on to other contents. A slow member keeps fetching, and a retry finds it.
       timeoutMs: idleMs + (known === undefined ? slowestMs(ahead + size) : 0),
       graceMs: this.#options.graceMs,
+      isSlow: (peer) => known === undefined && speed.isSlow(peer),
       clock,
       signal,
       stragglers: 'finish',

@@ -24,6 +24,8 @@ export interface FanOutOptions<T> {
   readonly width: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
+  /** The grace period ends when only requests to such peers are left. */
+  readonly isSlow?: ((peer: PeerId) => boolean) | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** What happens to requests that are still running when `fanOut` returns. */
@@ -36,16 +38,18 @@ export interface FanOutOptions<T> {
   decide(responses: ReadonlyMap<PeerId, T>): FanOutDecision;
   /** Called for each failed request, except those that `fanOut` aborted when it returned. */
   onError(peer: PeerId, thrown: unknown): void;
+  /** Called when the last request has ended, which may be after `fanOut` has returned. */
+  onEnd?(): void;
 }
 
 /** @returns the responses that arrived in time, in order of arrival. Never rejects. */
 export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId, T>> {
-  const { peers, width, clock } = options;
+  const { peers, width, clock, isSlow } = options;
   return new Promise((resolve) => {
     const limit = deadline(clock, options.timeoutMs, options.signal);
     const responses = new Map<PeerId, T>();
     let next = 0;
-    let running = 0;
+    const running = new Set<PeerId>();
     let counted = 0;
     let isFinished = false;
     let grace: Cancel | undefined;
@@ -58,15 +62,19 @@ export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId
       resolve(responses);
     };
     const refill = (): void => {
-      while (!isFinished && running + counted < width) {
+      while (!isFinished && running.size + counted < width) {
         const peer = peers[next++];
         if (peer === undefined) break;
-        running++;
+        running.add(peer);
         void query(peer);
       }
-      if (running > 0) return;
+      if (running.size > 0) {
+        if (grace !== undefined && isSlow !== undefined && [...running].every(isSlow)) finish();
+        return;
+      }
       finish();
       limit.end();
+      options.onEnd?.();
     };
     const query = async (peer: PeerId): Promise<void> => {
       try {
@@ -81,7 +89,7 @@ export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId
         // An aborted request is not the peer's fault.
         if (!isFinished || options.stragglers === 'finish') options.onError(peer, thrown);
       } finally {
-        running--;
+        running.delete(peer);
         refill();
       }
     };

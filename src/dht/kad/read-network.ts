@@ -7,10 +7,12 @@
  * replica set responded, because only a majority guarantees that no newer value was missed.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { deadline } from '../../base/deadline.ts';
 import type { Clock } from '../../base/ports.ts';
+import type { PeerSpeed } from '../../base/slow-peers.ts';
 import type { Counters } from '../counters.ts';
 import type { Rule, Rules } from '../rules.ts';
 import { type FanOutDecision, fanOut } from './fan-out.ts';
@@ -42,6 +44,7 @@ export interface ReadDeps {
   readonly requests: PeerRequests;
   readonly rules: Rules;
   readonly clock: Clock;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly counters: Counters;
 }
 
@@ -93,6 +96,7 @@ export async function readNetwork(
     width: sizes.replicas,
     timeoutMs: timing.timeoutMs,
     graceMs: timing.graceMs,
+    isSlow: (peer) => deps.speed.isSlow(peer),
     clock,
     signal,
     stragglers: 'abort',

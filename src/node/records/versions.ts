@@ -8,6 +8,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { DiskReserve } from '../../base/disk-reserve.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import type { PeerSpeed } from '../../base/slow-peers.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
@@ -104,6 +105,7 @@ export interface VersionNetworkDeps {
   readonly log: Logger;
   readonly direct: Direct;
   readonly tags: TagSupport;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
@@ -143,6 +145,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     ...storage,
     clusterId,
     direct,
+    speed: deps.speed,
     roundTrip,
     clock,
     log,

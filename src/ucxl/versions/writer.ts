@@ -62,6 +62,7 @@ export interface VersionWriterDeps {
     | 'catchUp'
     | 'isVoteEnough'
     | 'beginWrite'
+    | 'promptPeers'
   >;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
@@ -111,14 +112,14 @@ export interface WriteResult extends WriteOutcome {
 }
 
 /**
- * How long to wait for slower members once a majority has acknowledged. Users who write on one host
- * and then on another expect the second host to have the first write.
+ * How long to wait for the other members once a majority has acknowledged. Users who write on one host
+ * and then on another expect the second host to have the first write. A slow member gets no such time.
  */
 const STRAGGLER_WAIT_MS = 200;
 /** How long to wait for replicas of a stale write, which has already waited for a majority once. */
 const STALE_WAIT_MS = 1_000;
-/** How long to keep pushing a version if the roster changed during its write. */
-const ROSTER_WAIT_MS = 2_000;
+/** How long to keep pushing a version if the roster changed, or a member lacks its parents. */
+const REPEAT_MS = 2_000;
 
 /** The bytes that a typical version counts against its author's quota. */
 export const RECORD_BYTES = 1_100;
@@ -410,21 +411,38 @@ export class VersionWriter {
     const end = (ms: number): void => {
       if (!timer.isPending) timer.set(ms, () => enough.resolve());
     };
+    const answered = new Set<PeerId>();
+    const onAnswer = (peer: PeerId): void => {
+      answered.add(peer);
+      if (!isWon() || !quorum.isComplete) return;
+      if (exchange.promptPeers().every((other) => answered.has(other))) enough.resolve();
+      else end(STRAGGLER_WAIT_MS);
+    };
     const onAck: AckListener = (peer, { lacksContent, isConfirmed, status }) => {
       if (!lacksContent) {
         holders.add(peer);
         quorum.add(peer, status);
       }
       if (isConfirmed && voters?.includes(peer) && !votes.includes(peer)) votes.push(peer);
-      if (isWon() && quorum.isComplete) end(STRAGGLER_WAIT_MS);
+      onAnswer(peer);
+    };
+    const onRefusal = (refusal: Refusal): void => {
+      refused.push(refusal);
+      onAnswer(refusal.peerId);
+    };
+    const mustComplete = required === 'quorum' && !isUnordered;
+    const repeat = (): Promise<void> => quorum.complete(version, content, REPEAT_MS, onAck);
+    let repeated: Promise<void> | undefined;
+    // A slow host's own writes reach some members late. They cannot store a successor before then.
+    const onEarly = (): void => {
+      if (mustComplete) repeated ??= repeat();
     };
     if (isReplicated) {
-      const pushed = exchange.pusher.push(version, content, onAck, (one) => refused.push(one));
+      const pushed = exchange.pusher.push(version, content, onAck, { onRefusal, onEarly });
       if (optimistic === true && voters === undefined) end(0);
       if (isUnordered) end(STALE_WAIT_MS);
-      await Promise.race([pushed, enough.promise]);
-      if (required === 'quorum' && !isUnordered && quorum.hasRosterChanged)
-        await quorum.complete(version, content, ROSTER_WAIT_MS, onAck);
+      await Promise.race([pushed.then(() => repeated), enough.promise]);
+      if (mustComplete && quorum.hasRosterChanged) await repeat();
     } else if (exchange.replicates(version.at)) {
       // The sync that followed the switch to the network may have missed this version.
       void exchange.pusher.push(version, content, () => {});

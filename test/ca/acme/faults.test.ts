@@ -465,3 +465,24 @@ describe('a flood', () => {
     succeeded(await (await validated('wiki.lab')).finish());
   });
 });
+
+describe('a holder that is known to be slow', () => {
+  it('delays no step of an order', async () => {
+    const { lab, c, client, slow, lie, validated } = await acmeWorld();
+    lie(c, never);
+    slow.add(c);
+    const startMs = lab.now;
+    const { url, finish } = await validated('wiki.lab');
+    expect((await client.post(url)).json.status).toBe('ready');
+    expect((await finish()).json.status).toBe('valid');
+    expect(lab.now - startMs).toBeLessThan(2_000);
+  });
+
+  it('is awaited if its vote decides a validation', async () => {
+    const { b, c, slow, blind, probeMs, validated } = await acmeWorld();
+    blind.add(b);
+    slow.add(c);
+    probeMs.set(c, 4_000);
+    expect((await (await validated('wiki.lab')).finish()).json.status).toBe('valid');
+  });
+});

@@ -42,6 +42,8 @@ export async function acmeWorld({
   const published = new Set<string>();
   /** The hosts whose probes always fail. */
   const blind = new Set<Host>();
+  /** The hosts that the others judge to be slow. */
+  const slow = new Set<Host>();
   const probeMs = new Map<Host, number>();
   const listedKeys = new Map<string, typeof keyId>();
   const probes: Challenge[] = [];
@@ -61,6 +63,7 @@ export async function acmeWorld({
           return direct.request(peer, topic, body);
         },
       },
+      speed: { isSlow: (peer) => [...slow].some(({ id }) => id === peer) },
       rememberedOrders: REMEMBERED_ORDERS,
       authorities: host.authorities,
       listedKey: (name) => listedKeys.get(name),
@@ -118,7 +121,7 @@ export async function acmeWorld({
 
   return {
     ...{ ca, lab, a, b, c, client, published, blind, probeMs, probes, peerRequests, warnings },
-    ...{ serve, raw, via, newClient, respond, validated, listedKeys },
+    ...{ serve, raw, via, newClient, respond, validated, listedKeys, slow },
     async setRules(...texts: string[]) {
       lab.key = { ...lab.key, allow: rulesOf(texts) };
       for (const host of lab.hosts) await host.authorities.keysChanged();

@@ -14,7 +14,7 @@ import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts'
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
-import { memoryKeyValue } from '../../support/world.ts';
+import { memoryKeyValue, NONE_SLOW } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
@@ -113,6 +113,7 @@ export class Process implements DiskUser {
     const log = this.#logger();
     const voters = world.hosts.map(({ id }) => id);
     const exchange = new Exchange({
+      speed: NONE_SLOW,
       ...purging,
       signer,
       clusterId,

@@ -15,7 +15,7 @@ import {
   type ReserveRequest,
   type ReserveResponse,
 } from '../../../src/ucxl/versions/sync/wire.ts';
-import { quietLogger, testClock } from '../../support/world.ts';
+import { NONE_SLOW, quietLogger, testClock } from '../../support/world.ts';
 
 const TIMEOUT_MS = 5_000;
 const voters = [...'abcde'].map((name) => `12D3KooW${name.repeat(44)}` as PeerId);
@@ -41,6 +41,7 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
   };
   const results = [c, d, e].map((self, i) => {
     const client = new ReservationClient({
+      speed: NONE_SLOW,
       self,
       clock,
       log: quietLogger,

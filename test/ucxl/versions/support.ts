@@ -117,6 +117,8 @@ export class TestLan {
   latency: (to: PeerId) => Promise<void> = async () => {};
   /** Identities that are not in the roster. */
   readonly nonMembers = new Set<PeerId>();
+  /** The peers that all hosts judge to be slow. */
+  readonly slow = new Set<PeerId>();
   #starts = 0;
   readonly #members = new Set<PeerId>();
   readonly #handlers = new Map<string, DirectHandler>();
@@ -180,6 +182,7 @@ export class TestLan {
       log: quietLogger,
       isEnabled,
       roundTrip: () => null,
+      speed: { isSlow: (peer) => this.slow.has(peer) },
       bufferBytes,
       reserve,
       roster: () => this.roster(self),

@@ -10,10 +10,12 @@
  * other writers release their votes.
  * @module
  */
+
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Direct, Env } from '../../../base/ports.ts';
+import type { PeerSpeed } from '../../../base/slow-peers.ts';
 import { majority } from '../../../roster/entry.ts';
 import {
   type Configurations,
@@ -45,6 +47,7 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   /** Casts this host's own vote, without the network. */
   readonly voter: Pick<ReservationVoter, 'vote' | 'accept' | 'confirms'>;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly roster: () => Configurations;
   readonly status: () => SyncStatus;
   /** The request timeout for a peer. */
@@ -263,6 +266,8 @@ export class ReservationClient {
   /**
    * Asks all reachable voters, and returns as soon as a quorum agrees. If a majority has become
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
+   * If the voters that have responded disagree because of another write, and are a quorum, slow
+   * voters count as failed. The others can settle the matter in another attempt.
    */
   async #askAll(
     roster: Configurations,
@@ -275,16 +280,19 @@ export class ReservationClient {
     const queried = this.#toAsk(roster, isReplicated);
     const need = majority(currentOf(roster).voters.length);
     const pending = new Set(queried);
+    const { speed } = this.#deps;
     const check = (): void => {
       const yes = count(votes, agrees);
-      const [next] = pending;
-      const first = queried.find((voter) => pending.has(voter) || votes.has(voter));
+      const isContested = count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
+      const awaited = [...pending].filter((voter) => !(isContested && speed.isSlow(voter)));
+      const [next] = awaited;
+      const first = queried.find((voter) => awaited.includes(voter) || votes.has(voter));
       const isFirstKnown = next !== first || count(votes, isOther) > 0;
-      const isRefused = votes.size > yes && yes + pending.size < need && isFirstKnown;
+      const isRefused = votes.size > yes && yes + awaited.length < need && isFirstKnown;
       if (
         isQuorum(roster, votes, agrees) ||
         isRefused ||
-        pending.size === 0 ||
+        awaited.length === 0 ||
         signal?.aborted === true
       )
         resolve();
@@ -336,6 +344,8 @@ const isOther = ({ answer }: Vote): boolean => answer === 'other';
 const isYes = ({ answer }: Vote): boolean => answer === 'yes';
 /** A voter grants the reservation even if it needs a higher round for its promise. */
 const isReserved = ({ answer }: Vote): boolean => answer === 'yes' || answer === 'outdated';
+const isRival = ({ answer }: Vote): boolean => ['claimed', 'other', 'outdated'].includes(answer);
+const isCast = (vote: Vote): boolean => isYes(vote) || isRival(vote);
 
 const count = (votes: Votes, matches: (vote: Vote) => boolean): number =>
   [...votes.values()].filter(matches).length;

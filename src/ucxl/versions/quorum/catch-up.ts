@@ -38,7 +38,9 @@ import { MAX_WANTS } from '../sync/wire.ts';
 import { hasAll, QuorumReader, type ReadResult, type ReadScope } from './quorum-read.ts';
 import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
 
-export interface CatchUpDeps extends Omit<PullReplicatorDeps, 'fetcher'>, QuorumWriteDeps {
+export interface CatchUpDeps
+  extends Omit<PullReplicatorDeps, 'fetcher'>,
+    Omit<QuorumWriteDeps, 'direct'> {
   readonly isLearner: () => boolean;
   readonly contents: Pick<ContentStore, 'get'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'syncedCount' | 'hasSynced' | 'untried'>;
@@ -260,7 +262,7 @@ export class CatchUp {
     ms: number,
     received?: (version: Version, from: PeerId) => void,
   ): Promise<FetchResult> {
-    const { syncPeers } = this.#deps;
+    const { syncPeers, speed } = this.#deps;
     const lists: PeerHeads[] = [];
     const connected = (): readonly PeerId[] => syncPeers().filter((peer) => others.includes(peer));
     await this.#askEach(
@@ -271,7 +273,15 @@ export class CatchUp {
       },
       (finished) => {
         const possible = this.#isSettled ? connected().length : others.length;
-        return lists.length >= need || finished >= possible;
+        if (lists.length >= need || finished >= possible) return true;
+        // With a majority, a slow member is treated like one that is offline.
+        const missing = others.filter((peer) => !lists.some((list) => list.peer === peer));
+        return (
+          lists.length + 1 >= majority(others.length + 1) &&
+          missing.every(
+            (peer) => speed.isSlow(peer) || (this.#isSettled && !connected().includes(peer)),
+          )
+        );
       },
     );
     // Backfill from one peer at a time. Peers usually have the same versions, which parallel

@@ -7,7 +7,7 @@
  * enough (roster/quorums.ts).
  *
  * Requests are hedged. A read asks only the peers that completed the previous one, and turns to
- * the others if one of those fails or is slow.
+ * the others if one of those fails, or takes several times as long as recent reads did.
  * @module
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
@@ -32,7 +32,7 @@ import {
   TOPICS,
 } from '../sync/wire.ts';
 
-export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct'> {
+export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct' | 'speed'> {
   readonly self: PeerId;
   readonly store: Pick<VersionStore, 'has'>;
   readonly roster: () => Configurations;
@@ -63,7 +63,11 @@ export interface ReadResult extends Majorities {
 export type ReadScope = 'latest' | 'history';
 
 const TIMEOUT_MS = LIMITS.directRequestMs;
-const HEDGE_MS = 100;
+/** The delay before hedging, as a multiple of the average duration of a read, and its limits. */
+const HEDGE = { factor: 3, minMs: 10, maxMs: 100 };
+/** The weight of the latest read in that average. */
+const SMOOTHING = 1 / 16;
+const POLL_MS = 100;
 /**
  * A host that has not caught up also waits this long for the peers beyond a majority. Its disk may
  * be an older copy, which no peer has told it yet.
@@ -74,6 +78,7 @@ export class QuorumReader {
   readonly #deps: QuorumReaderDeps;
   /** The hosts that completed the last read. */
   #fastest: ReadonlySet<PeerId> = new Set();
+  #averageMs = 0;
 
   constructor(deps: QuorumReaderDeps) {
     this.#deps = deps;
@@ -81,45 +86,51 @@ export class QuorumReader {
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
   async read(at: string, scope: ReadScope = 'latest'): Promise<ReadResult> {
-    const { self, roster, status, clock, direct, hasCaughtUp, isConnecting } = this.#deps;
+    const { self, roster, status, clock, direct, speed, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
+    const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
     const synced = new Map<PeerId, SyncStatus | undefined>();
     const heads = new Map<PeerId, readonly VersionId[]>();
     const holdersOf = (id: VersionId): Responders =>
       new Map([...synced].filter(([peer]) => heads.get(peer)?.includes(id)));
     const asked = new Set<PeerId>();
-    let pending = 0;
+    const pending = new Set<PeerId>();
     let wake = (): void => {};
     const ask = async (peer: PeerId): Promise<void> => {
       if (asked.has(peer)) return;
       asked.add(peer);
-      pending++;
+      pending.add(peer);
       const response = await this.#fetch(peer, at, scope);
       if (response !== undefined) {
         synced.set(peer, response.status);
         heads.set(peer, response.ids);
       }
-      pending--;
+      pending.delete(peer);
       wake();
     };
     const isNew = !hasCaughtUp();
-    for (const peer of direct.connected()) if (isNew || this.#fastest.has(peer)) void ask(peer);
+    const isPrompt = (peer: PeerId): boolean => !speed.isSlow(peer);
+    for (const peer of direct.connected())
+      if (isNew || (this.#fastest.has(peer) && isPrompt(peer))) void ask(peer);
     for (;;) {
       const elapsedMs = clock.now() - startMs;
       const counted = notAhead(roster(), synced.set(self, status()));
       const reached = { ...this.#majoritiesIn(counted), holdersOf };
       if (reached.ofMembers && reached.ofVoters) {
-        if (!isNew) this.#fastest = new Set(counted.keys());
-        if (!isNew || pending === 0 || elapsedMs >= STARTUP_WAIT_MS) return reached;
+        if (!isNew) {
+          this.#fastest = new Set(counted.keys());
+          this.#averageMs += SMOOTHING * (Math.min(elapsedMs, HEDGE.maxMs) - this.#averageMs);
+        }
+        if (!isNew || ![...pending].some(isPrompt) || elapsedMs >= STARTUP_WAIT_MS) return reached;
       }
       if (elapsedMs >= TIMEOUT_MS) return reached;
-      if (pending === 0 || elapsedMs >= HEDGE_MS)
+      if (pending.size === 0 || elapsedMs >= hedgeMs)
         for (const peer of direct.connected()) void ask(peer);
       // A peer that is ahead counts once this host has received the new roster entries.
-      if (pending === 0 && counted.size === synced.size && !isConnecting()) return reached;
+      if (pending.size === 0 && counted.size === synced.size && !isConnecting()) return reached;
       const next = Promise.withResolvers<void>();
       wake = next.resolve;
-      const cancel = clock.after(HEDGE_MS, wake);
+      const cancel = clock.after(elapsedMs < hedgeMs ? hedgeMs - elapsedMs : POLL_MS, wake);
       await next.promise;
       cancel();
     }

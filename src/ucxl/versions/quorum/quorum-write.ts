@@ -3,9 +3,10 @@
  * (roster/quorums.ts). Writes use it, and so does the write-back of a consistent read.
  * @module
  */
+import { backoff } from '../../../base/backoff.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { pause } from '../../../base/pause.ts';
-import type { Clock } from '../../../base/ports.ts';
+import type { Clock, Direct } from '../../../base/ports.ts';
 import {
   type Configurations,
   currentOf,
@@ -23,11 +24,12 @@ export interface QuorumWriteDeps {
   readonly clock: Clock;
   readonly roster: () => Configurations;
   readonly status: () => SyncStatus;
-  readonly pusher: Pick<Pusher, 'push'>;
+  readonly direct: Pick<Direct, 'connected'>;
+  readonly pusher: Pick<Pusher, 'pushTo'>;
 }
 
 /** The pause before a push is repeated, in which a peer can fetch the version's parents. */
-const RETRY_MS = 200;
+const RETRY_MS = { first: 25, longest: 200 };
 
 /** This host must have stored the version. */
 export class QuorumWrite {
@@ -61,7 +63,8 @@ export class QuorumWrite {
   }
 
   /**
-   * Pushes the version repeatedly until `isComplete` is true, for at most `ms`.
+   * Pushes the version repeatedly until `isComplete` is true, for at most `ms`. Each peer is
+   * retried on its own, so that a slow one does not delay the retries to the others.
    * @param onAck must call `add` for each peer that counts as a holder.
    */
   async complete(
@@ -70,22 +73,21 @@ export class QuorumWrite {
     ms: number,
     onAck: AckListener,
   ): Promise<void> {
-    const { clock, pusher } = this.#deps;
+    const { clock, direct, pusher } = this.#deps;
     const endMs = clock.now() + ms;
     const completed = new AbortController();
-    let isPushing = false;
-    while (!this.isComplete && clock.now() < endMs && !completed.signal.aborted) {
-      if (!isPushing) {
-        isPushing = true;
-        const pushed = pusher.push(version, content, (peer, ack) => {
-          onAck(peer, ack);
-          if (this.isComplete) completed.abort('complete');
-        });
-        void pushed.finally(() => {
-          isPushing = false;
-        });
+    const onPeerAck: AckListener = (peer, ack) => {
+      onAck(peer, ack);
+      if (this.isComplete) completed.abort('complete');
+    };
+    const pending = new Set<PeerId>();
+    for (let n = 0; !this.isComplete && clock.now() < endMs && !completed.signal.aborted; n++) {
+      for (const peer of direct.connected()) {
+        if (pending.has(peer)) continue;
+        pending.add(peer);
+        void pusher.pushTo(peer, version, content, onPeerAck).finally(() => pending.delete(peer));
       }
-      await pause(clock, RETRY_MS, completed.signal);
+      await pause(clock, backoff(n, RETRY_MS.first, RETRY_MS.longest), completed.signal);
     }
   }
 }

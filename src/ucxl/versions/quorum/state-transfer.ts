@@ -7,6 +7,7 @@
  * after that, the writer has to replicate under the new epoch.
  * @module
  */
+
 import { backoff } from '../../../base/backoff.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
@@ -14,6 +15,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { Listeners } from '../../../base/listeners.ts';
 import { unlessAborted } from '../../../base/pause.ts';
 import type { Cancel, Direct, Env } from '../../../base/ports.ts';
+import { type PeerSpeed, slowLast } from '../../../base/slow-peers.ts';
 import type { TagSupport } from '../../../base/tags.ts';
 import { Task } from '../../../base/task.ts';
 import {
@@ -38,6 +40,7 @@ export interface StateTransferDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: () => Configurations;
   readonly syncState: SyncState;
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly tags: Pick<TagSupport, 'support'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'pullAll'>;
   readonly fetcher: Pick<SmallContentFetcher, 'fetchAllFrom'>;
@@ -218,11 +221,15 @@ export class StateTransfer {
     this.#listeners.emit();
   }
 
-  /** The connected members, voters first. Each retry starts with another, in case one is faulty. */
+  /** The connected members, voters first and slow ones last. Each retry starts with another one. */
   #sources(): readonly PeerId[] {
     const { voters } = currentOf(this.#deps.roster());
     const rank = (peer: PeerId): number => (voters.includes(peer) ? 0 : 1);
-    const peers = this.#deps.direct.connected().toSorted((a, b) => rank(a) - rank(b));
+    const { direct, speed } = this.#deps;
+    const peers = slowLast(
+      direct.connected().toSorted((a, b) => rank(a) - rank(b)),
+      speed,
+    );
     const first = this.#failures % Math.max(1, peers.length);
     return [...peers.slice(first), ...peers.slice(0, first)];
   }

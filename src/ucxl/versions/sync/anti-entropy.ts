@@ -11,7 +11,8 @@
  *   coalesced;
  * - at the first read after a *gap*: a stall of this process, or a sign that it lacks versions.
  *
- * Syncs run one at a time and are limited to a minute, so that no peer can starve the others.
+ * Syncs take turns, so that no version is downloaded twice, and are limited to a minute. A sync with
+ * a slow peer gives up its turn and continues beside the next one.
  * @module
  */
 
@@ -19,6 +20,7 @@ import { backoff } from '../../../base/backoff.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { coarseClock } from '../../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
+import { KeyQueue } from '../../../base/key-queue.ts';
 import { unlessAborted } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
@@ -45,6 +47,9 @@ const GAP_INTERVAL_MS = 1_000;
 /** Time limit for one sync, after which the next peer is served. */
 const SYNC_TIMEOUT_MS = 60_000;
 
+/** How often a running sync checks whether its peer has become slow. */
+const SLOW_CHECK_MS = 1_000;
+
 /**
  * The reason for aborting the sync with a peer that disconnected. Without the abort, that sync
  * would block the queue until it timed out.
@@ -55,7 +60,9 @@ const disconnected = (peer: PeerId): BzzzError =>
 export class VersionAntiEntropy {
   readonly #deps: PullReplicatorDeps;
   readonly #replicator: PullReplicator;
-  readonly #queue = new SerialQueue();
+  readonly #turns = new SerialQueue();
+  /** Serializes the syncs with one peer. */
+  readonly #byPeer = new KeyQueue();
   /** Syncs that are queued but have not started. */
   readonly #queued = new Map<PeerId, Promise<boolean>>();
   readonly #scheduled = new Map<PeerId, { readonly at: number; readonly cancel: Cancel }>();
@@ -73,7 +80,7 @@ export class VersionAntiEntropy {
   #closedGaps = 0;
   /** When the last round of those syncs was due, or will be. */
   #gapRoundAt = Number.NEGATIVE_INFINITY;
-  #current: { readonly peer: PeerId; readonly end: AbortController } | undefined;
+  readonly #running = new Map<PeerId, AbortController>();
   #unsubscribe: Cancel | undefined;
   #stopInterval: Cancel | undefined;
   #next = 0;
@@ -88,7 +95,7 @@ export class VersionAntiEntropy {
     const { direct, clock } = this.#deps;
     const onConnect = (peer: PeerId): void => this.#schedule(peer, CONNECT_DELAY_MS);
     const onDisconnect = (peer: PeerId): void => {
-      if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
+      this.#running.get(peer)?.abort(disconnected(peer));
       const others = this.#deps.syncPeers().slice(0, DISCONNECT_FANOUT);
       for (const other of others) this.#schedule(other, DISCONNECT_DELAY_MS);
     };
@@ -103,14 +110,15 @@ export class VersionAntiEntropy {
     this.#stopInterval = every(coarseClock(clock), INTERVAL_MS, () => this.#syncNext());
   }
 
-  /** Aborts the current sync and waits for its writes to finish. */
+  /** Aborts the running syncs and waits for their writes to finish. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#unsubscribe?.();
     this.#stopInterval?.();
     for (const { cancel } of this.#scheduled.values()) cancel();
-    this.#current?.end.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
-    await this.#queue.idle();
+    for (const run of this.#running.values())
+      run.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
+    await this.#byPeer.allSettled();
   }
 
   /** Call this when `isEnabled` may have changed. */
@@ -177,12 +185,32 @@ export class VersionAntiEntropy {
   sync(peer: PeerId): Promise<boolean> {
     const queued = this.#queued.get(peer);
     if (queued !== undefined) return queued;
-    const result = this.#queue.run(() => {
-      this.#queued.delete(peer);
-      return this.#sync(peer);
-    });
+    const result = this.#byPeer.run(peer, () =>
+      this.#inTurn(peer, () => {
+        this.#queued.delete(peer);
+        return this.#sync(peer);
+      }),
+    );
     this.#queued.set(peer, result);
     return result;
+  }
+
+  /** Starts `work` in its turn, which lasts until it ends or the peer is slow. */
+  #inTurn<T>(peer: PeerId, work: () => Promise<T>): Promise<T> {
+    const { clock, speed } = this.#deps;
+    return new Promise((resolve, reject) => {
+      void this.#turns.run(async () => {
+        const turn = Promise.withResolvers<void>();
+        const check = (): void => {
+          if (speed.isSlow(peer)) turn.resolve();
+        };
+        const cancel = every(clock, SLOW_CHECK_MS, check);
+        check();
+        void work().then(resolve, reject).finally(turn.resolve);
+        await turn.promise;
+        cancel();
+      });
+    });
   }
 
   /**
@@ -203,7 +231,7 @@ export class VersionAntiEntropy {
     const { clock, store, syncPeers } = this.#deps;
     if (this.#isStopped || !syncPeers().includes(peer)) return false;
     const run = new AbortController();
-    this.#current = { peer, end: run };
+    this.#running.set(peer, run);
     const timeout = new BzzzError('TIMEOUT', `version sync with ${peer} timed out after 1 minute`);
     const cancel = clock.after(SYNC_TIMEOUT_MS, () => run.abort(timeout));
     const { end } = store;
@@ -214,6 +242,7 @@ export class VersionAntiEntropy {
       return isComplete;
     } finally {
       cancel();
+      this.#running.delete(peer);
       if (isComplete) this.#everSynced.add(peer);
       const isConnected = syncPeers().includes(peer);
       if (isComplete && isConnected) this.#coveredGaps.set(peer, gaps);

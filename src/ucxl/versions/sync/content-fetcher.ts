@@ -16,6 +16,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { pause, unlessAborted } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { progressDeadline } from '../../../base/progress-deadline.ts';
+import { slowLast } from '../../../base/slow-peers.ts';
 import { fanOut } from '../../../dht/kad/fan-out.ts';
 import type { FetchedContent } from '../../version-reader.ts';
 import type { Purges } from '../erase/purges.ts';
@@ -166,7 +167,7 @@ export class SmallContentFetcher {
   }
 
   async #run(): Promise<void> {
-    const { wantList, syncPeers, clock } = this.#deps;
+    const { wantList, syncPeers, speed, clock } = this.#deps;
     const { signal } = this.#stop;
     while (!signal.aborted && this.#hasDiskRoom) {
       await wantList.scan();
@@ -177,7 +178,7 @@ export class SmallContentFetcher {
       let failures = 0;
       // Rotate the first peer to spread the load.
       const first = this.#rotation++ % peers.length;
-      for (const peer of [...peers.slice(first), ...peers.slice(0, first)]) {
+      for (const peer of slowLast([...peers.slice(first), ...peers.slice(0, first)], speed)) {
         if (notFound.length === 0) break;
         try {
           notFound = await this.#fetchWithTimeout(peer, notFound);
@@ -257,9 +258,9 @@ export class SmallContentFetcher {
     failed: Set<PeerId>,
     signal: AbortSignal,
   ): Promise<ReadonlyMap<string, Uint8Array>> {
-    const { clock, log, syncPeers } = this.#deps;
+    const { clock, log, syncPeers, speed } = this.#deps;
     const found = new Map<string, Uint8Array>();
-    for (const peer of syncPeers()) {
+    for (const peer of slowLast(syncPeers(), speed)) {
       const wanted = [...pins].filter((pin) => !found.has(pin));
       if (wanted.length === 0 || failed.has(peer)) continue;
       const limit = progressDeadline(clock, { idleMs: PEER_TIMEOUT_MS }, signal);
@@ -288,8 +289,8 @@ export class SmallContentFetcher {
 
   /** Fetches one content for a waiting client, from whichever peer has it. */
   async find(pin: string): Promise<FetchedContent> {
-    const { clock, syncPeers } = this.#deps;
-    const peers = syncPeers();
+    const { clock, syncPeers, speed } = this.#deps;
+    const peers = slowLast(syncPeers(), speed);
     const responses = await fanOut<Uint8Array | undefined>({
       peers,
       width: READ_CONCURRENCY,

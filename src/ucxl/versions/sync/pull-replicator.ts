@@ -62,7 +62,7 @@ const MAX_COMPARED = 4 * MAX_IDS;
 /** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
 const MAX_REJECTED = 16_384;
 
-/** Pulls versions from one peer at a time. */
+/** The caller must not run two pulls from the same peer at once. */
 export class PullReplicator {
   readonly #deps: PullReplicatorDeps;
   /**

@@ -40,12 +40,18 @@ interface PushAck {
 
 export type AckListener = (peer: PeerId, ack: PushAck) => void;
 
-interface Item {
+interface FailureListeners {
+  /** Called for each peer that has no space for the version or its content. */
+  readonly onRefusal?: (refusal: Refusal) => void;
+  /** Called for each peer that lacks a parent of the version. That peer then starts to fetch it. */
+  readonly onEarly?: () => void;
+}
+
+interface Item extends FailureListeners {
   readonly version: Version;
   readonly content: Uint8Array | undefined;
   readonly bytes: number;
   readonly onAck: AckListener;
-  readonly onRefusal: ((refusal: Refusal) => void) | undefined;
 }
 
 interface Message {
@@ -76,21 +82,31 @@ export class Pusher {
    * Pushes a version to all connected members. Resolves when each has answered or failed.
    * @param content the version's content, if it is small.
    * @param onAck is called for each peer that has stored the version.
-   * @param onRefusal is called for each peer that has no space for the version or its content.
    */
   async push(
     version: Version,
     content: Item['content'],
     onAck: AckListener,
-    onRefusal?: Item['onRefusal'],
+    listeners?: FailureListeners,
   ): Promise<void> {
     const message = this.#open ?? this.#begin();
-    const bytes = version.envelope.length + (content?.length ?? 0);
-    message.items.push({ version, content, bytes, onAck, onRefusal });
+    const bytes = sizeOf(version, content);
+    message.items.push({ version, content, bytes, onAck, ...listeners });
     message.bytes += bytes;
     const isFull = message.items.length === MAX_PUSH_VERSIONS || message.bytes >= MAX_PUSH_BYTES;
     this.#open = isFull ? undefined : message;
     await message.sent;
+  }
+
+  /** Like {@link push}, for one peer. */
+  pushTo(
+    peer: PeerId,
+    version: Version,
+    content: Item['content'],
+    onAck: AckListener,
+  ): Promise<void> {
+    const items = [{ version, content, bytes: sizeOf(version, content), onAck }];
+    return this.#enqueue(peer, items, encodeItems(items, this.#deps));
   }
 
   /** The writes of one commit resume in consecutive microtasks, which all precede this one. */
@@ -125,11 +141,13 @@ export class Pusher {
       if (this.#answered.get(peer) === answered) this.#answered.delete(peer);
     });
     this.#answered.set(peer, answered);
-    const early = await attempt;
-    if (early.length === 0 || earlier === undefined) return;
-    // A peer handles pushes concurrently, so a version may have overtaken its parent.
-    await earlier;
-    await this.#send(peer, early, encodeItems(early, this.#deps));
+    let early = await attempt;
+    if (early.length > 0 && earlier !== undefined) {
+      // A peer handles pushes concurrently, so a version may have overtaken its parent.
+      await earlier;
+      early = await this.#send(peer, early, encodeItems(early, this.#deps));
+    }
+    for (const { onEarly } of early) onEarly?.();
   }
 
   /** @returns the versions that the peer could not store because it lacks a parent. */
@@ -163,6 +181,9 @@ export class Pusher {
     return items.filter((_, i) => statuses[i] === 'early');
   }
 }
+
+const sizeOf = (version: Version, content: Item['content']): number =>
+  version.envelope.length + (content?.length ?? 0);
 
 const encodeItems = (items: readonly Item[], { store }: PusherDeps): Uint8Array =>
   encodePush({

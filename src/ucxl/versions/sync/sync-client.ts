@@ -12,6 +12,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { unlessAborted } from '../../../base/pause.ts';
 import type { Direct, Env } from '../../../base/ports.ts';
 import type { RangeDigests } from '../../../base/reconciliation.ts';
+import type { PeerSpeed } from '../../../base/slow-peers.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import {
   decodeFeedPage,
@@ -31,6 +32,7 @@ import {
 /** The dependencies that the client shares with the classes that use it. */
 export interface SyncDeps extends Pick<Env, 'clock' | 'log'> {
   readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   /** Connected members that support version sync. */
   readonly syncPeers: () => readonly PeerId[];
   /** False while replication is turned off. */
@@ -55,7 +57,7 @@ export const syncDisabled = (): BzzzError =>
  */
 export class VersionSyncClient {
   readonly peer: PeerId;
-  readonly #deps: SyncDeps;
+  readonly #deps: Omit<SyncDeps, 'speed'>;
   readonly #signal: AbortSignal;
   #hasStarted = false;
   #isRolledBack = false;
@@ -63,7 +65,7 @@ export class VersionSyncClient {
   /** Follows the size of the peer's pages, because items that do not fit are requested again. */
   #maxWants = INITIAL_WANTS;
 
-  constructor(deps: SyncDeps, peer: PeerId, signal: AbortSignal) {
+  constructor(deps: Omit<SyncDeps, 'speed'>, peer: PeerId, signal: AbortSignal) {
     this.#deps = deps;
     this.peer = peer;
     this.#signal = signal;
