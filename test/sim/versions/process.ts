@@ -14,7 +14,7 @@ import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts'
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
-import { memoryKeyValue, NONE_SLOW } from '../../support/world.ts';
+import { memoryKeyValue } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
@@ -113,7 +113,10 @@ export class Process implements DiskUser {
     const log = this.#logger();
     const voters = world.hosts.map(({ id }) => id);
     const exchange = new Exchange({
-      speed: NONE_SLOW,
+      // No invariant may depend on the verdicts, so each host suspects the others in turn.
+      speed: {
+        isSlow: (peer) => peer !== host.id && peer === voters[(world.now >> 12) % voters.length],
+      },
       ...purging,
       signer,
       clusterId,

@@ -130,7 +130,10 @@ export class QuorumReader {
       if (pending.size === 0 && counted.size === synced.size && !isConnecting()) return reached;
       const next = Promise.withResolvers<void>();
       wake = next.resolve;
-      const cancel = clock.after(elapsedMs < hedgeMs ? hedgeMs - elapsedMs : POLL_MS, wake);
+      const cancel = clock.after(
+        elapsedMs < hedgeMs ? Math.ceil(hedgeMs - elapsedMs) : POLL_MS,
+        wake,
+      );
       await next.promise;
       cancel();
     }
