@@ -12,6 +12,8 @@ type ClientDetails = {
   readonly sent?: boolean;
   /** True if the client timed out, because no host responded. Some errors list silent peers here. */
   readonly silent?: boolean | readonly string[];
+  /** True if the call ended in the client's own queue. */
+  readonly queued?: boolean;
   /** The number of versions that conflict with a deletion. */
   readonly conflicts?: number;
   /** The host that reported a deletion may lack a later version. */

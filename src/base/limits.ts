@@ -245,6 +245,8 @@ export const LIMITS = {
    */
   controlResponseBytes: 256 * 1_048_576,
   controlHeaderMs: 5_000,
+  /** The connections and the requests of an agent outside the daemon. Its client queues them. */
+  agentRequests: 8_192,
   controlBodyMs: 15_000,
   /** The longest timeout that Node.js supports (24.8 days). A longer one fires immediately. */
   timerMs: 2 ** 31 - 1,

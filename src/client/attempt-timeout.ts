@@ -5,14 +5,14 @@
 import { BzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { sizeText } from '../base/size-text.ts';
-import type { HostRequest } from './host.ts';
 import type { CallKind } from './retry-policy.ts';
 
 /** The part of a response that counts as progress. An occasional byte is not enough. */
 const PROGRESS_BYTES = 16_384;
 
-interface TimedCall extends Pick<HostRequest, 'isLong'> {
+interface TimedCall {
   readonly kind: CallKind;
+  readonly isLong?: boolean;
   readonly idleMs?: number | undefined;
 }
 

@@ -97,7 +97,11 @@ const PROBE_MS = 1_000;
 
 /** Connects to daemons lazily, at the first call. */
 export class Client implements Connector {
-  readonly #options: { readonly backend: Backend; readonly timeoutMs: number };
+  readonly #options: {
+    readonly backend: Backend;
+    readonly timeoutMs: number;
+    readonly hasTimeout: boolean;
+  };
   readonly #platform: Platform;
   readonly #status: ConnectionStatus;
   readonly #dispatcher: Dispatcher;
@@ -111,10 +115,11 @@ export class Client implements Connector {
 
   constructor(options: ConnectorOptions, platform: Platform) {
     const { backend = 'hybrid', timeoutMs = DEFAULT_TIMEOUT_MS, retryAttempts = RETRIES } = options;
-    this.#options = { backend, timeoutMs };
+    this.#options = { backend, timeoutMs, hasTimeout: options.timeoutMs !== undefined };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
-    const { hosts, race, anyHost, updateHosts, clock, idleClock, random, store } = platform;
+    const { hosts, race, anyHost, updateHosts, clock, idleClock, random, store, warn } = platform;
+    const closed = this.#closed.signal;
     // Count the daemons. An API token belongs to one daemon, so each distinct token counts as one,
     // however many endpoints use it. An endpoint without tokens also counts as one.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
@@ -128,7 +133,7 @@ export class Client implements Connector {
     const report = this.#status.report.bind(this.#status);
     this.#dispatcher = new Dispatcher(
       { retryAttempts, isSticky: platform.isSticky === true },
-      { hosts, race, anyHost, updateHosts, clock, jitter, report, closed: this.#closed.signal },
+      { hosts, race, anyHost, updateHosts, clock, jitter, report, warn, closed },
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';
@@ -143,7 +148,7 @@ export class Client implements Connector {
       random,
       store,
       timeoutMs,
-      hasTotalTimeout: options.timeoutMs !== undefined,
+      hasTotalTimeout: this.#options.hasTimeout,
       isHybrid,
       hasFallenBack: () => this.#status.hasFallenBack,
       reconnectMs: this.#reconnectMs,
@@ -342,7 +347,9 @@ export class Client implements Connector {
       signal,
       timeoutMs,
       path: path + query,
+      isPatient: given.timeoutMs === undefined && !(kind === 'read' && this.#options.hasTimeout),
       isLong: kind === 'sign',
+      key: headers?.[KEY_NAME_HEADER] ?? Object(body).key,
       isEligible: given.isEligible,
       daemonMs: kind === 'sign' ? Object(body).timeoutMs : undefined,
       ...(body === undefined

@@ -1,7 +1,7 @@
 /**
  * Dispatches calls to daemons, with load balancing, failover and retries, for the client library and
  * the command line. A call tries each eligible host once per *round*, backs off between rounds, and
- * ends at the caller's timeout.
+ * ends at the caller's timeout. host-pool.ts chooses the host, and queues the calls of a burst.
  * @module
  */
 import { backoff } from '../base/backoff.ts';
@@ -10,20 +10,17 @@ import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
-import {
-  callFinished,
-  callStarted,
-  type HostLoad,
-  isCoolingDown,
-  pickHost,
-  UNKNOWN_LOAD,
-} from './load-balancer.ts';
+import { type Flow, HostPool, type Slot } from './host-pool.ts';
+import { LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
+import { Liveness } from './liveness.ts';
+import type { HostLoad, Outcome } from './load-balancer.ts';
 import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
   chooseWriteError,
   isHostError,
   isLagging,
+  isOverloaded,
   isUnavailable,
   lastResponse,
   needsOtherHost,
@@ -35,15 +32,20 @@ import { interrupted, onAbort } from './signals.ts';
 export interface HostChoice {
   /** Selects the hosts that may serve the call. @default all hosts */
   readonly isEligible?: ((host: Host) => boolean) | undefined;
-  /** The id of a host to try first, unless it is cooling down after failures. */
+  /** The id of a host to try first, unless it is failing or slow. */
   readonly preferred?: string | undefined;
 }
 
 /** What failover needs to know about a call. */
-interface Dispatched extends HostChoice, Pick<HostRequest, 'method' | 'path' | 'isLong'> {
-  readonly kind: CallKind;
+interface Dispatched extends HostChoice, LaneCall {
+  /** The key that signs or decrypts. */
+  readonly key?: string | undefined;
+  /** Whether the call may run for hours, and so needs liveness checks. */
+  readonly isLong?: boolean;
   /** Timeout of the whole call, including retries. */
   readonly timeoutMs: number;
+  /** Whether the caller has set no deadline. Time in a queue then counts only while it stands still. */
+  readonly isPatient?: boolean;
   /** The timeout that the daemon was given. After it, asking another host would hide the cause. */
   readonly daemonMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -57,7 +59,7 @@ interface CustomCall<T> extends Dispatched {
 
 type AnyCall<T> = Call<T> | CustomCall<T>;
 
-export interface Call<T> extends Dispatched, Pick<HostRequest, 'body' | 'onSent'> {
+export interface Call<T> extends Dispatched, Pick<HostRequest, 'onSent'> {
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
   readonly idleMs?: number | undefined;
@@ -130,6 +132,8 @@ export interface DispatcherDeps {
    * @returns false if further rounds are pointless.
    */
   readonly report: (event: ReachabilityEvent) => boolean;
+  /** Reports a queue that stands still. */
+  readonly warn?: ((text: string) => void) | undefined;
 }
 
 /**
@@ -140,24 +144,41 @@ export const MIN_ATTEMPT_MS = 250;
 const MAX_RACED_SHARES = 4;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
-/** The liveness check during a long call. */
-const LIVENESS = { intervalMs: 2_000, timeoutMs: 5_000 } as const;
+/**
+ * Retry throttling, as in gRPC. Another round after `BUSY` costs a token, and a completed call earns
+ * a tenth of one, so retries add little to the load of an overloaded cluster.
+ */
+const RETRY_TOKENS = { max: 32, perCall: 0.1 } as const;
+/** A connection that takes this long to fail has timed out. */
+const SLOW_DIAL_MS = 1_000;
 
 type Attempt<T> = { readonly value: T } | { readonly error: BzzzError };
+
+/** The deadlines of a call, on the monotonic clock. */
+interface Deadlines {
+  /** Time in a queue postpones it for a patient call. */
+  end: number;
+  /** When the timeout that the daemon was given ends. */
+  readonly daemonEnd: number;
+}
 
 export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #deps: DispatcherDeps;
-  readonly #loads: HostLoad[];
+  readonly #pool: HostPool;
+  readonly #liveness: Liveness[] = [];
   /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
+  /** The number of calls that have not ended. */
+  readonly #calls = new Map<Lane, number>();
+  #retryTokens: number = RETRY_TOKENS.max;
   /** The host that has served a sticky dispatcher. */
   #current: number | undefined;
 
   constructor(options: DispatcherOptions, deps: DispatcherDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#loads = deps.hosts.map(() => UNKNOWN_LOAD);
+    this.#pool = new HostPool(deps.hosts, deps.clock, (text) => deps.warn?.(text));
   }
 
   get hosts(): readonly Host[] {
@@ -182,19 +203,61 @@ export class Dispatcher {
   }
 
   get loads(): readonly HostLoad[] {
-    return this.#loads.filter((_, index) => !this.hosts[index]?.isRemoved);
+    return this.#pool.loads;
   }
 
   /**
    * Runs a call, with failover and retries.
    * @throws the error that a host responded with, or the most telling one if no host could serve the
-   * call; INTERRUPTED if the caller's signal aborts.
+   * call; BUSY if too many calls are queued; INTERRUPTED if the caller's signal aborts.
    */
-  async run<T>(call: AnyCall<T>): Promise<T> {
+  run<T>(call: AnyCall<T>): Promise<T> {
+    return this.#admit(call, (flow) => this.#rounds(call, flow));
+  }
+
+  /**
+   * Sends a call to one host, without retries.
+   * @throws that host's error.
+   */
+  runOn<T>(index: number, call: Call<T>): Promise<T> {
+    return this.#admit(call, async (flow) => {
+      const deadlines = this.#deadlinesOf(call);
+      const entry = await this.#enter(call, flow, index, deadlines);
+      if ('error' in entry) throw entry.error;
+      const limitMs = call.timeoutMs - (call.isPatient ? 0 : entry.value.waitedMs);
+      const attempt = await this.#attempt(call, index, entry.value, limitMs);
+      if ('error' in attempt) throw attempt.error;
+      return attempt.value;
+    });
+  }
+
+  async #admit<T>(call: Dispatched, work: (flow: Flow) => Promise<T>): Promise<T> {
+    const lane = laneOf(call);
+    const count = (change: number) => this.#calls.set(lane, (this.#calls.get(lane) ?? 0) + change);
+    if (this.#calls.get(lane) === MAX_CALLS) throw queueFullError();
+    count(1);
+    try {
+      return await work({ lane, key: lane === 'key' ? call.key : undefined });
+    } finally {
+      count(-1);
+    }
+  }
+
+  #deadlinesOf({ timeoutMs, daemonMs = Number.POSITIVE_INFINITY }: Dispatched): Deadlines {
+    const now = this.#deps.clock.now();
+    return { end: now + timeoutMs, daemonEnd: now + daemonMs };
+  }
+
+  /** Returns the time after which a host's response is final. With tokens, each host gets the full time. */
+  #expiryOf({ daemonEnd }: Deadlines): number {
+    return this.#deps.anyHost ? daemonEnd : Number.POSITIVE_INFINITY;
+  }
+
+  async #rounds<T>(call: AnyCall<T>, flow: Flow): Promise<T> {
     const { clock, report, anyHost, updateHosts } = this.#deps;
     anyHost?.check(call.method, call.path);
-    const end = clock.now() + call.timeoutMs;
-    const expiry = clock.now() + ((anyHost && call.daemonMs) ?? Number.POSITIVE_INFINITY);
+    const since = clock.now();
+    const deadlines = this.#deadlinesOf(call);
     const updating = updateHosts?.();
     if (updating) await this.#waitFor(updating, call);
     let error: BzzzError;
@@ -203,9 +266,10 @@ export class Dispatcher {
       call.kind === 'write' ? chooseWriteError(last, failures) : last;
     for (let round = 0, retries = 0; ; round++) {
       const errors: BzzzError[] = [];
-      const attempt = await this.#round(call, end, expiry, errors);
+      const attempt = await this.#round(call, flow, deadlines, errors);
       failures.push(...errors);
       if ('value' in attempt) {
+        this.#retryTokens = Math.min(RETRY_TOKENS.max, this.#retryTokens + RETRY_TOKENS.perCall);
         report('responded');
         return attempt.value;
       }
@@ -219,21 +283,21 @@ export class Dispatcher {
       // round would time out, and hide the cause.
       const isWaiting = isLagging(error);
       if (!isWaiting && retries++ >= this.#options.retryAttempts) break;
-      const lastStart = Math.min(expiry, isWaiting ? end - MIN_ATTEMPT_MS : end);
+      if (error.details.queued === true || (isOverloaded(error) && !this.#takeRetryToken())) break;
+      const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);
+      const lastStart = Math.min(this.#expiryOf(deadlines), end);
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
-    if (isUnavailable(error)) report('failed');
+    // A cluster that is merely overloaded must not trip the circuit breaker.
+    const isServing = isOverloaded(error) || this.#liveness.some((one) => one.completedAt > since);
+    if (isUnavailable(error) && !isServing) report('failed');
     throw reported(error);
   }
 
-  /**
-   * Sends a call to one host, without retries.
-   * @throws that host's error.
-   */
-  async runOn<T>(index: number, call: Call<T>): Promise<T> {
-    const attempt = await this.#attempt(call, index, call.timeoutMs);
-    if ('value' in attempt) return attempt.value;
-    throw attempt.error;
+  #takeRetryToken(): boolean {
+    const hasToken = this.#retryTokens >= 1;
+    if (hasToken) this.#retryTokens--;
+    return hasToken;
   }
 
   /** Waits for at most half of the call's time. */
@@ -264,23 +328,25 @@ export class Dispatcher {
    */
   async #round<T>(
     call: AnyCall<T>,
-    end: number,
-    expiry: number,
+    flow: Flow,
+    deadlines: Deadlines,
     errors: BzzzError[],
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
-    const { hosts, clock, anyHost } = this.#deps;
+    const { hosts, clock } = this.#deps;
     const { isSticky = false } = this.#options;
-    for (const index of hosts.keys()) this.#loads[index] ??= UNKNOWN_LOAD;
     const { isEligible = () => true, kind } = call;
     const left = new Set(
       hosts.flatMap((host, index) => (isEligible(host) && !host.isRemoved ? [index] : [])),
     );
-    const isEveryHost = left.size === this.loads.length;
-    const first = this.#pick(call, left);
+    const isEveryHost = hosts.every(({ isRemoved }, index) => isRemoved || left.has(index));
+    const pick = (): number | undefined => this.#pick(call, flow, left);
+    const first = pick();
     const allRefused = (): boolean =>
       isEveryHost &&
       errors.every(({ code, details }) => code === 'DAEMON_UNREACHABLE' && details.sent === false);
-    for (let best = first; best !== undefined; best = this.#pick(call, left)) {
+    for (let best = first; best !== undefined; best = pick()) {
+      const { end } = deadlines;
+      const expiry = this.#expiryOf(deadlines);
       const last = errors.at(-1);
       const lastStart = last && isSticky ? end - MIN_ATTEMPT_MS : end;
       if (clock.now() >= (last && !isUnavailable(last) ? Math.min(lastStart, expiry) : lastStart)) {
@@ -289,13 +355,23 @@ export class Dispatcher {
         break;
       }
       const isRaced = left.size > 1 && hosts[best]?.isConnected === false;
-      const winner = (isRaced && (await this.#race(call, left, end))) || { value: best };
+      const winner = (isRaced && (await this.#race(call, flow, left, end))) || { value: best };
       if ('errors' in winner) {
         errors.push(...winner.errors);
         break;
       }
       const index = winner.value;
-      const leftMs = end - clock.now();
+      const entry = await this.#enter(call, flow, index, deadlines);
+      if ('error' in entry) {
+        errors.push(entry.error);
+        break;
+      }
+      const slot = entry.value;
+      if (slot.waitedMs > 0 && this.#shouldMove(flow, index, pick())) {
+        slot.release();
+        continue;
+      }
+      const leftMs = deadlines.end - clock.now();
       const raced = [...left].filter((one) => hosts[one]?.isConnected === false).length;
       const shares = left.size - Math.max(0, raced - MAX_RACED_SHARES);
       // Signing can take hours, so one host gets all the time. Other calls leave time for the
@@ -305,23 +381,54 @@ export class Dispatcher {
       // Progress reports must come from the host that has the session.
       if (isSticky && kind === 'sign') this.#current = index;
       const isWatched = call.isLong && (!isSticky || left.size > 0);
-      const attempt = await this.#attempt(call, index, Math.min(leftMs, share), isWatched);
+      const attempt = await this.#attempt(call, index, slot, Math.min(leftMs, share), isWatched);
       if ('value' in attempt) {
         this.#stayWith(index, first);
         return { ...attempt, allRefused: false };
       }
       const { error } = attempt;
       errors.push(error);
-      if (
-        !shouldFailOver(kind, error) &&
-        !needsOtherHost(kind, call.path, error) &&
-        !anyHost?.isRefusal(call.method, call.path, error)
-      ) {
+      if (!this.#leavesToOthers(call, error)) {
         this.#stayWith(index, first);
         return { error, allRefused: allRefused() };
       }
     }
     return { error: this.#errorOf(errors), allRefused: allRefused() };
+  }
+
+  #leavesToOthers({ kind, method, path }: Dispatched, error: BzzzError): boolean {
+    return (
+      shouldFailOver(kind, error) ||
+      needsOtherHost(kind, path, error) ||
+      this.#deps.anyHost?.isRefusal(method, path, error) === true
+    );
+  }
+
+  #shouldMove(flow: Flow, from: number, to: number | undefined): boolean {
+    if (to === undefined || to === from) return false;
+    return this.#options.isSticky === true || this.#pool.shouldMove(flow, from, to);
+  }
+
+  /** Waits for the call's turn on a host. */
+  async #enter(
+    call: Dispatched,
+    flow: Flow,
+    index: number,
+    deadlines: Deadlines,
+  ): Promise<Attempt<Slot>> {
+    const { hosts, clock, closed } = this.#deps;
+    const { isPatient = false, signal } = call;
+    const now = clock.now();
+    const { end, daemonEnd } = deadlines;
+    const ms = (daemonEnd > now ? Math.min(daemonEnd, end) : end) - now;
+    const patience = { ms, isExtensible: isPatient, signals: [signal, closed] };
+    const slot = await this.#pool.enter(flow, index, patience);
+    if (slot !== undefined) {
+      if (isPatient) deadlines.end += slot.waitedMs;
+      return { value: slot };
+    }
+    if (closed.aborted || signal?.aborted) return { error: interrupted() };
+    return { error: queueTimeoutError(hosts[index]?.name, flow.lane, clock.now() - now) };
   }
 
   #errorOf(errors: readonly BzzzError[]): BzzzError {
@@ -340,41 +447,27 @@ export class Dispatcher {
     if (index !== first) this.#deps.onMove?.(host);
   }
 
-  #pick({ preferred }: HostChoice, among: ReadonlySet<number>): number | undefined {
-    const { hosts, clock } = this.#deps;
+  #pick({ preferred }: HostChoice, flow: Flow, among: ReadonlySet<number>): number | undefined {
     if (this.#options.isSticky)
       return [this.#current, ...among].find((one) => among.has(one ?? -1));
-    const now = clock.now();
-    const isPreferred = (one: number): boolean =>
-      hosts[one]?.id === preferred && !isCoolingDown(this.#loads[one] ?? UNKNOWN_LOAD, now);
-    return (
-      pickHost(this.#loads, now, (one) => among.has(one) && isPreferred(one)) ??
-      pickHost(this.#loads, now, (one) => among.has(one))
-    );
+    return this.#pool.pick(flow, among, preferred);
   }
 
   async #race(
     call: Dispatched,
+    flow: Flow,
     candidates: ReadonlySet<number>,
     end: number,
   ): Promise<{ readonly value: number } | { readonly errors: readonly BzzzError[] } | undefined> {
     const { race, clock, closed } = this.#deps;
-    const track = async (index: number, connecting: Promise<unknown>): Promise<void> => {
-      let outcome: 'failed' | 'cancelled' = 'failed';
-      this.#set(index, callStarted);
-      try {
-        await connecting;
-        outcome = 'cancelled';
-      } catch (thrown) {
+    const track = (index: number, connecting: Promise<unknown>): Promise<void> =>
+      this.#pool.track(flow, index, connecting).catch((thrown: unknown) => {
         this.#errors[index] = toBzzzError(thrown);
         throw thrown;
-      } finally {
-        this.#set(index, (load) => callFinished(load, outcome, 0, clock.now()));
-      }
-    };
+      });
     return race?.({
       candidates,
-      pickBest: (among) => this.#pick(call, among),
+      pickBest: (among) => this.#pick(call, flow, among),
       current: this.#current,
       limitMs: end - clock.now(),
       signals: [call.signal, closed],
@@ -389,16 +482,22 @@ export class Dispatcher {
     );
   }
 
+  /** Runs a call on one host, and releases its slot. */
   async #attempt<T>(
     call: AnyCall<T>,
     index: number,
+    slot: Slot,
     limitMs: number,
     isWatched = call.isLong,
   ): Promise<Attempt<T>> {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
-    if (host === undefined || host.isRemoved) return { error: noHostError(hosts) };
-    if (closed.aborted || call.signal?.aborted) return { error: interrupted() };
+    if (host === undefined || host.isRemoved || closed.aborted || call.signal?.aborted) {
+      slot.release();
+      return { error: host?.isRemoved === true || !host ? noHostError(hosts) : interrupted() };
+    }
+    this.#liveness[index] ??= new Liveness(host, clock);
+    const liveness = this.#liveness[index];
     const abort = new AbortController();
     let abortError: BzzzError | undefined;
     const end = (error: BzzzError): void => {
@@ -414,9 +513,13 @@ export class Dispatcher {
       'attempt' in call ? undefined : limitMs,
       end,
     );
-    const stopWatching = isWatched ? this.#watchLiveness(host, end, timeout) : undefined;
-    this.#set(index, callStarted);
-    let outcome: 'responded' | 'failed' | 'cancelled' = 'responded';
+    const onPoll = (isAlive: boolean): void =>
+      isAlive ? timeout.onAlive() : end(silentHostError(host.name));
+    const stopWatching = isWatched ? liveness.watch(onPoll, timeout.firstCheckMs) : undefined;
+    // A streamed response keeps its connection, and so its slot, after this method has returned.
+    const isStreamed =
+      call.isStream === true || (call.method === 'GET' && laneOf(call) === 'transfer');
+    const body = isStreamed ? new AbortController() : undefined;
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
     });
@@ -427,36 +530,44 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, abort, timeout);
+          : this.#send(call, host, abort, timeout, body);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
+      liveness.completedAt = clock.now();
+      if (body === undefined || 'attempt' in call) slot.release('responded');
+      else void whenAborted(abort.signal, body.signal).then(() => slot.release('responded'));
       return { value };
     } catch (thrown) {
-      const error = abortError ?? toBzzzError(thrown);
+      let error = abortError ?? toBzzzError(thrown);
+      const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
+      if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);
       this.#errors[index] = error;
-      outcome =
-        error.code === 'INTERRUPTED'
-          ? 'cancelled'
-          : isHostError(error) || isUnavailable(error)
-            ? 'failed'
-            : outcome;
+      const outcome = this.#outcomeOf(call, error);
+      if (outcome === 'responded' || outcome === 'refused') liveness.completedAt = clock.now();
+      slot.release(outcome, error);
       return { error };
     } finally {
       timeout.end();
       stopWatching?.();
       stopListening();
-      const now = clock.now();
-      this.#set(index, (load) => callFinished(load, outcome, now - since, now));
     }
   }
 
+  #outcomeOf(call: Dispatched, error: BzzzError): Outcome {
+    if (error.code === 'INTERRUPTED') return 'cancelled';
+    if (isHostError(error) || isUnavailable(error)) return 'failed';
+    return this.#leavesToOthers(call, error) ? 'refused' : 'responded';
+  }
+
+  /** @param body is aborted when the response has been read. */
   async #send<T>(
     call: Call<T>,
     host: Host,
     abort: AbortController,
     timeout: AttemptTimeout,
+    body: AbortController | undefined,
   ): Promise<T> {
-    const { method, path, body, headers, kind, isLong, read } = call;
+    const { method, path, headers, kind, read } = call;
     const response = await host.send({
       method,
       path,
@@ -467,57 +578,51 @@ export class Dispatcher {
         timeout.onSent(bytes);
         call.onSent?.(bytes);
       },
-      ...(isLong === undefined ? {} : { isLong }),
       ...(headers === undefined ? {} : { headers: headers(host) }),
-      ...(body === undefined ? {} : { body }),
+      ...(call.body === undefined ? {} : { body: call.body }),
     });
-    const chunks = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
+    const watched = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
+    const chunks = body ? abortAtEnd(watched, body) : watched;
     return read({ ...response, chunks }, host, () => abort.abort(), timeout.extend);
   }
+}
 
-  /**
-   * Polls `/livez` during a call that may take hours, and aborts the call if the host stops
-   * responding. A host that hangs or loses power does not close its connections.
-   * @returns a function that stops the polling.
-   */
-  #watchLiveness(host: Host, end: (error: BzzzError) => void, attempt: AttemptTimeout): () => void {
-    const { clock } = this.#deps;
-    const stopped = new AbortController();
-    const check = async (): Promise<void> => {
-      const timeout = new AbortController();
-      const timer = clock.after(LIVENESS.timeoutMs, () => timeout.abort());
-      const stopListening = onAbort(() => timeout.abort(), stopped.signal);
-      try {
-        const request = { method: 'GET', path: '/livez', signal: timeout.signal } as const;
-        const { chunks } = await host.send({ ...request, isRepeatable: true });
-        for await (const _ of chunks);
-        timer();
-        attempt.onAlive();
-        schedule(LIVENESS.intervalMs);
-      } catch {
-        // Treat any failed poll as a timeout. If the connection broke, the call fails by itself
-        // anyway.
-        if (!stopped.signal.aborted) end(silentHostError(host.name));
-      } finally {
-        timer();
-        stopListening();
-      }
-    };
-    let cancel = (): void => undefined;
-    const schedule = (ms: number): void => {
-      if (!stopped.signal.aborted) cancel = clock.after(ms, () => void check());
-    };
-    schedule(Math.min(LIVENESS.intervalMs, attempt.firstCheckMs));
-    return () => {
-      stopped.abort();
-      cancel();
-    };
-  }
-
-  #set(index: number, change: (load: HostLoad) => HostLoad): void {
-    this.#loads[index] = change(this.#loads[index] ?? UNKNOWN_LOAD);
+async function* abortAtEnd<T>(items: AsyncIterable<T>, end: AbortController): AsyncGenerator<T> {
+  try {
+    yield* items;
+  } finally {
+    end.abort();
   }
 }
+
+const whenAborted = (...signals: readonly AbortSignal[]): Promise<void> =>
+  new Promise((done) => void onAbort(done, ...signals));
+
+const isDialFailure = ({ code, details }: BzzzError): boolean =>
+  code === 'DAEMON_UNREACHABLE' && details.sent === false;
+
+const slowDialError = (name: string, cause: BzzzError): BzzzError =>
+  new BzzzError('BUSY', `${name} is too busy to accept another connection`, {
+    why: 'the connection timed out, while the host was completing other calls',
+    details: { sent: false, endpoint: name },
+    cause,
+  });
+
+const queueFullError = (): BzzzError =>
+  new BzzzError('BUSY', `this client already has ${MAX_CALLS} such calls in progress`, {
+    hint: 'wait for some to finish',
+    details: { sent: false, queued: true },
+  });
+
+const queueTimeoutError = (name: string | undefined, lane: Lane, ms: number): BzzzError =>
+  new BzzzError('BUSY', `the call got no turn on ${name} within ${Math.round(ms)} ms`, {
+    why:
+      lane === 'stream'
+        ? `a client opens at most ${LANE_LIMITS.stream} streams to each host`
+        : 'the calls before it in the queue have not finished',
+    hint: 'make fewer calls at once, or increase the `timeoutMs` option',
+    details: { sent: false, queued: true },
+  });
 
 const silentHostError = (name: string): BzzzError =>
   new BzzzError('TIMEOUT', `${name} has stopped responding`, {

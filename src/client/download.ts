@@ -27,6 +27,7 @@ export async function* download(
     path,
     signal,
     timeoutMs,
+    isPatient: true,
     read: async (response, _, close) => {
       await checkStatus(response);
       return [response.chunks, close] as const;

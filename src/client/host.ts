@@ -19,10 +19,6 @@ export interface HostRequest {
    * kept-alive connection closes there is no way to tell whether the daemon received the request.
    */
   readonly isRepeatable: boolean;
-  /**
-   * Whether the request may run for hours. Such requests must not starve short ones of connections.
-   */
-  readonly isLong?: boolean;
   /** The same object for all attempts of one call. */
   readonly call?: object;
 }

@@ -1,35 +1,53 @@
 /**
- * Client-side load balancing across daemons. Pure.
+ * Client-side load balancing across daemons, for the calls of one lane. Pure.
  *
  * The next call goes to the host with the lowest (calls in flight + 1) × latency, where latency is
  * an exponentially weighted moving average. The average decays with a half-life of ten seconds.
  * Otherwise a host that was slow once would never be tried again and could never show that it has
- * recovered.
+ * recovered. A burst that must queue is divided evenly.
  *
- * After three consecutive failures a host cools down for 250 ms, doubling up to 5 s. A host that is
- * cooling down is tried only if no other is left.
+ * Two kinds of host are tried only if no other is left:
+ *
+ * - After three consecutive failures a host cools down for 250 ms, doubling up to 5 s.
+ * - Outlier detection, as in gRPC: a host whose latency is far above the best is *ejected*. Afterwards it
+ *   gets a single trial call, and a longer ejection if it is still slow.
  * @module
  */
 import { backoff } from '../base/backoff.ts';
 
 /** The load balancer's view of one host. Times are in ms. */
 export interface HostLoad {
+  /** Includes the calls that are queued for the host. */
   readonly running: number;
   readonly latencyMs: number;
+  /** The average of `running` over the same samples. */
+  readonly concurrency: number;
   /** When `latencyMs` was measured. */
   readonly measuredAt: number;
   /** Number of consecutive failures. */
   readonly failures: number;
   readonly cooldownUntil: number;
+  /** Number of consecutive ejections. */
+  readonly ejections: number;
+  readonly ejectedUntil: number;
 }
 
 export const UNKNOWN_LOAD: HostLoad = {
   running: 0,
   latencyMs: 0,
+  concurrency: 0,
   measuredAt: 0,
   failures: 0,
   cooldownUntil: 0,
+  ejections: 0,
+  ejectedUntil: 0,
 };
+
+/**
+ * How a call ended. `refused` means that the host responded but left the work to another, and
+ * `cancelled` that the client aborted the call.
+ */
+export type Outcome = 'responded' | 'refused' | 'failed' | 'cancelled';
 
 const FAILURES = 3;
 const FIRST_COOLDOWN_MS = 250;
@@ -37,16 +55,41 @@ const MAX_COOLDOWN_MS = 5_000;
 const HALF_LIFE_MS = 10_000;
 /** The weight of a new sample in the moving average. */
 const WEIGHT = 0.25;
+/** A longer call was probably waiting for an approval. */
+const MAX_SAMPLE_MS = 10_000;
+/** A call that has no result after this time is a sample, even if there is no host to compare with. */
+const OVERDUE_MS = 1_000;
+/** An outlier's latency exceeds the best one by this factor, plus this time. */
+const OUTLIER = { factor: 2, marginMs: 25 } as const;
+/** The first ejection is short, because one pause of a healthy host can cause it. */
+const EJECTION_MS = [3_000, 30_000, 120_000] as const;
+/** A host's ejections are forgotten if it is still fast this long after the last one. */
+const PROBATION_MS = 10_000;
+/** With this many calls, a host is about to have a queue. */
+const BACKLOG = 16;
 
-const decayedLatencyMs = ({ latencyMs, measuredAt }: HostLoad, now: number): number =>
-  latencyMs * 0.5 ** ((now - measuredAt) / HALF_LIFE_MS);
+const decay = ({ measuredAt }: HostLoad, now: number): number =>
+  0.5 ** ((now - measuredAt) / HALF_LIFE_MS);
 
-/** The host with the lowest cost is tried first. */
 const costOf = (load: HostLoad, now: number): number =>
-  (load.running + 1) * Math.max(1, decayedLatencyMs(load, now));
+  (load.running + 1) * Math.max(1, load.latencyMs * decay(load, now));
+
+const backlogOf = ({ running }: HostLoad): number => Math.floor(running / BACKLOG);
 
 export const isCoolingDown = ({ cooldownUntil }: HostLoad, now: number): boolean =>
   cooldownUntil > now;
+
+const needsTrial = ({ measuredAt, ejectedUntil }: HostLoad): boolean => measuredAt < ejectedUntil;
+
+const isEjected = (load: HostLoad, now: number): boolean =>
+  load.ejectedUntil > now || (needsTrial(load) && load.running > 0);
+
+export const isAvoided = (load: HostLoad, now: number): boolean =>
+  isCoolingDown(load, now) || isEjected(load, now);
+
+/** Whether a call that was queued for one host should rather go to another. */
+export const shouldMove = (from: HostLoad, to: HostLoad, now: number): boolean =>
+  !isAvoided(to, now) && (isAvoided(from, now) || (backlogOf(from) > 1 && backlogOf(to) === 0));
 
 /** Returns the index of the next host to try, or undefined if none is eligible. */
 export function pickHost(
@@ -54,45 +97,73 @@ export function pickHost(
   now: number,
   isEligible: (index: number) => boolean,
 ): number | undefined {
-  let best:
-    | { readonly index: number; readonly cooldown: number; readonly cost: number }
-    | undefined;
-  for (const [index, load] of loads.entries()) {
-    if (!isEligible(index)) continue;
-    const rest = Math.max(0, load.cooldownUntil - now);
-    const cost = costOf(load, now);
-    const isBetter =
-      best === undefined || rest < best.cooldown || (rest === best.cooldown && cost < best.cost);
-    if (isBetter) best = { index, cooldown: rest, cost };
+  const rest = ({ cooldownUntil }: HostLoad): number => Math.max(0, cooldownUntil - now);
+  const compare = (a: HostLoad, b: HostLoad): number =>
+    rest(a) - rest(b) ||
+    Number(isEjected(a, now)) - Number(isEjected(b, now)) ||
+    backlogOf(a) - backlogOf(b) ||
+    costOf(a, now) - costOf(b, now);
+  let best: readonly [index: number, load: HostLoad] | undefined;
+  for (const entry of loads.entries()) {
+    if (isEligible(entry[0]) && (!best || compare(entry[1], best[1]) < 0)) best = entry;
   }
-  return best?.index;
+  return best?.[0];
 }
 
 /** Records the start of a call. */
 export const callStarted = (load: HostLoad): HostLoad => ({ ...load, running: load.running + 1 });
 
 /**
- * Records the end of a call. `cancelled` means that the client aborted it, which says nothing about
- * the host.
- * @param ms the call's duration.
+ * Records the end of a call.
+ * @param ms the call's duration. Without a result, it is only a lower bound on the latency.
+ * @param others the hosts that this one is compared with.
  */
 export function callFinished(
   load: HostLoad,
-  outcome: 'responded' | 'failed' | 'cancelled',
+  outcome: Outcome,
   ms: number,
   now: number,
+  others: readonly HostLoad[] = [],
 ): HostLoad {
-  const rest = { ...load, running: Math.max(0, load.running - 1) };
+  // An old or a failing host's latency says nothing about what is possible now.
+  const peers = others.filter(
+    (one) => one.measuredAt > 0 && now - one.measuredAt < HALF_LIFE_MS && one.failures === 0,
+  );
+  // A quick refusal must not make a host look fast.
+  const usualMs = Math.min(OVERDUE_MS, ...peers.map(({ latencyMs }) => latencyMs));
+  const isSample =
+    outcome === 'responded' || ms > Math.max(usualMs, load.latencyMs * decay(load, now));
+  const rest = {
+    ...(isSample ? measured(load, Math.min(ms, MAX_SAMPLE_MS), now, peers) : load),
+    running: Math.max(0, load.running - 1),
+  };
   if (outcome === 'cancelled') return rest;
-  if (outcome === 'responded') {
-    const known = load.measuredAt === 0 ? ms : load.latencyMs;
-    const latencyMs = known * (1 - WEIGHT) + ms * WEIGHT;
-    return { ...rest, latencyMs, measuredAt: now, failures: 0, cooldownUntil: 0 };
-  }
+  if (outcome !== 'failed') return { ...rest, failures: 0, cooldownUntil: 0 };
   // Ignore failures during a cooldown, so that calls that fail together do not keep doubling it.
   if (isCoolingDown(load, now)) return rest;
   const failures = load.failures + 1;
   if (failures < FAILURES) return { ...rest, failures };
   const cooldownMs = backoff(failures - FAILURES, FIRST_COOLDOWN_MS, MAX_COOLDOWN_MS);
   return { ...rest, failures, cooldownUntil: now + cooldownMs };
+}
+
+function measured(load: HostLoad, ms: number, now: number, peers: readonly HostLoad[]): HostLoad {
+  const isHeld = load.ejectedUntil > now;
+  const isFirst = load.measuredAt === 0 || (needsTrial(load) && !isHeld);
+  const weight = isFirst ? 1 : Math.max(WEIGHT, 1 - decay(load, now));
+  const average = (old: number, sample: number): number => old * (1 - weight) + sample * weight;
+  const latencyMs = average(load.latencyMs, ms);
+  const concurrency = average(load.concurrency, Math.min(load.running, 2 * BACKLOG));
+  const next = { ...load, latencyMs, concurrency, measuredAt: now };
+  if (isHeld) return next;
+  // A host that has more calls than another may be slower in proportion.
+  const isOutlier = peers.some(
+    (one) =>
+      latencyMs >
+      OUTLIER.factor * one.latencyMs * Math.max(1, concurrency / one.concurrency) +
+        OUTLIER.marginMs,
+  );
+  if (!isOutlier) return now > load.ejectedUntil + PROBATION_MS ? { ...next, ejections: 0 } : next;
+  const ejectedUntil = now + (EJECTION_MS[load.ejections] ?? EJECTION_MS[2]);
+  return { ...next, ejections: load.ejections + 1, ejectedUntil };
 }

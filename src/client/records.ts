@@ -25,6 +25,7 @@ import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
 import type { Host, HostResponse } from './host.ts';
 import { Inbox } from './inbox.ts';
+import { INLINE_BYTES } from './lanes.ts';
 import { Outbox } from './outbox.ts';
 import { isForeign, type QueuedWrite } from './outbox-policy.ts';
 import {
@@ -99,8 +100,6 @@ const BYTES_PER_MS = 1_000;
 const MIN_BYTES_PER_MS = 8;
 /** The default time that a transfer may take without progress. */
 const IDLE_MS = 30_000;
-/** Larger content is replicated in blocks, with progress reports. */
-const INLINE_BYTES = 32_768;
 
 /** Exceeds the 10 s that a daemon waits for the other hosts to erase purged content. */
 const PURGE_WAIT_MS = 15_000;
@@ -185,7 +184,7 @@ export class Records {
   ): Promise<Download> {
     const timeoutMs = givenMs ?? IDLE_MS;
     const options = { signal, timeoutMs, consistent };
-    const found = await this.#resolve(await this.#expandSelf(given, options), options);
+    const found = await this.#resolve(await this.#expandSelf(given, options), options, true);
     const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal, !givenMs);
     return { ...metadataOf(found), size: found.size, chunks };
   }
@@ -304,9 +303,14 @@ export class Records {
     }
   }
 
+  /** Whether the program has left the timeout of a call at its default. */
+  #isPatient(timeoutMs: number | undefined): boolean {
+    return timeoutMs === undefined && !this.#deps.hasTotalTimeout;
+  }
+
   /** Returns the idle timeout of a `get` or `put`, unless the program has set a total timeout. */
   #idleMs(timeoutMs: number | undefined): number | undefined {
-    return timeoutMs !== undefined || this.#deps.hasTotalTimeout ? undefined : IDLE_MS;
+    return this.#isPatient(timeoutMs) ? IDLE_MS : undefined;
   }
 
   #readCall(address: string, { signal, timeoutMs, consistent }: ReadOptions): Call<Content> {
@@ -316,6 +320,7 @@ export class Records {
       ...fast,
       path: readPath('get', address, consistent),
       timeoutMs: limit,
+      isPatient: this.#isPatient(timeoutMs),
       // Short, so that time remains for another host if this one stops in mid-response.
       idleMs: this.#idleMs(timeoutMs) && limit / 2,
       read: async (response, host) => {
@@ -370,13 +375,18 @@ export class Records {
     if (this.#deps.isHybrid && isSmall) this.#cache.set(canonical, { ...content, stale: true });
   }
 
-  #resolve(address: string, { signal, timeoutMs = this.#deps.timeoutMs, consistent }: ReadOptions) {
+  #resolve(
+    address: string,
+    { signal, timeoutMs = this.#deps.timeoutMs, consistent }: ReadOptions,
+    isPatient: boolean,
+  ) {
     return this.#deps.run({
       kind: 'read',
       method: 'GET',
       signal,
       path: readPath('resolve', address, consistent),
       timeoutMs,
+      isPatient,
       read: (response, host) => this.#readFound<Omit<Found, 'bytes'>>(response, host, address),
     });
   }
@@ -385,7 +395,7 @@ export class Records {
   async #getLarge(address: string, options: ReadOptions): Promise<Content> {
     const idleMs = this.#idleMs(options.timeoutMs);
     const { signal, timeoutMs = idleMs ?? this.#deps.timeoutMs } = options;
-    const found = await this.#resolve(address, options);
+    const found = await this.#resolve(address, options, idleMs !== undefined);
     if (found.size > MAX_BYTES) {
       throw new BzzzError('TOO_LARGE', `${address} is too large to read into memory`, {
         hint: 'use `download`',
@@ -398,6 +408,7 @@ export class Records {
       path: contentPath(found, options),
       timeoutMs: timeoutMs + found.size / BYTES_PER_MS,
       idleMs,
+      isPatient: idleMs !== undefined,
       read: async (response) => {
         await checkStatus(response);
         return readBytes(response);
@@ -430,6 +441,8 @@ export class Records {
       path: `/v1/records${isPut ? '/put' : ''}${queryText(query)}`,
       ...(isPut ? { body: content, headers: () => PUT_HEADERS } : {}),
       timeoutMs: timeoutMs + size / BYTES_PER_MS,
+      // The timeout of an upload is the longest time without progress.
+      isPatient: isBlob || this.#isPatient(options.timeoutMs),
       ...(isBlob && { idleMs: timeoutMs }),
       // The socket's buffer can hide the progress of the whole body.
       ...(isLong && { isLong, idleMs: Math.min(IDLE_MS, size / MIN_BYTES_PER_MS) }),

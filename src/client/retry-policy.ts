@@ -57,6 +57,13 @@ export const isUnavailable = (error: BzzzError): boolean =>
   error.details.silent === true || (isHostError(error) && error.code !== 'NO_TOKEN');
 
 /**
+ * Whether a daemon that works has refused the call for now, or the call got no turn in the client's
+ * queue. The client's own diagnosis of a daemon that does not respond names the socket.
+ */
+export const isOverloaded = ({ code, details }: BzzzError): boolean =>
+  code === 'BUSY' && details.socket === undefined;
+
+/**
  * Whether the host responded, but lacks a version that the client has seen. Replication usually
  * delivers the version within seconds.
  */
@@ -65,6 +72,10 @@ export const isLagging = ({ details }: BzzzError): boolean => details.lagging ==
 /** Whether the key's policy does not accept requests from the host that responded. */
 const isRequesterRejected = ({ code, details }: BzzzError): boolean =>
   code === 'REFUSED_BY_POLICY' && details.rule === 'requester';
+
+/** Whether the host that responded to a signature or a decryption cannot use its key. */
+export const lacksKey = (error: BzzzError): boolean =>
+  isRequesterRejected(error) || error.code === 'NOT_FOUND';
 
 /**
  * A request that one operator has denied can still time out. The next host may be that operator's,

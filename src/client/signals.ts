@@ -8,6 +8,16 @@ import { BzzzError } from '../base/errors.ts';
 export const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
 /**
+ * A signal has one listener for all callbacks. Adding a listener takes linear time in Node, which also
+ * warns of a leak, and every call of a burst listens to the same signals.
+ */
+const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
+
+function runCallbacks(this: AbortSignal): void {
+  for (const callback of callbacks.get(this) ?? []) callback();
+}
+
+/**
  * Calls `callback` when one of the signals aborts, or immediately if one already has.
  * @returns a function that removes the listeners.
  */
@@ -15,12 +25,19 @@ export function onAbort(
   callback: () => void,
   ...signals: readonly (AbortSignal | undefined)[]
 ): () => void {
+  const own = (): void => callback();
   for (const signal of signals) {
-    signal?.addEventListener('abort', callback);
     if (signal?.aborted) callback();
+    else if (signal) {
+      callbacks.set(signal, (callbacks.get(signal) ?? new Set<() => void>()).add(own));
+      signal.addEventListener('abort', runCallbacks);
+    }
   }
   return () => {
-    for (const signal of signals) signal?.removeEventListener('abort', callback);
+    for (const signal of signals) {
+      const all = signal && callbacks.get(signal);
+      if (all?.delete(own) && all.size === 0) signal?.removeEventListener('abort', runCallbacks);
+    }
   };
 }
 

@@ -88,6 +88,7 @@ function signCall(
     kind: fresh ? 'other' : 'sign',
     method: 'POST',
     isLong: true,
+    key,
     daemonMs: timeoutMs,
     preferred: options.preferred,
     isEligible: options.isEligible,

@@ -12,7 +12,7 @@ import { SseParser } from '../base/sse.ts';
 import type { Call, Dispatcher } from './dispatcher.ts';
 import type { Host, HostResponse } from './host.ts';
 import { checkStatus } from './responses.ts';
-import { isTransient } from './retry-policy.ts';
+import { isOverloaded, isTransient } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 
 export interface StreamOptions {
@@ -50,6 +50,16 @@ const OPEN_MS = 5_000;
 /** Idle timeout. The daemon sends a heartbeat every 15 s. */
 const IDLE_TIMEOUT_MS = 40_000;
 const PAUSE_MS = 250;
+/** Streams rarely end, so one that the hosts refuse for this long would wait in silence forever. */
+const BUSY_MS = 5_000;
+
+const noRoomError = (cause: BzzzError): BzzzError =>
+  new BzzzError('BUSY', `cannot open another stream: ${cause.message}`, {
+    ...(cause.why !== undefined && { why: cause.why }),
+    hint: 'close other streams, or replace many watches by one with a pattern, such as .../tenants/**',
+    details: cause.details,
+    cause,
+  });
 
 /** Supports a single consumer. */
 export class EventStream {
@@ -69,7 +79,8 @@ export class EventStream {
 
   /**
    * Yields events until the client is closed.
-   * @throws a host's permanent error, or the last transient error after `reconnectMs`.
+   * @throws a host's permanent error, or the last transient error after `reconnectMs`; BUSY if no
+   * host has room for another stream.
    */
   async *events(): AsyncGenerator<StreamEvent, void, undefined> {
     const { after, isEndless, isPortable, reconnectMs, signal } = this.#options;
@@ -85,6 +96,7 @@ export class EventStream {
         if (this.#dispatcher.closed.aborted) return;
         const error = toBzzzError(thrown);
         const now = this.#clock.now();
+        if (isOverloaded(error) && now - (lostAt ?? now) >= BUSY_MS) throw noRoomError(error);
         if (!isTransient(error) || now - (lostAt ?? now) >= reconnectMs) throw error;
       }
       lostAt ??= this.#clock.now();
@@ -116,6 +128,7 @@ export class EventStream {
       path,
       timeoutMs: OPEN_MS,
       isLong: true,
+      isStream: true,
       signal,
       headers: (host) => {
         const id =

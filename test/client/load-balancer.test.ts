@@ -66,7 +66,8 @@ describe('a failing host', () => {
   });
 
   it('is not charged for calls that the client cancelled', () => {
-    expect(callFinished(callStarted(UNKNOWN_LOAD), 'cancelled', 9_000, 1)).toEqual(UNKNOWN_LOAD);
+    expect(callFinished(callStarted(UNKNOWN_LOAD), 'cancelled', 90, 1)).toEqual(UNKNOWN_LOAD);
+    expect(callFinished(UNKNOWN_LOAD, 'cancelled', 9_000, 1)).toMatchObject({ failures: 0 });
   });
 });
 

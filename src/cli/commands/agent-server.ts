@@ -4,6 +4,7 @@
  */
 
 import { once } from 'node:events';
+import { LIMITS } from '../../base/limits.ts';
 import { connectCluster } from '../../client/node/connect-cluster.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
@@ -32,6 +33,7 @@ export async function serveAgent(
   const stop = (): void => ended.abort();
   const sockets = new AgentSockets({
     clock,
+    maxConnections: LIMITS.agentRequests,
     onDrop: () => report('rejected a connection: too many connections'),
     report,
   });

@@ -15,9 +15,8 @@ import type { Endpoint } from './endpoints.ts';
 import { STEP_BYTES, sendBody } from './send-body.ts';
 import type { HeaderObserver } from './token-warnings.ts';
 
-/** The limit for each pool. A daemon accepts 256 connections from all clients together. */
-const MAX_CONNECTIONS = 64;
-const MAX_IDLE = 16;
+/** The dispatcher limits the connections that are in use. */
+const MAX_IDLE = 64;
 /** Idle connections are closed after this time, because a network path can fail without notice. */
 const IDLE_MS = 4_000;
 const PART_BYTES = 262_144;
@@ -27,7 +26,7 @@ class DialAgent extends Agent {
   readonly #open: () => Promise<Socket>;
 
   constructor(open: () => Promise<Socket>, keepAlive: boolean) {
-    super({ keepAlive, maxSockets: MAX_CONNECTIONS, maxFreeSockets: MAX_IDLE, timeout: IDLE_MS });
+    super({ keepAlive, maxFreeSockets: MAX_IDLE, timeout: IDLE_MS });
     this.#open = open;
   }
 
@@ -52,7 +51,6 @@ class Pool {
   readonly headers: Readonly<Record<string, string>>;
   readonly #keepAlive: DialAgent;
   readonly #single: DialAgent;
-  readonly #long: DialAgent;
   /** A connection that was opened to identify the host and has not been used yet. */
   #spare: Socket | undefined;
   #spareTimer: NodeJS.Timeout | undefined;
@@ -72,7 +70,6 @@ class Pool {
     };
     this.#keepAlive = new DialAgent(take, true);
     this.#single = new DialAgent(take, false);
-    this.#long = new DialAgent(take, true);
   }
 
   add(socket: Socket): void {
@@ -84,13 +81,12 @@ class Pool {
     this.#spareTimer = setTimeout(() => socket.destroy(), IDLE_MS).unref();
   }
 
-  agentFor({ isRepeatable, isLong = false }: HostRequest): Agent {
-    if (!isRepeatable) return this.#single;
-    return isLong ? this.#long : this.#keepAlive;
+  agentFor({ isRepeatable }: HostRequest): Agent {
+    return isRepeatable ? this.#keepAlive : this.#single;
   }
 
   close(): void {
-    for (const one of [this.#spare, this.#keepAlive, this.#single, this.#long]) one?.destroy();
+    for (const one of [this.#spare, this.#keepAlive, this.#single]) one?.destroy();
   }
 }
 

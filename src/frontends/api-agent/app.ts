@@ -14,6 +14,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { routeOf } from '../../client/declarations.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
@@ -38,7 +39,7 @@ interface AppDeps extends Upstream {
 
 const SERVED: readonly string[] = [...Object.keys(DECLARED), 'GET /openapi.json'];
 /** With pipelining, the limit on connections does not bound the requests. */
-const MAX_REQUESTS = 256;
+const MAX_REQUESTS = LIMITS.agentRequests;
 /** A download is cut off after this time without progress. */
 const IDLE_MS = 60_000;
 

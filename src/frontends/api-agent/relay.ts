@@ -113,6 +113,8 @@ export async function relay(
     ...(content && { body: content }),
     headers: () => headers,
     isLong: kind !== 'read',
+    key: [body?.key, query.key].find((one) => typeof one === 'string'),
+    isPatient: (upstream.timeoutMs ?? hostTimeoutOf(request)) === undefined,
     timeoutMs: timeoutOf(upstream, request, kind),
     idleMs: method === 'GET' && upstream.timeoutMs === undefined ? ATTEMPT_MS.read : undefined,
     daemonMs: kind === 'sign' ? hostTimeoutOf(request) : undefined,

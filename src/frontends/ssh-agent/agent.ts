@@ -23,6 +23,8 @@ export function createAgent(controls: readonly SocketAddress[], deps: AgentDeps)
   const sockets = new AgentSockets({
     clock,
     dataDir,
+    // As on the control socket, because the daemon needs its file descriptors.
+    maxConnections: 256,
     onDrop: () =>
       log.warn(
         { hint: 'check which clients are keeping connections open' },

@@ -27,7 +27,8 @@ import { type Backend, respond, type SignDecision } from './respond.ts';
 
 /**
  * Once one host has listed its keys, the others get this much longer. After that their previous
- * lists are used, so that a host that is switched off does not delay every login.
+ * lists are used, and nobody waits for them until they are that quick again. A host that is slow or
+ * switched off therefore does not delay every login.
  */
 const STRAGGLER_MS = 250;
 /** Each remembered name is a file that `bzzz key ls` reads. By default, sshd accepts six attempts. */
@@ -52,6 +53,8 @@ interface HostState {
   keys: readonly KeyView[];
   /** The error of the latest listing, if it failed. */
   error: BzzzError | undefined;
+  /** Whether the host has kept a request waiting, and has not been quick since. */
+  isSlow?: boolean;
   /** The listing in progress. Concurrent requests share it. */
   listing: Promise<void> | undefined;
 }
@@ -161,20 +164,31 @@ export class RemoteAgent {
   async #refreshAll(): Promise<void> {
     await this.#followHosts();
     const timers: (() => void)[] = [];
+    let isWaiting = true;
     await new Promise<void>((done) => {
+      const giveUp = (): void => {
+        for (const host of this.#hosts) host.isSlow ||= host.listing !== undefined;
+        done();
+      };
       const listings = this.#hosts.map(async (host) => {
         await this.#refresh(host);
-        if (host.error === undefined) timers.push(this.#deps.clock.after(STRAGGLER_MS, done));
+        if (host.error === undefined && isWaiting)
+          timers.push(this.#deps.clock.after(STRAGGLER_MS, giveUp));
       });
-      void Promise.all(listings).then(() => done());
+      const awaited = listings.filter((_, i) => !this.#hosts[i]?.isSlow);
+      void Promise.all(awaited.length >= Math.min(2, listings.length) ? awaited : listings).then(
+        () => done(),
+      );
     });
+    isWaiting = false;
     for (const cancel of timers) cancel();
   }
 
   /** Never rejects. */
   #refresh(host: HostState): Promise<void> {
-    const { report } = this.#deps;
+    const { report, clock } = this.#deps;
     const list = async (): Promise<void> => {
+      const since = clock.now();
       try {
         // A key that is stopped on one host still works on the others.
         const [keys, all] = await Promise.all([
@@ -195,6 +209,7 @@ export class RemoteAgent {
         host.keys = [];
         host.error = error;
       }
+      if (clock.now() - since < STRAGGLER_MS) host.isSlow = false;
       host.listing = undefined;
     };
     host.listing ??= list();

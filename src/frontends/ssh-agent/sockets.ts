@@ -13,9 +13,6 @@ import {
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import { type FrameHandler, serveClient } from './connection.ts';
 
-/** Further connections are closed at once. */
-const MAX_CONNECTIONS = 256;
-
 /** A daemon's agent socket is `agent.sock` for `control.sock`, and `NAME-agent.sock` for `NAME.sock`. */
 export function agentPath(controlSocket: string): string {
   const end = extname(controlSocket);
@@ -24,6 +21,8 @@ export function agentPath(controlSocket: string): string {
 }
 
 export interface SocketsDeps extends KeepListeningDeps {
+  /** Further connections are closed at once. */
+  readonly maxConnections: number;
   /** A connection was closed because too many are open. */
   readonly onDrop: () => void;
 }
@@ -42,13 +41,13 @@ export class AgentSockets {
    * @throws the errors of {@link keepListening}.
    */
   async listen(address: SocketAddress, createHandler: () => FrameHandler): Promise<void> {
-    const { clock, onDrop, report } = this.#deps;
+    const { clock, maxConnections, onDrop, report } = this.#deps;
     const server = createServer((socket) => {
       this.#open.add(socket);
       socket.once('close', () => this.#open.delete(socket));
       serveClient(socket, clock, createHandler());
     });
-    server.maxConnections = MAX_CONNECTIONS;
+    server.maxConnections = maxConnections;
     server.on('drop', onDrop);
     this.#stops.push(await keepListening(server, address, this.#deps));
     server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));

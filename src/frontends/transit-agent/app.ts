@@ -9,6 +9,7 @@ import { type Context, Hono } from 'hono';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { isUnavailable } from '../../client/retry-policy.ts';
 import { readBody } from '../http/body.ts';
@@ -32,7 +33,7 @@ interface AppDeps {
 type AgentContext = Context<{ Bindings: HttpBindings }>;
 
 /** With pipelining, the limit on connections does not bound the requests. */
-const MAX_REQUESTS = 256;
+const MAX_REQUESTS = { authenticated: LIMITS.agentRequests, anonymous: 256 } as const;
 
 function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: boolean): Backend {
   const limit = API_BUDGETS.work.request;
@@ -78,9 +79,9 @@ export function agentApp(deps: AppDeps): RequestListener {
     const kind = isAuthenticated ? 'authenticated' : 'anonymous';
     c.header('cache-control', 'no-store');
     try {
-      if (++running[kind] > MAX_REQUESTS) {
+      if (++running[kind] > MAX_REQUESTS[kind]) {
         throw new BzzzError('BUSY', 'the transit agent is busy', {
-          why: `it serves at most ${MAX_REQUESTS} requests at once`,
+          why: `it serves at most ${MAX_REQUESTS[kind]} requests at once`,
         });
       }
       return await serve(deps, c, isAuthenticated);

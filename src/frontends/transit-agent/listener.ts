@@ -44,7 +44,6 @@ export interface AgentListener {
   close(): void;
 }
 
-const MAX_CONNECTIONS = 256;
 /** The certificate follows changes of the clock and the addresses, which are common after boot. */
 const REISSUE_MS = 60_000;
 
@@ -71,7 +70,7 @@ const peerOf = (socket: Socket): string =>
 
 /** @throws BAD_CONFIG if the address is unavailable. */
 export async function listen(
-  { host, port, key, maxConnections = MAX_CONNECTIONS }: ListenerOptions,
+  { host, port, key, maxConnections = LIMITS.agentRequests }: ListenerOptions,
   { clock, serve, hasToken, report }: ListenerDeps,
 ): Promise<AgentListener> {
   const identity = (key: KeyObject) => ({
@@ -119,12 +118,14 @@ export async function listen(
     lingerIfUnread(incoming, outgoing);
     serve(incoming, outgoing);
   });
-  await once(server.listen(port, host || undefined), 'listening').catch((cause: unknown) => {
-    throw new BzzzError('BAD_CONFIG', `cannot listen on ${inUrl(host)}:${port}`, {
-      hint: 'check whether another agent is running, or choose an address with --listen HOST:PORT',
-      cause,
-    });
-  });
+  await once(server.listen(port, host || undefined, maxConnections), 'listening').catch(
+    (cause: unknown) => {
+      throw new BzzzError('BAD_CONFIG', `cannot listen on ${inUrl(host)}:${port}`, {
+        hint: 'check whether another agent is running, or choose an address with --listen HOST:PORT',
+        cause,
+      });
+    },
+  );
   server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));
   const stopReissuing =
     key && every(clock, REISSUE_MS, () => secure?.setSecureContext(identity(key)));

@@ -1,4 +1,5 @@
 /** The agent's listener, with a stand-in for the cluster. */
+
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -129,7 +130,7 @@ it('closes connections without the token to stay within its limit', async () => 
   expect((await running).status).toBe(200);
 });
 
-it('limits pipelined requests', async () => {
+it('limits pipelined requests', { timeout: 90_000 }, async () => {
   const agent = await start(() => new Promise(() => {}));
   const socket = connectTls(Number(new URL(agent.address).port), '127.0.0.1', {
     ca: readFileSync(agent.certificateFile),
@@ -137,10 +138,10 @@ it('limits pipelined requests', async () => {
   onTestFinished(() => void socket.destroy());
   socket.write(
     `GET /v1/transit/keys/k HTTP/1.1\r\nHost: a\r\nX-Vault-Token: ${agent.token}\r\n\r\n`.repeat(
-      256,
+      LIMITS.agentRequests,
     ),
   );
-  await until('all are running', () => agent.sent.length === 256, 20_000);
+  await until('all are running', () => agent.sent.length === LIMITS.agentRequests, 60_000);
   expect(await askAgent(agent, '/metrics/a')).toMatchObject({
     status: 503,
     headers: { 'retry-after': '1' },

@@ -1,0 +1,198 @@
+/**
+ * The client's state of its hosts: which one a call should go to, and when it may start there. A call
+ * chooses its host first, and then waits in that host's queue for its lane.
+ * @module
+ */
+import { BoundedMap } from '../base/bounded-map.ts';
+import type { BzzzError } from '../base/errors.ts';
+import type { Clock } from '../base/ports.ts';
+import { CallQueue, type Patience, STALL_MS } from './call-queue.ts';
+import type { Host } from './host.ts';
+import { isUniform, KEY_LIMIT, LANE_LIMITS, type Lane } from './lanes.ts';
+import {
+  callFinished,
+  callStarted,
+  type HostLoad,
+  isAvoided,
+  type Outcome,
+  pickHost,
+  shouldMove,
+  UNKNOWN_LOAD,
+} from './load-balancer.ts';
+import { isOverloaded, lacksKey } from './retry-policy.ts';
+
+/** The calls that share a queue. */
+export interface Flow {
+  readonly lane: Lane;
+  /** The key that a call in the lane `key` uses, if it is known. */
+  readonly key: string | undefined;
+}
+
+/** The permission to have one call in flight on a host. */
+export interface Slot {
+  readonly waitedMs: number;
+  /** Records how the call ended. Without an outcome, it never started. Call it once. */
+  release(outcome?: Outcome, error?: BzzzError): void;
+}
+
+/** How long a host that has refused a key is tried last for it. */
+const REFUSAL_MS = 300_000;
+const MAX_REFUSALS = 10_000;
+/**
+ * A slot stays empty for a while after `BUSY`, and after a call that the host may still be working on.
+ * The host can ask for a time within these limits.
+ */
+const PAUSE_MS = { min: 100, max: 1_000 } as const;
+
+export class HostPool {
+  readonly #hosts: readonly Host[];
+  readonly #clock: Clock;
+  readonly #warn: (text: string) => void;
+  readonly #loads = new Map<Lane, HostLoad[]>();
+  /** The lane of each host's latest call. */
+  readonly #lastLanes: Lane[] = [];
+  /** Only those that are in use. */
+  readonly #queues = new Map<string, CallQueue>();
+  /** When a host refused a key, by host index and key. */
+  readonly #refusals = new BoundedMap<string, number>(MAX_REFUSALS);
+
+  /** @param hosts may grow. */
+  constructor(hosts: readonly Host[], clock: Clock, warn: (text: string) => void) {
+    this.#hosts = hosts;
+    this.#clock = clock;
+    this.#warn = warn;
+  }
+
+  /** The load of each current host, as its latest call found it. */
+  get loads(): readonly HostLoad[] {
+    return this.#hosts.flatMap(({ isRemoved }, index) =>
+      isRemoved ? [] : this.#loadOf(this.#lastLanes[index] ?? 'read', index),
+    );
+  }
+
+  /** @param preferred the id of a host to choose unless it is failing or slow. */
+  pick(
+    { lane, key }: Flow,
+    among: ReadonlySet<number>,
+    preferred: string | undefined,
+  ): number | undefined {
+    const now = this.#clock.now();
+    const best = (isWanted: (index: number) => boolean): number | undefined =>
+      pickHost(this.#loadsOf(lane), now, (index) => among.has(index) && isWanted(index));
+    const isHealthy = (index: number): boolean => !isAvoided(this.#loadOf(lane, index), now);
+    const mayHaveKey = (index: number): boolean =>
+      key === undefined ||
+      now - (this.#refusals.get(`${index} ${key}`) ?? Number.NEGATIVE_INFINITY) > REFUSAL_MS;
+    return (
+      best((index) => this.#hosts[index]?.id === preferred && isHealthy(index)) ??
+      best(mayHaveKey) ??
+      best(() => true)
+    );
+  }
+
+  /** Whether a call that has waited for one host should go to another. */
+  shouldMove({ lane }: Flow, from: number, to: number): boolean {
+    const [source, target] = [this.#loadOf(lane, from), this.#loadOf(lane, to)];
+    return this.#hosts[to]?.isConnected !== false && shouldMove(source, target, this.#clock.now());
+  }
+
+  /** Counts a connection attempt as a call in flight on its host. */
+  async track({ lane }: Flow, index: number, connecting: Promise<unknown>): Promise<void> {
+    let outcome: Outcome = 'failed';
+    this.#started(lane, index);
+    try {
+      await connecting;
+      outcome = 'cancelled';
+    } finally {
+      this.#finished(lane, index, outcome, 0);
+    }
+  }
+
+  /**
+   * Waits until a call may start on a host. The call counts toward the host's load at once.
+   * @returns undefined if its patience has run out.
+   */
+  async enter({ lane, key }: Flow, index: number, patience: Patience): Promise<Slot | undefined> {
+    const clock = this.#clock;
+    const since = clock.now();
+    const held: { readonly id: string; readonly queue: CallQueue }[] = [];
+    const leave = ({ id, queue }: (typeof held)[number]): void => {
+      queue.leave();
+      if (queue.isIdle) this.#queues.delete(id);
+    };
+    this.#started(lane, index);
+    let waitedMs = 0;
+    // A key's own queue comes first, so that its burst does not wait in front of other keys.
+    for (const name of lane === 'key' ? [key ?? '', undefined] : [undefined]) {
+      const id = JSON.stringify([index, lane, name]);
+      const queue = this.#queues.get(id) ?? this.#newQueue(index, lane, name);
+      this.#queues.set(id, queue);
+      if (!queue.tryEnter()) {
+        const ms = patience.ms - (patience.isExtensible ? 0 : waitedMs);
+        if (!(await queue.wait({ ...patience, ms }))) {
+          held.forEach(leave);
+          this.#finished(lane, index, 'cancelled', 0);
+          return undefined;
+        }
+        waitedMs = clock.now() - since;
+      }
+      held.push({ id, queue });
+    }
+    const startedAt = clock.now();
+    const release = (outcome?: Outcome, error?: BzzzError): void => {
+      this.#finished(lane, index, outcome ?? 'cancelled', outcome ? clock.now() - startedAt : 0);
+      if (key !== undefined && error && lacksKey(error))
+        this.#refusals.set(`${index} ${key}`, clock.now());
+      const isAbandoned = outcome === 'cancelled' || error?.details.silent === true;
+      const isOverload = isAbandoned || (error !== undefined && isOverloaded(error));
+      for (const [i, one] of held.entries()) {
+        if (outcome === 'responded') one.queue.completed();
+        if (isAbandoned) one.queue.expired(since);
+        if (isOverload) one.queue.overloaded(startedAt);
+        // Only a backlog needs slowing down. A single call backs off by itself.
+        if (isOverload && i === 0 && one.queue.hasWaiting)
+          clock.after(pauseMs(error), () => leave(one));
+        else leave(one);
+      }
+    };
+    return { waitedMs, release };
+  }
+
+  #newQueue(index: number, lane: Lane, key: string | undefined): CallQueue {
+    const maxLimit = key === undefined ? LANE_LIMITS[lane] : KEY_LIMIT;
+    const isAdaptive = lane === 'key' ? key !== undefined : isUniform(lane);
+    const onStall = (): void =>
+      this.#warn(
+        `calls${key ? ` with key ${key}` : ''} have been queued for over ${STALL_MS / 1_000} s, ` +
+          `because earlier ones on ${this.#hosts[index]?.name} have not finished`,
+      );
+    return new CallQueue({ maxLimit, isAdaptive, onStall }, this.#clock);
+  }
+
+  #loadsOf(lane: Lane): HostLoad[] {
+    const loads = this.#loads.get(lane) ?? [];
+    this.#loads.set(lane, loads);
+    while (loads.length < this.#hosts.length) loads.push(UNKNOWN_LOAD);
+    return loads;
+  }
+
+  #loadOf(lane: Lane, index: number): HostLoad {
+    return this.#loadsOf(lane)[index] ?? UNKNOWN_LOAD;
+  }
+
+  #started(lane: Lane, index: number): void {
+    this.#loadsOf(lane)[index] = callStarted(this.#loadOf(lane, index));
+  }
+
+  #finished(lane: Lane, index: number, outcome: Outcome, ms: number): void {
+    const loads = this.#loadsOf(lane);
+    const others = loads.filter((_, other) => other !== index);
+    const sampleMs = isUniform(lane) ? ms : 0;
+    const load = this.#loadOf(lane, index);
+    loads[index] = callFinished(load, outcome, sampleMs, this.#clock.now(), others);
+    if (outcome !== 'cancelled') this.#lastLanes[index] = lane;
+  }
+}
+
+const pauseMs = (error: BzzzError | undefined): number =>
+  Math.min(PAUSE_MS.max, Math.max(PAUSE_MS.min, Number(error?.details.waitMs) || 0));

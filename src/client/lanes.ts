@@ -1,0 +1,50 @@
+/**
+ * Sorts calls into *lanes*. Each lane has its own queue, connections and latency on each host, so one
+ * kind of work cannot starve another, and a host whose writes are slow can still serve reads. Pure.
+ * @module
+ */
+import type { HostRequest } from './host.ts';
+import { type CallKind, isKeyOperation } from './retry-policy.ts';
+
+export type Lane = 'key' | 'write' | 'read' | 'consistent' | 'other' | 'transfer' | 'stream';
+
+/**
+ * The most calls in flight on one host, each of which needs a connection. Their sum is below the 256
+ * connections of a control socket. Those that can take long stay within a token's limits on the daemon.
+ */
+export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
+  key: 64,
+  write: 32,
+  read: 24,
+  consistent: 16,
+  other: 16,
+  transfer: 24,
+  stream: 64,
+};
+
+/** One key gets half of its lane, because its requests may wait for approval for hours. */
+export const KEY_LIMIT = LANE_LIMITS.key / 2;
+
+/** The most calls of one lane, running or queued, on all hosts together. */
+export const MAX_CALLS = 32_768;
+
+/** Larger content is replicated in blocks, with progress reports. */
+export const INLINE_BYTES = 32_768;
+
+/** Whether the calls of a lane are so alike that their duration says something about the host. */
+export const isUniform = (lane: Lane): boolean =>
+  lane !== 'other' && lane !== 'transfer' && lane !== 'stream';
+
+export interface LaneCall extends Pick<HostRequest, 'method' | 'path' | 'body'> {
+  readonly kind: CallKind;
+  readonly isStream?: boolean;
+}
+
+export function laneOf({ kind, method, path, body, isStream }: LaneCall): Lane {
+  if (isStream) return 'stream';
+  if (path.startsWith('/v1/records/content?')) return 'transfer';
+  if (kind === 'read') return /[?&]consistent=/.test(path) ? 'consistent' : 'read';
+  if (kind === 'write')
+    return body && ('size' in body ? body.size : body.length) > INLINE_BYTES ? 'transfer' : 'write';
+  return kind === 'sign' || isKeyOperation(method, path) ? 'key' : 'other';
+}

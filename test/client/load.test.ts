@@ -1,0 +1,346 @@
+/** The client under bursts, overload and slow hosts, with modelled daemons in virtual time. */
+import { getEventListeners } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { Client } from '../../src/client/client.ts';
+import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
+import { KEY_LIMIT, LANE_LIMITS, MAX_CALLS } from '../../src/client/lanes.ts';
+import type { ConnectorOptions } from '../../src/client/types.ts';
+import { memoryWrites } from '../../src/client/write-store.ts';
+import { type TestClock, testClock, testRandom } from '../support/world.ts';
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+const responseOf = (status: number, value: unknown): HostResponse => ({
+  status,
+  type: 'application/json',
+  chunks: (async function* () {
+    yield new TextEncoder().encode(JSON.stringify(value));
+  })(),
+});
+
+/** A daemon that works on one request at a time, and finishes those that its client has abandoned. */
+class ModelHost implements Host {
+  readonly id: string;
+  readonly name: string;
+  readonly #clock: TestClock;
+  #freeAt = 0;
+  workMs = 30;
+  /** The time that a request takes in addition, without keeping the host busy. */
+  delayMs: (request: HostRequest) => number = () => 0;
+  refuse: (request: HostRequest) => BzzzError | undefined = () => undefined;
+  open = 0;
+  peak = 0;
+  requests = 0;
+  polls = 0;
+
+  constructor(id: string, clock: TestClock) {
+    this.id = id;
+    this.name = id;
+    this.#clock = clock;
+  }
+
+  async send(request: HostRequest): Promise<HostResponse> {
+    const { path, signal } = request;
+    if (path === '/livez') return responseOf(200, { polls: ++this.polls });
+    this.requests++;
+    this.peak = Math.max(this.peak, ++this.open);
+    const error = this.refuse(request);
+    const now = this.#clock.now();
+    if (error === undefined && path.startsWith('/v1/records/watch')) {
+      const ended = new Promise((done) => signal.addEventListener('abort', done));
+      const chunks = (async function* () {
+        yield new TextEncoder().encode(': open\n\n');
+        await ended;
+      })();
+      void ended.then(() => this.open--);
+      return { status: 200, type: 'text/event-stream', chunks };
+    }
+    if (error === undefined) this.#freeAt = Math.max(now, this.#freeAt) + this.workMs;
+    const ms = (error ? 1 : this.#freeAt - now) + this.delayMs(request);
+    await new Promise<void>((done, fail) => {
+      if (ms !== NEVER) this.#clock.after(ms, done);
+      signal.addEventListener('abort', () => fail(new Error('aborted')));
+    }).finally(() => this.open--);
+    if (error) return responseOf(error.http, { error: error.toShape() });
+    return responseOf(200, { version: 1, address: 'ucxl://shared:n@lab:t/a', bytes: '' });
+  }
+
+  close(): void {}
+}
+
+function cluster(options: ConnectorOptions = { backend: 'real' }, size = 3) {
+  const clock = testClock(0);
+  const hosts = Array.from({ length: size }, (_, i) => new ModelHost(`h${i}`, clock));
+  const warnings: string[] = [];
+  const random = testRandom('load');
+  const client = new Client(options, {
+    hosts,
+    clock,
+    idleClock: clock,
+    store: memoryWrites(),
+    random: (length) => random.bytes(length),
+    warn: (text) => warnings.push(text),
+  });
+  let count = 0;
+  const address = () => `ucxl://shared:n@lab:t/${count++}`;
+  const ended: { readonly code: string; readonly since: number; readonly ms: number }[] = [];
+  const start = (call: Promise<unknown>): void => {
+    const since = clock.now();
+    const end = (code: string) => ended.push({ code, since, ms: clock.now() - since });
+    call.then(
+      () => end('ok'),
+      (error) => end(error.code),
+    );
+  };
+  /** Advances the clock, and calls `each` before every step of 10 ms. */
+  const pass = async (ms: number, each?: (step: number) => void): Promise<void> => {
+    for (let step = 0; step < ms / 10; step++) {
+      each?.(step);
+      await setImmediate();
+      clock.advance(10);
+    }
+    await setImmediate();
+  };
+  const tally = (): Record<string, number> => {
+    const codes: Record<string, number> = {};
+    for (const { code } of ended) codes[code] = (codes[code] ?? 0) + 1;
+    return codes;
+  };
+  const deadline = (ms: number): AbortSignal => {
+    const abort = new AbortController();
+    clock.after(ms, () => abort.abort());
+    return abort.signal;
+  };
+  const calls = {
+    sign: (more = {}) => client.sign('release', 'message', more),
+    put: (more = {}) => client.put(address(), 'x', more),
+    get: (more = {}) => client.get(address(), { consistent: true, ...more }),
+  };
+  const first = hosts[0] as ModelHost;
+  return { client, hosts, first, warnings, ended, calls, address, start, pass, tally, deadline };
+}
+
+const times = (count: number, each: () => void): void => {
+  for (let i = 0; i < count; i++) each();
+};
+const sum = (hosts: readonly ModelHost[], field: 'requests' | 'open'): number =>
+  hosts.reduce((all, host) => all + host[field], 0);
+
+describe('a burst', () => {
+  it.each(['sign', 'put', 'get'] as const)(
+    'of 2,000 calls of %s succeeds at full speed, over a bounded number of connections',
+    async (kind) => {
+      const { hosts, calls, start, pass, tally, warnings } = cluster();
+      times(2_000, () => start(calls[kind]()));
+      // Three hosts complete 100 calls a second.
+      await pass(21_000);
+      expect(tally()).toEqual({ ok: 2_000 });
+      expect(sum(hosts, 'requests')).toBe(2_000);
+      for (const { peak, polls } of hosts) {
+        expect(peak).toBeLessThanOrEqual(32);
+        expect(polls).toBeLessThanOrEqual(11);
+      }
+      expect(warnings).toEqual([]);
+    },
+  );
+
+  it.each(['sign', 'put'] as const)('of %s ends at its deadline with BUSY', async (kind) => {
+    const { calls, start, pass, tally, ended } = cluster();
+    times(2_000, () => start(calls[kind]({ timeoutMs: 3_000 })));
+    await pass(5_100);
+    expect(ended).toHaveLength(2_000);
+    expect(tally().BUSY).toBeGreaterThan(1_500);
+    expect(tally().DAEMON_UNREACHABLE).toBeUndefined();
+    expect(ended.filter(({ code, ms }) => code === 'BUSY' && ms > 3_010)).toEqual([]);
+  });
+
+  it('ends at once when its signal aborts, which has a single listener', async () => {
+    const { hosts, calls, start, pass, tally } = cluster();
+    const abort = new AbortController();
+    times(2_000, () => start(calls.sign({ signal: abort.signal })));
+    await pass(10);
+    expect(getEventListeners(abort.signal, 'abort')).toHaveLength(1);
+    abort.abort();
+    await pass(0);
+    expect([tally(), sum(hosts, 'open')]).toEqual([{ INTERRUPTED: 2_000 }, 0]);
+    expect(getEventListeners(abort.signal, 'abort')).toHaveLength(0);
+  });
+
+  it('past the limit is refused at once, and does not delay other work', async () => {
+    const { client, calls, start, pass, tally, ended } = cluster();
+    times(MAX_CALLS + 5, () => start(calls.sign()));
+    await pass(0);
+    expect(tally()).toEqual({ BUSY: 5 });
+    ended.length = 0;
+    let isWritten = false;
+    void calls.put().then(() => (isWritten = true));
+    await pass(1_000);
+    expect(isWritten).toBe(true);
+    await client.close();
+  });
+
+  it('times out if the hosts hang, although its calls have no deadline', async () => {
+    const { hosts, calls, start, pass, ended } = cluster();
+    for (const host of hosts) host.delayMs = () => NEVER;
+    times(500, () => start(calls.put()));
+    await pass(15_000);
+    expect(ended.filter(({ code }) => code !== 'ok')).toHaveLength(500);
+  });
+});
+
+it('signatures that wait for approval delay no other key, and their queue warns', async () => {
+  const { client, first, calls, start, pass, tally, warnings } = cluster(undefined, 1);
+  first.delayMs = ({ path }) => (path.includes('key=guarded') ? NEVER : 0);
+  times(100, () => start(client.sign('guarded', 'message')));
+  await pass(40_000);
+  expect(first.open).toBe(KEY_LIMIT);
+  expect(warnings).toEqual([expect.stringMatching(/calls with key guarded have been queued/)]);
+  start(calls.sign());
+  await pass(100);
+  expect(tally()).toEqual({ ok: 1 });
+  await client.close();
+});
+
+describe('at three times the capacity', () => {
+  it.each([
+    ['sign', 'signal', 300],
+    ['sign', 'signal', 2_000],
+    ['put', 'signal', 1_000],
+    ['put', 'timeoutMs', 1_000],
+  ] as const)(
+    'over half of the throughput of %s remains, with a %s of %i ms',
+    async (kind, how, ms) => {
+      const { calls, start, pass, tally, deadline } = cluster();
+      const limit = () => (how === 'signal' ? { signal: deadline(ms) } : { timeoutMs: ms });
+      await pass(20_000, () => times(3, () => start(calls[kind](limit()))));
+      expect(tally().ok).toBeGreaterThan(0.6 * 2_000);
+    },
+  );
+
+  it('a call without a deadline still gets its turn', async () => {
+    const { calls, start, pass, deadline } = cluster();
+    const overload = () => times(3, () => start(calls.sign({ signal: deadline(1_000) })));
+    await pass(5_000, overload);
+    let signed = 0;
+    times(200, () => void calls.sign().then(() => signed++));
+    await pass(6_000, overload);
+    expect(signed).toBe(200);
+  });
+});
+
+describe('hosts that refuse calls as BUSY', () => {
+  const BUSY = new BzzzError('BUSY', 'this host is overloaded');
+
+  it('get few retries, and are not reported as unreachable', async () => {
+    const { client, hosts, calls, start, pass, tally } = cluster({ backend: 'hybrid' });
+    for (const host of hosts) host.refuse = () => BUSY;
+    await pass(10_000, (step) => step % 5 === 0 && start(calls.get()));
+    await pass(6_000);
+    expect(tally()).toEqual({ BUSY: 200 });
+    // Each call tries every host once.
+    expect(sum(hosts, 'requests')).toBeLessThan(1.25 * 3 * 200);
+    for (const host of hosts) host.refuse = () => undefined;
+    start(calls.get());
+    await pass(50);
+    expect(tally().ok).toBe(1);
+    await client.close();
+  });
+
+  it('slow a burst down to their rate limit', async () => {
+    const { hosts, calls, start, pass, tally } = cluster();
+    const tokens = hosts.map(() => 0);
+    for (const [i, host] of hosts.entries()) {
+      host.workMs = 1;
+      host.refuse = () => {
+        const left = tokens[i] ?? 0;
+        tokens[i] = Math.max(0, left - 1);
+        return left < 1 ? BUSY : undefined;
+      };
+    }
+    tokens.fill(100);
+    times(2_000, () => start(calls.put()));
+    await pass(20_000, () => tokens.splice(0, 3, ...tokens.map((count) => count + 1)));
+    expect(tally()).toEqual({ ok: 2_000 });
+  });
+
+  it.each([
+    ['the client', 3 * LANE_LIMITS.stream, undefined],
+    ['the hosts', 48, 16],
+  ])('make a watch throw above the limit of %s, and nothing else', async (_, most, perHost) => {
+    const { client, hosts, calls, address, start, pass, tally } = cluster({ backend: 'hybrid' });
+    for (const host of hosts) {
+      host.refuse = ({ path }) =>
+        path.includes('/watch') && host.open > (perHost ?? NEVER) ? BUSY : undefined;
+    }
+    times(most + 12, () => start(client.watch(address(), { after: '0.0' }).next()));
+    await pass(15_000);
+    start(calls.get());
+    await pass(100);
+    expect(tally()).toEqual({ BUSY: 12, ok: 1 });
+    await client.close();
+  });
+});
+
+describe('one slow host of three', () => {
+  describe.each([
+    ['takes 300 ms longer', () => 300],
+    ['takes 3 s longer', () => 3_000],
+    ['pauses for 900 ms of each second', (now: number) => Math.max(0, 900 - (now % 1_000))],
+  ])('that %s', (_, delayAt) => {
+    it.each(['sign', 'put', 'get'] as const)(
+      'hardly delays %s, and is used again',
+      async (kind) => {
+        const { first, calls, start, pass, ended, tally } = cluster();
+        let now = 0;
+        const load = (step: number): void => {
+          now += 10;
+          if (step % 3 === 0) start(calls[kind]());
+        };
+        await pass(3_000, load);
+        first.delayMs = () => delayAt(now);
+        await pass(60_000, load);
+        expect(Object.keys(tally())).toEqual(['ok']);
+        const later = ended.filter(({ since }) => since > 13_000);
+        expect(later.filter(({ ms }) => ms > 100).length).toBeLessThan(later.length / 100);
+        first.delayMs = () => 0;
+        await pass(125_000, (step) => step % 50 === 0 && load(0));
+        const before = first.requests;
+        await pass(3_000, () => start(calls[kind]()));
+        expect(first.requests - before).toBeGreaterThan(50);
+      },
+    );
+  });
+
+  it('that never finishes a signature costs a worker one aborted call', async () => {
+    const { first, calls, start, pass, ended, tally, deadline } = cluster();
+    first.delayMs = () => NEVER;
+    let started = 0;
+    await pass(25_000, () => {
+      if (started > ended.length) return;
+      started++;
+      start(calls.sign({ signal: deadline(5_000) }));
+    });
+    expect(tally().INTERRUPTED).toBe(1);
+  });
+
+  it('gives up its share of a burst', async () => {
+    const { first, calls, start, pass, tally } = cluster();
+    first.workMs = 1_000;
+    times(1_000, () => start(calls.sign()));
+    await pass(30_000);
+    expect(tally()).toEqual({ ok: 1_000 });
+  });
+});
+
+it('a host that refuses a key is tried last for that key', async () => {
+  const { client, first, calls, start, pass, tally } = cluster();
+  const refusal = new BzzzError('REFUSED_BY_POLICY', 'no', { details: { rule: 'requester' } });
+  first.refuse = ({ path }) => (path.includes('key=release') ? refusal : undefined);
+  await pass(5_000, (step) => step % 5 === 0 && start(calls.sign()));
+  expect([tally(), first.requests]).toEqual([{ ok: 100 }, 1]);
+  start(client.sign('other', 'message'));
+  await pass(50);
+  expect(first.requests).toBe(2);
+});
