@@ -1,7 +1,9 @@
 /**
  * Fetches leader certificates from peers. A leader certificate is the set of signed votes that
  * elected the leader of a term. When a voter sends a much higher term, this node asks that voter
- * for the term's certificate. Without a certificate, the term is ignored (machine/terms.ts).
+ * for the term's certificate. Without a certificate, the term is ignored (machine/terms.ts), until the
+ * voter has insisted on it for ten seconds. A faulty voter can push an honest one far ahead in small
+ * steps, and a voter never lowers its term, so it would otherwise never follow a leader again.
  * @module
  */
 import type { PeerId, Term } from '../base/brands.ts';
@@ -47,14 +49,16 @@ export async function fetchCertificate(
 }
 
 export interface TermProofsDeps extends CertificateSource, Pick<Env, 'clock' | 'log'> {
+  /** Returns this node's term. */
+  readonly term: () => Term;
   readonly proven: (term: Term) => void;
 }
 
 /** Minimum interval between requests to the same voter. */
 const RETRY_MS = 1_000;
 /**
- * {@link TermProofs.unproven} lists a voter after this long without proof. Shorter delays are
- * normal after a restart.
+ * After this long without proof, a term is adopted, or its sender is listed in
+ * {@link TermProofs.unproven}. Shorter delays are normal after a restart.
  */
 const UNPROVEN_MS = 10_000;
 
@@ -72,7 +76,7 @@ export class TermProofs {
     this.#deps = deps;
   }
 
-  /** Returns the voters that keep sending a term that has no certificate, or is above the ceiling. */
+  /** Returns the voters that keep sending a term that this node cannot adopt. */
   unproven(): readonly PeerId[] {
     const now = this.#deps.clock.now();
     return [...this.#claims]
@@ -87,17 +91,21 @@ export class TermProofs {
     const known = this.#claims.get(peer);
     if (known !== undefined && now - known.at < RETRY_MS) return;
     const continues = known !== undefined && now - known.at < UNPROVEN_MS;
-    this.#claims.set(peer, { term, at: now, since: continues ? known.since : now });
-    fetchCertificate(this.#deps, peer, term).then(
-      () => {
-        // The machine ignores such a term, so keep reporting its sender.
-        if (!isAboveCeiling(term, chain().view.term, clock.wallMs())) this.#claims.delete(peer);
-        proven(term);
-      },
-      (error: unknown) => {
-        const { code, message } = toBzzzError(error);
-        log.debug({ peer, term, code, message }, 'failed to verify the term reported by host');
-      },
-    );
+    const since = continues ? known.since : now;
+    this.#claims.set(peer, { term, at: now, since });
+    const accept = (): void => {
+      // The machine ignores such a term, so keep reporting its sender.
+      if (!isAboveCeiling(term, chain().view.term, clock.wallMs())) this.#claims.delete(peer);
+      proven(term);
+    };
+    // Going back to a lower term always needs proof.
+    if (now - since > UNPROVEN_MS && term > this.#deps.term()) {
+      accept();
+      return;
+    }
+    fetchCertificate(this.#deps, peer, term).then(accept, (error: unknown) => {
+      const { code, message } = toBzzzError(error);
+      log.debug({ peer, term, code, message }, 'failed to verify the term reported by host');
+    });
   }
 }

@@ -21,7 +21,7 @@ function send(from: Signer, to: LabNode, message: Message): void {
   lab.net.inject({ from: from.peerId, to: to.peerId, topic: ELECTION_TOPIC, body });
 }
 
-it('warns about a voter that sends a far higher term without proof for ten seconds', async () => {
+it('warns about a voter that sends a term above the ceiling for ten seconds', async () => {
   lab = new ElectionLab(3);
   await lab.start(2);
   const leader = await lab.leader();
@@ -29,7 +29,7 @@ it('warns about a voter that sends a far higher term without proof for ten secon
   const { term: rosterTerm, epoch } = leader.roster.view;
   const claim = {
     type: 'beat-reply',
-    term: (2 ** 40) as Term,
+    term: (LIMITS.term - 1) as Term,
     round: 1,
     rosterTerm,
     epoch,
@@ -44,6 +44,32 @@ it('warns about a voter that sends a far higher term without proof for ten secon
   ]);
   expect(leader.election.term).toBe(term);
   await sleep(10_000);
+  expect(leader.election.warnings()).toEqual([]);
+});
+
+it('catches up with an honest voter that a faulty one has pushed far ahead', async () => {
+  lab = new ElectionLab(3);
+  await lab.start(3);
+  const leader = await lab.leader();
+  const victim = await lab.follower();
+  const liar = [ada, ben, cyd].find(
+    ({ peerId }) => ![leader.peerId, victim.peerId].includes(peerId),
+  );
+  const { term: rosterTerm, epoch } = leader.roster.view;
+  const { term } = leader.election;
+  const far = term + 3 * LIMITS.termStep;
+  for (let next = term + LIMITS.termStep; next <= far; next += LIMITS.termStep)
+    send(liar as Signer, victim, {
+      type: 'beat-reply',
+      term: next as Term,
+      round: 1,
+      rosterTerm,
+      epoch,
+    });
+  await sleep(5_000);
+  expect([leader.election.term, victim.election.term]).toEqual([term, far]);
+  await until('all are in one term', () => lab.living.every(({ election }) => election.term > far));
+  await lab.leader();
   expect(leader.election.warnings()).toEqual([]);
 });
 

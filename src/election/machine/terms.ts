@@ -14,6 +14,7 @@
  * | a voter, slightly higher                | accepted                                         |
  * | a voter, much higher                    | ignored until a leader certificate proves it     |
  * | the same, while our elections fail      | accepted                                         |
+ * | the same, for ten seconds               | accepted (term-proofs.ts)                        |
  *
  * If one voter sends a forged or corrupted term, the other voters therefore elect a leader without
  * that voter. If they cannot, they accept its term without proof. The term may be genuine, since
@@ -28,7 +29,7 @@
  * | what operators see                            | when                                       |
  * | --------------------------------------------- | ------------------------------------------ |
  * | the event `election.refused`, a debug log     | a message was rejected                     |
- * | a warning in `bzzz status`                    | a voter gave no proof for ten seconds      |
+ * | a warning in `bzzz status`                    | a voter stays above the ceiling            |
  * | a warning in the log at startup               | this node discarded an impossible term     |
  * @module
  */
@@ -87,7 +88,7 @@ export function enterBranch(step: StepContext): void {
   persist(step, { term, votedFor: state.hard.votedFor, accepted: null, branch });
 }
 
-/** Adopts `term` after a certificate has proved that a leader was elected in it. */
+/** Adopts `term` after a certificate has proved it, or a voter has insisted on it. */
 export function onProven(step: StepContext, term: Term): void {
   const { hard } = step.state;
   if (!mayAdopt(step, term)) return;
