@@ -16,15 +16,17 @@ import type { ClusterId } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Env, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { Timer } from '../base/task.ts';
 import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
+import { type AuditRetention, MAX_RETENTION_MS } from './schemas.ts';
 
 export interface AuditLogOptions {
-  /** The maximum total size of all rows. @default 256 MiB */
+  /** The maximum total size of all rows. It is read on each use. @default LIMITS.auditLogBytes */
   readonly maxBytes?: number;
   /** The delay from the first unsigned row to the next checkpoint. @default 60,000 */
   readonly checkpointMs?: number;
@@ -58,9 +60,12 @@ export interface AuditState {
   readonly dropped: number;
 }
 
-const DEFAULT_MAX_BYTES = 256 * 1_048_576;
 /** A full log deletes rows until 1/`DROP_DIVISOR` of its capacity is free. */
 const DROP_DIVISOR = 8;
+/** The time constant of the log's growth rate, an exponential moving average. */
+const RATE_WINDOW_MS = 5 * 60_000;
+/** The rows of the start are spread over at least this time. */
+const MIN_UPTIME_MS = 60_000;
 const DEFAULT_CHECKPOINT_MS = 60_000;
 /**
  * Rows that record a signature are batched for this long. Writing each at once would delay the disk
@@ -130,7 +135,7 @@ async function hasCheckpoint(
 /** The write side of the audit log. `AuditReader` is the read side. */
 export class AuditLog {
   readonly #deps: AuditLogDeps;
-  readonly #maxBytes: number;
+  readonly #options: AuditLogOptions;
   readonly #checkpointMs: number;
   #head: Head;
   #checkpointed: Head;
@@ -140,6 +145,10 @@ export class AuditLog {
   #bytes = 0;
   /** The total size of the rows up to the last checkpoint. */
   #checkpointedBytes = 0;
+  readonly #openedAt: number;
+  /** The size of the rows appended up to `#grownAt`, each weighted by its age at that time. */
+  #growth = 0;
+  #grownAt: number;
   #queued: KeyValueOp[] = [];
   #lost = 0;
   /** Lost events that no `audit.lost` row has reported yet. */
@@ -157,7 +166,8 @@ export class AuditLog {
 
   private constructor(options: AuditLogOptions, deps: AuditLogDeps, head: Head, floor: number) {
     this.#deps = deps;
-    this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
+    this.#options = options;
+    this.#openedAt = this.#grownAt = deps.clock.now();
     this.#checkpointMs = options.checkpointMs ?? DEFAULT_CHECKPOINT_MS;
     this.#retryTimer = new Timer(deps.clock);
     this.#batchTimer = new Timer(deps.clock);
@@ -221,6 +231,7 @@ export class AuditLog {
     const { row, bytes } = encodeRow(this.#head, event, wallMs);
     this.#head = { seq: row.seq, hash: hashOf(bytes) };
     this.#bytes += bytes.length + KEY_BYTES;
+    this.#grow(bytes.length + KEY_BYTES);
     this.#queued.push({ type: 'put', key: rowKey(row.seq), value: bytes });
     // A host that signed for a peer is writing the session's result right now, so a row that is
     // written at once shares that commit.
@@ -239,6 +250,26 @@ export class AuditLog {
       lost: this.#lost,
       dropped: this.#dropped,
     };
+  }
+
+  /** How long a row is kept at least, if the log goes on growing at its present rate. */
+  retention(): AuditRetention {
+    this.#grow(0);
+    const uptimeMs = Math.max(this.#grownAt - this.#openedAt, MIN_UPTIME_MS);
+    const windowMs = RATE_WINDOW_MS * (1 - Math.exp(-uptimeMs / RATE_WINDOW_MS));
+    const keptBytes = this.#maxBytes * (1 - 1 / DROP_DIVISOR);
+    const retentionMs = Math.min(MAX_RETENTION_MS, (keptBytes / this.#growth) * windowMs);
+    return { capacityBytes: this.#maxBytes, retentionMs: Math.round(retentionMs) };
+  }
+
+  #grow(bytes: number): void {
+    const now = this.#deps.clock.now();
+    this.#growth = this.#growth * Math.exp((this.#grownAt - now) / RATE_WINDOW_MS) + bytes;
+    this.#grownAt = now;
+  }
+
+  get #maxBytes(): number {
+    return this.#options.maxBytes ?? LIMITS.auditLogBytes;
   }
 
   /** Writes the queued rows now. If that fails, they stay queued and {@link state} reports them. */

@@ -6,7 +6,7 @@
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import type { Direct, Env, KeyValue, Signer } from '../base/ports.ts';
-import { AuditLog } from './audit-log.ts';
+import { AuditLog, type AuditLogOptions } from './audit-log.ts';
 import type { KeyDirectory } from './key-references.ts';
 import { AuditReader } from './reader.ts';
 import { Witness } from './witness.ts';
@@ -30,11 +30,14 @@ export interface Audit {
 }
 
 /** @throws DISK_FAILED. */
-export async function openAudit({ store, ...deps }: AuditDeps): Promise<Audit> {
+export async function openAudit(
+  options: AuditLogOptions,
+  { store, ...deps }: AuditDeps,
+): Promise<Audit> {
   const kv = store.sub('audit');
   const witness = new Witness({ ...deps, kv, self: deps.signer.peerId });
   const onCheckpoint = (checkpoint: Uint8Array): void => witness.broadcast(checkpoint);
-  const log = await AuditLog.open({}, { ...deps, kv, node: store.sub('node'), onCheckpoint });
+  const log = await AuditLog.open(options, { ...deps, kv, node: store.sub('node'), onCheckpoint });
   const reader = new AuditReader({ ...deps, kv, log, witness });
   const close = async (): Promise<void> => {
     await witness.idle();

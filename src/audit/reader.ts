@@ -78,7 +78,26 @@ export class AuditReader {
       sinceMs: since === undefined ? undefined : Date.parse(since),
       untilMs: until === undefined ? undefined : Date.parse(until),
     };
-    return after === undefined ? this.#newest(filter, limit) : this.#after(after, filter, limit);
+    const isBackward = after === undefined;
+    const page = await (isBackward
+      ? this.#newest(filter, limit)
+      : this.#after(after, filter, limit));
+    // Read the floor only now, because a full log may drop rows during the scan.
+    const { floor } = log.state;
+    // Without a start, a full page of the newest rows covers only the time of those rows.
+    const isRecent = isBackward && since === undefined && page.rows.length >= limit;
+    if (floor <= (after ?? 0) || isRecent) return page;
+    const deletedBefore = await this.#oldestTime(floor);
+    return (filter.sinceMs ?? 0) > Date.parse(deletedBefore) ? page : { ...page, deletedBefore };
+  }
+
+  /** The time of the first readable row after the floor, or else the present time. */
+  async #oldestTime(floor: number): Promise<string> {
+    for await (const stored of this.#rowsAfter(floor)) {
+      const [row] = read(stored);
+      if (row !== undefined) return row.time;
+    }
+    return new Date(this.#deps.clock.wallMs()).toISOString();
   }
 
   /**

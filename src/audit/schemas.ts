@@ -38,8 +38,26 @@ export const auditQuery = z.strictObject({
 export type AuditQuery = z.output<typeof auditQuery>;
 
 /** @property next the value of `after` for the next page. */
-export const auditPage = z.strictObject({ rows: z.array(auditRow), next: count });
+export const auditPage = z.strictObject({
+  rows: z.array(auditRow),
+  next: count,
+  deletedBefore: time.optional().meta({
+    description:
+      'The time of the oldest stored entry. Present if the search covers earlier entries, which were dropped or archived.',
+  }),
+});
 export type AuditPage = ViewOf<typeof auditPage>;
+
+/** The estimate for an idle log. */
+export const MAX_RETENTION_MS = 365 * 86_400_000;
+
+export const auditRetention = z.strictObject({
+  capacityBytes: count,
+  retentionMs: count.meta({
+    description: 'How long an entry is kept at the rate of the last few minutes, up to a year',
+  }),
+});
+export type AuditRetention = ViewOf<typeof auditRetention>;
 
 export const auditVerified = z.strictObject({
   valid: z.boolean(),

@@ -215,6 +215,9 @@ export const LIMITS = {
   /** The record that names the leader. */
   headBytes: 4_096,
   candidates: 16,
+  /** The default of `audit.capacity`. */
+  auditLogBytes: 256 * 1_048_576,
+  /** The default of `dht.capacity`. The number of records grows in proportion to that setting. */
   recordStoreBytes: 256 * 1_048_576,
   recordStoreRecords: 262_144,
   /** Extra capacity that is reserved for key certificates, roster entries and leader records. */

@@ -187,6 +187,14 @@ export const HOST = {
     'Add an audit log entry whenever a client reads content',
     { live: true },
   ),
+  auditCapacity: defineSetting(
+    'audit.capacity',
+    'BZZZ_AUDIT_CAPACITY',
+    is.size(2 ** 20, 2 ** 40),
+    LIMITS.auditLogBytes,
+    'Size of the audit log, beyond which its oldest entries are dropped',
+    { defaultText: '256MiB', live: true },
+  ),
   notifyUrl: defineSetting(
     'notify.url',
     'BZZZ_NOTIFY_URL',

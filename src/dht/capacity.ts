@@ -1,10 +1,13 @@
 /**
- * Divides the setting `storage.capacity` into the quotas of the file store. Pure.
+ * Divides the setting `storage.capacity` into the quotas of the file store, and derives the
+ * limits of the record store from `dht.capacity`. Pure.
  *
  * Each kind of data has a fixed part, so that large files cannot crowd out the version records
  * that every host needs.
  * @module
  */
+
+import { LIMITS } from '../base/limits.ts';
 
 export const DEFAULT_CAPACITY = 32 * 1_073_741_824;
 
@@ -29,3 +32,8 @@ export const quotasOf = (capacity: number): Quotas => ({
 });
 
 export const DEFAULT_QUOTAS = quotasOf(DEFAULT_CAPACITY);
+
+export const recordStoreLimits = (maxBytes: number): { maxBytes: number; maxRecords: number } => ({
+  maxBytes,
+  maxRecords: Math.floor((maxBytes / LIMITS.recordStoreBytes) * LIMITS.recordStoreRecords),
+});

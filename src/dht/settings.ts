@@ -83,6 +83,14 @@ export const DHT_SETTINGS = {
     'Interval at which hosts compare their replicas and send the missing ones',
     { defaultText: '1h' },
   ),
+  dhtCapacity: defineSetting(
+    'dht.capacity',
+    'BZZZ_DHT_CAPACITY',
+    is.size(2 ** 26, 2 ** 32),
+    LIMITS.recordStoreBytes,
+    'Size of the record store, beyond which the oldest signing results are evicted',
+    { defaultText: '256MiB' },
+  ),
   storageCapacity: defineSetting(
     'storage.capacity',
     'BZZZ_STORAGE_CAPACITY',

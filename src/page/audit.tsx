@@ -26,7 +26,8 @@ import { SignatureList } from './state.tsx';
 import { Text } from './text.tsx';
 
 type Filter = Routes['GET /v1/audit']['query'];
-type Row = Routes['GET /v1/audit']['result']['rows'][number];
+type Page = Routes['GET /v1/audit']['result'];
+type Row = Page['rows'][number];
 
 const PAGE_SIZE = 50;
 const EXCERPT = { rows: 8, days: 30 } as const;
@@ -36,10 +37,11 @@ const DAY_MS = 86_400_000;
 const refusals = new WeakMap<Connector, unknown>();
 
 /** Returns matching rows, newest first. */
-async function fetchRows(connector: Connector, query: Filter): Promise<readonly Row[]> {
+async function fetchRows(connector: Connector, query: Filter): Promise<Page> {
   if (refusals.has(connector)) throw refusals.get(connector);
   try {
-    return (await connector.call('GET /v1/audit', { query })).rows.toReversed();
+    const page = await connector.call('GET /v1/audit', { query });
+    return { ...page, rows: page.rows.toReversed() };
   } catch (thrown) {
     if (missingScope(thrown) !== undefined) refusals.set(connector, thrown);
     throw thrown;
@@ -93,8 +95,9 @@ export function AuditView({ query }: Route): JSX.Element {
       {missingScope(page.error) === undefined && <Filters query={query} />}
       <Card title="Events">
         <Loaded query={page}>
-          {(rows) => (
+          {({ rows, deletedBefore }) => (
             <>
+              <Deleted before={deletedBefore} />
               <Events rows={rows.slice(0, PAGE_SIZE)} none="No events match the filters." />
               <p class="pager">
                 {query.before && <a href={pageAt('')}>Newest events</a>}
@@ -195,9 +198,23 @@ export function RecentEvents(props: {
     <Card title={props.title} action={<a href={url}>Show in audit log</a>}>
       <p class="soft">Only the events that {nameOf(overview.self)} recorded.</p>
       <Loaded query={events}>
-        {(rows) => <Events rows={rows} none={`No events in the last ${EXCERPT.days} days.`} />}
+        {({ rows, deletedBefore }) => (
+          <>
+            {rows.length < EXCERPT.rows && <Deleted before={deletedBefore} />}
+            <Events rows={rows} none={`No events in the last ${EXCERPT.days} days.`} />
+          </>
+        )}
       </Loaded>
     </Card>
+  );
+}
+
+function Deleted({ before }: { readonly before: string | undefined }): JSX.Element | null {
+  if (before === undefined) return null;
+  return (
+    <p class="notice">
+      Events before <Time of={before} /> were dropped or archived, so some may be missing.
+    </p>
   );
 }
 

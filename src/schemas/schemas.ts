@@ -9,6 +9,7 @@
  */
 
 import { z } from 'zod';
+import { auditRetention } from '../audit/schemas.ts';
 import { violations } from '../audit/violations.ts';
 import {
   count,
@@ -178,6 +179,7 @@ export const diagnosis = z.strictObject({
       description:
         'Conditions that may be intended, and do not affect the exit code of `bzzz doctor`',
     }),
+  auditLog: auditRetention.optional(),
   /** Reachability of each other member by a fresh dial: `there` is outbound, `back` inbound. */
   ways: z.array(
     z.strictObject({

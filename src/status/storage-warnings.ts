@@ -35,7 +35,7 @@ export function recordStoreWarnings(
     warning(
       'record-store-full',
       `${full} and will evict the oldest results at 100% (${writer} wrote the most records, ${records})`,
-      'save any old results that you still need, or add record-store-full to node.ignore_warnings',
+      'raise dht.capacity, save any old results that you still need, or add record-store-full to node.ignore_warnings',
     ),
   ];
 }
@@ -176,7 +176,7 @@ export function auditWarnings({
   dropped,
 }: Pick<AuditState, 'used' | 'waiting' | 'lost' | 'dropped'>): readonly Warning[] {
   const out: Warning[] = [];
-  const archive = run('bzzz audit archive --before TIME FILE');
+  const archive = run('bzzz audit archive --before TIME FILE', ', or raise audit.capacity');
   if (used >= NEARLY_FULL) {
     const then = 'and its oldest entries will be dropped at 100%';
     out.push(

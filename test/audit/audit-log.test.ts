@@ -4,7 +4,9 @@
  */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
+import { rowKey } from '../../src/audit/layout.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
+import { MAX_RETENTION_MS } from '../../src/audit/schemas.ts';
 import { inheritRpc } from '../../src/audit/witness.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
@@ -196,9 +198,82 @@ describe('the audit log', () => {
     await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
     expect(log.state.dropped).toBe(0);
   });
+
+  it('follows a change of its capacity', async () => {
+    const host = new AuditHost(ann);
+    const options = { maxBytes: 640_000 };
+    const log = await host.open(options);
+    for (let n = 0; n < 400; n++) log.append(event('key.sign'));
+    await log.checkpoint();
+    await log.checkpoint();
+    expect(log.state.floor).toBe(0);
+    options.maxBytes = 32_000;
+    await log.checkpoint();
+    expect(log.state.floor).toBeGreaterThan(200);
+    expect(log.state.used).toBeLessThan(1);
+  });
+
+  it('estimates how long it keeps rows at the present rate', async () => {
+    const host = new AuditHost(ann);
+    const maxBytes = 100_000_000;
+    const log = await host.open({ maxBytes });
+    const ratioAt = async (everyMs: number, forMs: number): Promise<number> => {
+      const before = log.state.used;
+      for (let ms = 0; ms < forMs; ms += everyMs) {
+        host.clock.advance(everyMs);
+        log.append(event('key.sign'));
+      }
+      await log.flush();
+      return log.retention().retentionMs / (((7 / 8) * forMs) / (log.state.used - before));
+    };
+    expect(await ratioAt(200, 120_000)).toBeCloseTo(1, 1);
+    expect(await ratioAt(2_000, 3_600_000)).toBeCloseTo(1, 1);
+    host.clock.advance(86_400_000);
+    expect(log.retention()).toEqual({ capacityBytes: maxBytes, retentionMs: MAX_RETENTION_MS });
+  });
+
+  it('starts without reading the rows before its last checkpoint', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let n = 0; n < 400; n++) log.append(event('key.sign'));
+    await log.close();
+    // A scan would count the new size of this row.
+    const key = [...host.map.keys()].find((name) => name.endsWith(rowKey(200))) ?? '';
+    expect(host.map.has(key)).toBe(true);
+    host.map.set(key, new Uint8Array(1_000_000));
+    expect((await host.open()).state.used).toBeLessThan(1.1 * log.state.used);
+  });
 });
 
 describe('a query', () => {
+  it('says where the log starts if it covers deleted rows', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const reader = host.reader(log);
+    const start = host.clock.wallMs();
+    const at = (second: number): string => new Date(start + 1_000 * second).toISOString();
+    for (let second = 1; second <= 10; second++)
+      log.append(event('key.sign'), Date.parse(at(second)));
+    expect(await reader.page({ since: at(-1) })).not.toHaveProperty('deletedBefore');
+    await log.moveFloor((await reader.part(Date.parse(at(5)))).end);
+    const { floor } = log.state;
+    const covering = [
+      {},
+      { key: 'other' },
+      { since: at(1), until: at(3) },
+      { since: at(4), limit: 1 },
+      { after: floor - 1, limit: 1 },
+    ];
+    for (const query of covering) expect((await reader.page(query)).deletedBefore).toBe(at(5));
+    for (const query of [
+      { limit: 2 },
+      { since: at(6) },
+      { after: floor },
+      { after: 0, since: at(6) },
+    ])
+      expect(await reader.page(query)).not.toHaveProperty('deletedBefore');
+  });
+
   it('pages forwards from a row and backwards from the end, across blocks', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();

@@ -207,3 +207,20 @@ it('does not let one holder invent a verified operation or an approver', async (
   expect(rows[1]?.callers).toMatchObject([{ attribution: 'reported' }]);
   expect(operationsText(rows, String, false)).toContain('approved by ben, cy (DISPUTED)');
 });
+
+it.each<[Partial<ClusterQuery>, string[]]>([
+  [{}, ['attic']],
+  [{ since: timeAt(5) }, ['attic']],
+  [{ since: timeAt(11) }, []],
+  [{ limit: 1 }, []],
+  [{ limit: 3 }, ['attic']],
+])('names the logs that lack a part of the period of %j', async (query, hosts) => {
+  const attic = logOf('attic', [asked('2', {}, { at: 10 }), asked('3', {}, { at: 20 })]);
+  const page: HostLog['page'] = async (given) => ({
+    ...((await attic.page(given)) as object),
+    deletedBefore: timeAt(10),
+  });
+  const logs = [{ host: 'attic', page }, logOf('cellar', [signed('1')])];
+  const { deletedBefore } = await searchCluster(logs, { limit: 50, ...query });
+  expect([...deletedBefore]).toEqual(hosts.map((host) => [host, timeAt(10)]));
+});

@@ -51,6 +51,16 @@ it('prints one event per line and escapes control characters', async () => {
   expect(JSON.parse((await bzzz('audit', '--json')).stdout)).toEqual({ rows: [row], next: 7 });
 });
 
+it('says that part of the period was deleted, also in a pipe', async () => {
+  const page = { rows: [], next: 7, deletedBefore: '2026-01-01T00:00:00.000Z' };
+  h.node.set('audit', { ...audit, page: async () => page });
+  const { code, stdout, stderr } = await bzzz('audit', '--since', '7d');
+  expect([code, stdout]).toEqual([0, expect.not.stringContaining('2026')]);
+  expect(stderr).toMatch(/incomplete.*before\s+2026-01-01T00:00:00.000Z/s);
+  const json = await bzzz('audit', '--json');
+  expect([JSON.parse(json.stdout), json.stderr]).toEqual([page, '']);
+});
+
 it('explains obscure actions and rules, and omits the empty derivation path', async () => {
   const row: AuditRow = {
     ...{ seq: 7, prev: HASH, time: '2026-01-01T00:00:00.000Z', actor: 'owner' },

@@ -58,3 +58,11 @@ it('`config diff` names the hosts that set election timing to its default', asyn
   );
   expect((await run('config diff --quiet')).stdout).not.toContain('election.timeout');
 });
+
+it('`doctor` says how long the audit log lasts', async () => {
+  const auditLog = { capacityBytes: 2 ** 28, retentionMs: 7.5 * 3_600_000 };
+  h.node.set('diagnose', async () => ({ findings: [], ways: [], auditLog }));
+  expect((await run('doctor')).stdout).toBe(
+    'no problems found\nthe audit log keeps entries for about 7h 30m at the present rate (audit.capacity is 256 MiB)\n',
+  );
+});

@@ -244,12 +244,14 @@ const diagnose = operation({
   trust: { oneHost: 'ownState' },
   needs: 'daemon',
   response: s.diagnosis,
-  run: (context) =>
-    diagnosisOf(
+  run: async (context) => ({
+    ...(await diagnosisOf(
       context.settings.effective.config,
       context.log,
       context.node && (() => nodeFacts(context)),
-    ),
+    )),
+    ...(context.node && { auditLog: context.node.audit.log.retention() }),
+  }),
 });
 
 const listPeers = operation({

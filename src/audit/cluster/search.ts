@@ -44,17 +44,20 @@ export interface ClusterSearch {
   readonly more: boolean;
   /** The entries that hosts suppressed under their rate limits, in the part that was read. */
   readonly omitted: number;
+  /** By host, the start of each log that lacks a part of the searched period. */
+  readonly deletedBefore: ReadonlyMap<string, string>;
   /** The logs that could not be read to the end, by host. */
   readonly failures: ReadonlyMap<string, BzzzError>;
 }
 
 /** How far apart the entries of one operation are expected to be, including clock skew. */
 const SPREAD_MS = 15 * 60_000;
-/** Bounds the memory for a host that invents rows without end. A full log has this size. */
+/** Bounds the memory for a host that invents rows without end. It is a log's default capacity. */
 const LOG_BYTES = 256 * 1_048_576;
 
 const pageSchema = z.object({
   rows: z.array(z.object({ ...auditRow.shape, time: z.iso.datetime() })).max(MAX_PAGE_SIZE),
+  deletedBefore: z.iso.datetime().optional(),
 });
 
 /** A backward cursor over one log. */
@@ -63,6 +66,7 @@ class Cursor {
   /** Older entries may be unread. It is -Infinity at the end, and after a failure. */
   horizonMs = Number.POSITIVE_INFINITY;
   error: BzzzError | undefined;
+  deletedBefore: string | undefined;
   #before: number | undefined;
   #bytes = 0;
 
@@ -84,7 +88,7 @@ class Cursor {
   async #page(query: AuditQuery): Promise<readonly AuditRow[]> {
     const before = this.#before;
     const response = await this.log.page({ ...query, before, limit: MAX_PAGE_SIZE });
-    const rows = pageSchema.safeParse(response).data?.rows;
+    const { rows, deletedBefore } = pageSchema.safeParse(response).data ?? {};
     if (!rows?.every(({ seq }, i) => seq < (rows[i + 1]?.seq ?? before ?? Infinity)))
       throw new BzzzError('BAD_MESSAGE', 'the host sent invalid audit log entries');
     this.#bytes += JSON.stringify(rows).length;
@@ -94,6 +98,7 @@ class Cursor {
         'too many entries; narrow the search with --key, --since or --until',
       );
     this.#before = rows[0]?.seq;
+    this.deletedBefore = deletedBefore;
     // The median ignores a few rows that were written with a wrong clock.
     const middle = rows.length < MAX_PAGE_SIZE ? undefined : rows[rows.length >> 1];
     this.horizonMs = middle === undefined ? -Infinity : Date.parse(middle.time);
@@ -156,10 +161,17 @@ export async function searchCluster(
       some.every(({ timeMs }) => timeMs > horizonMs + SPREAD_MS),
     );
     if (horizonMs > -Infinity && (found.length < limit || !isComplete)) continue;
+    // The hosts were asked for a longer period. Without `since`, a full result starts at its first row.
+    const oldestMs = found.length < limit ? undefined : newest[0]?.[0]?.timeMs;
+    const startMs = since ? Date.parse(since) : (oldestMs ?? 0);
+    const deleted = cursors.flatMap(({ log, deletedBefore: time }) =>
+      time !== undefined && startMs <= Date.parse(time) ? [[log.host, time] as const] : [],
+    );
     return {
       operations: newest.map(operationOf),
       more: found.length > limit || horizonMs > -Infinity,
       omitted,
+      deletedBefore: new Map(deleted),
       failures: new Map(cursors.flatMap(({ log, error }) => (error ? [[log.host, error]] : []))),
     };
   }

@@ -18,7 +18,12 @@ import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { parseInteger, parseOptionalTime } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
-import { type AuditOptions, DEFAULT_LIMIT, noUserEntries } from './audit-notices.ts';
+import {
+  type AuditOptions,
+  DEFAULT_LIMIT,
+  deletedEntries,
+  noUserEntries,
+} from './audit-notices.ts';
 
 const MAX_LIMIT = 100_000;
 /** The default timeouts of a host's first response, of a page, and of a whole log. */
@@ -155,7 +160,7 @@ export async function listCluster(context: Context, options: AuditOptions): Prom
   const { logs, members, missing } = await openLogs(context);
   const { peer } = options;
   const via = peer && (field.peerId.safeParse(peer).data ?? resolveMember(members, peer));
-  const { failures, ...found } = await searchCluster(logs, { ...query, via });
+  const { failures, deletedBefore, ...found } = await searchCluster(logs, { ...query, via });
   context.signal.throwIfAborted();
   const { operations, more, omitted } = found;
   const read = logs.filter(({ host }) => !failures.has(host));
@@ -163,7 +168,11 @@ export async function listCluster(context: Context, options: AuditOptions): Prom
   const nameOf = nameLookup(members, context.full);
   for (const [peerId, { message }] of failures)
     missing.push({ peerId, name: nameOf(peerId), reason: message });
-  const hosts = read.map(({ host }) => ({ peerId: host, name: nameOf(host) }));
+  const hosts = read.map(({ host }) => ({
+    peerId: host,
+    name: nameOf(host),
+    deletedBefore: deletedBefore.get(host),
+  }));
   context.result({ ...found, hosts, missing }, () =>
     operationsText(operations, nameOf, context.full),
   );
@@ -171,6 +180,7 @@ export async function listCluster(context: Context, options: AuditOptions): Prom
     ...missing.map(({ name, reason }) =>
       visible(`cannot read the audit log of ${name}: ${reason}`),
     ),
+    ...[...deletedBefore].map(([host, time]) => visible(deletedEntries(time, nameOf(host)))),
     ...(operations.some(({ disputed }) => disputed)
       ? ['the hosts disagree about who requested the operations that are marked DISPUTED']
       : []),

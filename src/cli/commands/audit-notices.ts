@@ -74,6 +74,9 @@ export async function auditNotices(
 export const noUserEntries = (user: string): string =>
   `no matching entries for user ${quoted(user)}; check the name with \`bzzz user ls\``;
 
+export const deletedEntries = (before: string, host?: string): string =>
+  `the result may be incomplete: the entries${host ? ` of ${host}` : ''} before ${before} were dropped or archived`;
+
 /** Values of `--actor` that do not name a cluster member. */
 const ACTORS: readonly string[] = ['owner', 'group', 'mcp', 'self'];
 

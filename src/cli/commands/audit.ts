@@ -34,7 +34,13 @@ import {
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { type AuditOptions, auditNotices, DEFAULT_LIMIT, noUserEntries } from './audit-notices.ts';
+import {
+  type AuditOptions,
+  auditNotices,
+  DEFAULT_LIMIT,
+  deletedEntries,
+  noUserEntries,
+} from './audit-notices.ts';
 
 const FOLLOW_MS = 1_000;
 /** The default timeout. It is long because the log may be large, and `--timeout` overrides it. */
@@ -54,12 +60,15 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
       query: { ...query, ...times, ...(after === undefined ? {} : { after }) },
       timeoutMs: context.timeoutMs ?? VERIFY_MS,
     });
+  const gapOf = ({ deletedBefore }: AuditPage): readonly string[] =>
+    deletedBefore === undefined ? [] : [visible(deletedEntries(deletedBefore))];
   let current = await page();
   if (!follow) {
     const nameOf = await namesOrIds(context, client);
     context.result(current, ({ rows }) =>
       table(HEAD, cellsOf(context, rows, nameOf), widthOf(context)),
     );
+    context.warn(gapOf(current));
     if (!context.showsProgress) {
       if (query.user && current.rows.length === 0) context.warn([noUserEntries(query.user)]);
       return;
@@ -72,6 +81,8 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
   if (!context.json) context.data(table([], [head.map(padded)]));
   const namesIn = streamNames(context, client);
   for (;;) {
+    // The lines of JSON are entries, and have no place for this warning.
+    context.warnAlways(gapOf(current));
     if (context.json) for (const row of current.rows) context.data(`${JSON.stringify(row)}\n`);
     else {
       const nameOf = await namesIn(current.rows);

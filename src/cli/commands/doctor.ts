@@ -4,7 +4,10 @@
  * @module
  */
 
+import { MAX_RETENTION_MS } from '../../audit/schemas.ts';
 import { counted } from '../../base/counted.ts';
+import { durationText } from '../../base/duration-text.ts';
+import { sizeText } from '../../base/size-text.ts';
 import { traitsOf } from '../../base/warning-ids.ts';
 import type { Reach } from '../../net/diagnostics/types.ts';
 import { isClientPackage } from '../../system/version.ts';
@@ -36,8 +39,19 @@ const withId = <T extends { readonly id: string; readonly text: string }>(entry:
   text: `${entry.text} [${entry.id}]`,
 });
 
+function retentionText({
+  host,
+  retentionMs,
+  capacityBytes,
+}: NonNullable<Diagnosis['auditLog']>): string {
+  const log = `the audit log${host === undefined ? '' : ` of ${visible(host)}`}`;
+  const time =
+    retentionMs < MAX_RETENTION_MS ? `about ${durationText(retentionMs)}` : 'over a year';
+  return `${log} keeps entries for ${time} at the present rate (audit.capacity is ${sizeText(capacityBytes)})\n`;
+}
+
 function diagnosisText(
-  { findings, notes = [], ways, hosts }: Diagnosis,
+  { findings, notes = [], ways, hosts, auditLog }: Diagnosis,
   { io, tableWidth }: Context,
 ): string {
   // Scripts expect "no problems found" and no warning whenever the exit code is 0.
@@ -61,6 +75,7 @@ function diagnosisText(
     notes.length === 0
       ? ''
       : `to silence a note${warnings.length > 0 ? ' or warning' : ''}, ${SILENCE}`,
+    auditLog === undefined ? '' : retentionText(auditLog),
   ].join('');
   if (ways.length === 0) return found;
   const title = hosts === undefined ? '' : `connections of ${visible(hosts[0] ?? '')}:\n`;

@@ -4,6 +4,7 @@
  * @module
  */
 import { z } from 'zod';
+import { type AuditRetention, auditRetention } from '../../audit/schemas.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { traitsOf } from '../../base/warning-ids.ts';
 import { LEVELS } from '../../net/diagnostics/types.ts';
@@ -23,6 +24,8 @@ const MAX_CHARS = 1_000;
 export interface Diagnosis extends DiagnosisResponse {
   /** The hosts of a login that responded. `ways` has the connections of the first. */
   readonly hosts?: readonly string[];
+  /** With a login, it is that of the host that keeps its entries for the shortest time. */
+  readonly auditLog?: (AuditRetention & { readonly host?: string }) | undefined;
 }
 
 type Finding = DiagnosisResponse['findings'][number];
@@ -36,6 +39,7 @@ const reportSchema = z.object({
   notes: z
     .array(entry.extend({ level: z.literal('warning').optional().catch(undefined) }))
     .default([]),
+  auditLog: z.object(auditRetention.shape).optional(),
   ways: z.array(z.object(diagnosis.shape.ways.element.shape)),
 });
 
@@ -66,9 +70,15 @@ export async function examineHosts(context: Context): Promise<Diagnosis> {
     ...failures.map(({ client, value }) => [client.name, [failureOf(value)]] as const),
     ...responses.map(({ client, value }) => [client.name, value.findings] as const),
   ]);
+  const [auditLog] = responses
+    .flatMap(({ client, value }) =>
+      value.auditLog ? { ...value.auditLog, host: client.name } : [],
+    )
+    .sort((a, b) => a.retentionMs - b.retentionMs);
   return {
     findings: LEVELS.flatMap((level) => findings.filter((one) => one.level === level)),
     notes: union(responses.map(({ client, value }) => [client.name, value.notes])),
+    ...(auditLog && { auditLog }),
     ways: responses[0]?.value.ways.slice(0, MAX_ENTRIES) ?? [],
     hosts: responses.map(({ client }) => client.name),
   };

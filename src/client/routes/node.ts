@@ -251,6 +251,7 @@ export interface NodeRoutes {
     result: {
       findings: { id: string; level: 'error' | 'warning'; text: string; remedy: string }[];
       notes?: { id: string; level?: 'warning'; text: string; remedy: string }[];
+      auditLog?: { capacityBytes: number; retentionMs: number };
       ways: {
         peerId: string;
         name: string;
@@ -733,6 +734,7 @@ export interface NodeRoutes {
         details?: Record<string, string | number | boolean | string[]>;
       }[];
       next: number;
+      deletedBefore?: string;
     };
   };
   'GET /v1/audit/verify': {
