@@ -12,6 +12,7 @@ import { checkOwner, checkTarget, type Grant } from '../auth/scope.ts';
 import { NO_QUERY, validate } from '../base/api-input.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import type { DiskStall } from '../node/readiness/disk-stall.ts';
 import { runAs } from '../system/limits/sender.ts';
 import { nextTurn } from '../system/system.ts';
 import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
@@ -191,12 +192,15 @@ export class Api {
     const target = hasTarget ? operation.target?.(context, call) : undefined;
     if (target !== undefined) checkTarget(grant, target);
 
+    const stall = daemon?.node?.diskStall;
+    const abandoned = stream && new AbortController();
     const run = async (): Promise<Result> => {
+      // The front end discards the rest of a failed upload, which must not pass for its end.
+      const body = call.stream && abandoned && abortable(call.stream, abandoned.signal);
       try {
         const isRepeatable = operation.retry === 'always' || operation.retry === 'with-key';
-        if (!isRepeatable) return await operation.run(context, { ...call, target });
-        // The front end discards the rest of a failed upload, which must not pass for its end.
-        const upload = call.stream && abortable(call.stream, this.#running.signal);
+        if (!isRepeatable) return await operation.run(context, { ...call, target, stream: body });
+        const upload = body && abortable(body, this.#running.signal);
         const work = operation.run(context, { ...call, target, stream: upload });
         return await this.#running.track(work);
       } catch (thrown) {
@@ -205,7 +209,9 @@ export class Api {
     };
     const handover = isReplicated(operation) ? daemon?.node?.departures.handover : undefined;
     const guarded = handover ? () => handover.guardWrite(run) : run;
-    return operation.isExpensive ? this.#shedder.run(signal, guarded) : guarded();
+    const bounded = () =>
+      stall === undefined ? guarded() : unlessStalled(stall, operation, grant, guarded, abandoned);
+    return operation.isExpensive ? this.#shedder.run(signal, bounded) : bounded();
   }
 
   async #findKeyId(
@@ -239,6 +245,36 @@ export class Api {
 
 const isReplicated = ({ isReplicated, scope }: Operation): boolean =>
   isReplicated ?? (scope === 'write' || scope === 'sign' || scope === 'revoke');
+
+/** How long a request that may not need the disk can run while the disk is hung. */
+const STALL_GRACE_SECONDS = 10;
+
+/**
+ * Refuses a request that would wait for a stalled disk, and fails one that is already waiting. Only
+ * clients on the network can fail over, so the others are served until the disk is hung.
+ * @param abandoned is aborted if the request fails.
+ * @throws DISK_FAILED, with `details.sent: false` if nothing was started.
+ */
+async function unlessStalled<Result>(
+  stall: DiskStall,
+  operation: Operation,
+  grant: Grant,
+  run: () => Promise<Result>,
+  abandoned: AbortController | undefined,
+): Promise<Result> {
+  const { audit, scope, isExpensive, whileStalled } = operation;
+  if (audit === undefined && !isExpensive) return run();
+  const needsDisk = scope !== 'read' && audit !== undefined && !whileStalled;
+  const canFailOver = isExpensive && typeof grant !== 'string';
+  if ((needsDisk && stall.isHung) || (canFailOver && stall.isAside))
+    throw stall.error().withDetails({ sent: false });
+  try {
+    return await stall.bound(run(), needsDisk ? 0 : STALL_GRACE_SECONDS);
+  } catch (thrown) {
+    abandoned?.abort(thrown);
+    throw thrown;
+  }
+}
 
 /**
  * The API keeps serving while the node shuts down, so a request can find the store closed. That is

@@ -203,6 +203,7 @@ const TABLE = {
   'approval-pending': { severity: 'note' },
   'no-leader': { severity: 'note', clusterWide: true, notify: 'each', releasedBare: true },
   'peer-violations': { severity: 'note', notify: 'each', joiner: '; ' },
+  'disk-elsewhere': { severity: 'note', clusterWide: true, joiner: '; ' },
   'slow-host': { severity: 'note', joiner: '; ' },
   'slow-handshake': { severity: 'note', joiner: '; ' },
   'high-latency': { severity: 'note', joiner: '; ' },

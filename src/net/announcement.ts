@@ -27,6 +27,10 @@ import { ROLES, type Role } from '../roster/types.ts';
  */
 export type RestoreStage = 'voter' | 'demoted';
 
+/** `stalled`: writes take seconds, or never complete. `failed`: the disk is full, or writes fail. */
+export const DISK_PROBLEMS = ['stalled', 'failed'] as const;
+export type DiskProblem = (typeof DISK_PROBLEMS)[number];
+
 /** Lets hosts that have the same webhook choose one sender (`src/status/notify`). */
 export interface NotifyState {
   /** A truncated hash of the webhook's URL, in hex. */
@@ -76,6 +80,7 @@ export interface Announcement {
   readonly backupMissing?: true;
   /** The host abstains from elections because it was restored from a backup. */
   readonly restored?: RestoreStage;
+  readonly disk?: DiskProblem;
   /** Set while the host is a learner. */
   readonly learner?: LearnerProgress;
   /** Set if the host sends notifications. */
@@ -125,6 +130,7 @@ const schema = wireObject({
   backupOutdated: z.literal(true).exactOptional(),
   backupMissing: z.literal(true).exactOptional(),
   restored: z.enum(['voter', 'demoted']).exactOptional(),
+  disk: z.enum(DISK_PROBLEMS).exactOptional(),
   learner: wireObject({ done: field.uint, total: field.uint }).exactOptional(),
   notify: wireObject({ receiver: field.text(64), sinceMs: field.uint }).exactOptional(),
   access: field.text(64).exactOptional(),

@@ -18,7 +18,7 @@ import type { Peering } from './peering/peering.ts';
 export interface WarningSources {
   peers(): readonly Pick<
     PeerStatus,
-    'peerId' | 'connected' | 'minRttMs' | 'clockErrorMs' | 'slow'
+    'peerId' | 'connected' | 'minRttMs' | 'clockErrorMs' | 'slow' | 'announcement'
   >[];
   readonly violations: { list(): readonly Offender[] };
   readonly peering: Pick<Peering, 'slowHandshakes' | 'relayed'>;
@@ -59,6 +59,12 @@ export function networkWarnings(network: WarningSources): readonly Warning[] {
     const what = `${name} is slow: ${times}, so this host avoids it where it can`;
     const fix = run('bzzz doctor', ` on ${name}, and check its disk, CPU load and network link`);
     out.push(warning('slow-host', what, fix));
+  }
+  for (const { peerId, connected, announcement } of peers) {
+    if (!connected || announcement?.disk === undefined) continue;
+    const problem = announcement.disk === 'stalled' ? 'stalled or very slow' : 'full or failing';
+    const what = `the disk of ${nameOf(peerId)} is ${problem}`;
+    out.push(warning('disk-elsewhere', what, run('bzzz doctor', ` on ${nameOf(peerId)}`)));
   }
   for (const { peerId, clockErrorMs } of peers) {
     if (clockErrorMs === 0) continue;

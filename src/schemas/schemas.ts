@@ -27,6 +27,7 @@ import { SEVERITIES } from '../base/warning-ids.ts';
 import { healthStatus } from '../dht/health.ts';
 import { DATA_KINDS, REFUSAL_REASONS } from '../dht/refusal.ts';
 import { jobField } from '../election/jobs/types.ts';
+import { DISK_PROBLEMS } from '../net/announcement.ts';
 import { LEVELS, REACHES } from '../net/diagnostics/types.ts';
 import { ROLES } from '../roster/types.ts';
 import { learner } from './overview-schemas.ts';
@@ -290,6 +291,9 @@ export const peer = z.strictObject({
   voter: z.boolean(),
   learner,
   ready: z.boolean(),
+  disk: z.enum(DISK_PROBLEMS).optional().meta({
+    description: 'Present while the host reports that its disk is stalled, or is full or failing',
+  }),
   connected: z.boolean(),
   rttMs: z.number().nullable(),
   slow: z.boolean().optional().meta({

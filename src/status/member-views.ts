@@ -89,6 +89,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
       voter: member.voter,
       ...(announcement?.learner && { learner: announcement.learner }),
       ready: isReady(peer),
+      ...(connected && announcement?.disk && { disk: announcement.disk }),
       connected,
       rttMs: peer.rttMs,
       ...(peer.slow && { slow: true }),

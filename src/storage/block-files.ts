@@ -13,6 +13,7 @@ import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
 import { formatFile, lowerFormat, raiseFormat } from './format.ts';
 import { SpaceKeeper } from './space-keeper.ts';
+import { WriteWatchdog } from './write-watchdog.ts';
 
 const FILE_NAME = /^\d{12}$/;
 
@@ -24,6 +25,7 @@ export function blockFiles(
   db: string,
   root: KeyValue,
   reserve: DiskReserve = new SpaceKeeper(db),
+  watchdog = new WriteWatchdog(),
 ): BlockFiles {
   const dir = join(db, 'blocks');
   const pathOf = (id: number): string => join(dir, String(id).padStart(12, '0'));
@@ -36,13 +38,19 @@ export function blockFiles(
     });
     await syncDir(db);
   };
+  const writing = <A extends unknown[]>(work: (...args: A) => Promise<void>) =>
+    onDisk((...args: A) => {
+      // Each write to a hung disk would block one of libuv's few threads, which reads need too.
+      const refusal = watchdog.refusal();
+      return refusal === undefined ? watchdog.track(work(...args)) : Promise.reject(refusal);
+    });
   return {
     list: onDisk(async () => {
       const names = (await readdir(dir).catch(ignoreMissing)) ?? [];
       return names.filter((name) => FILE_NAME.test(name)).map(Number);
     }),
     reserve,
-    write: onDisk(async (id, parts) => {
+    write: writing(async (id, parts) => {
       try {
         prepared ??= prepare();
         await prepared;
@@ -68,7 +76,7 @@ export function blockFiles(
       }
       return true;
     }),
-    remove: onDisk((id) => unlink(pathOf(id)).catch(ignoreMissing)),
+    remove: writing((id) => unlink(pathOf(id)).catch(ignoreMissing)),
     retire: onDisk(async () => {
       prepared = undefined;
       await lowerFormat(root, formatFile(db), 'blocks');

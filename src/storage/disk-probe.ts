@@ -25,8 +25,8 @@ export interface DiskState {
   /** Infinity until the first measurement. */
   readonly freeBytes: number;
   readonly freeInodes: number;
-  /** How long the current write has been pending, or 0 if there is none. */
-  readonly waitingMs: number;
+  /** When the last successful write began. */
+  readonly probedAt?: number | undefined;
   /** The durations of the last two writes, newest first. */
   readonly lastMs: readonly number[];
 }
@@ -42,7 +42,8 @@ export class DiskProbe {
   };
   #isReading = false;
   #readAt = Number.NEGATIVE_INFINITY;
-  #writingSince: number | undefined;
+  #isWriting = false;
+  #probedAt: number | undefined;
   #wroteAt = Number.NEGATIVE_INFINITY;
 
   constructor(store: Pick<Store, 'root' | 'freeSpace'>, clock: Clock) {
@@ -57,11 +58,10 @@ export class DiskProbe {
   }
 
   get state(): DiskState {
-    const since = this.#writingSince;
     return {
       freeBytes: this.#free.bytes,
       freeInodes: this.#free.inodes,
-      waitingMs: since === undefined ? 0 : this.#clock.now() - since,
+      probedAt: this.#probedAt,
       lastMs: this.#lastMs,
     };
   }
@@ -75,7 +75,7 @@ export class DiskProbe {
     // A full disk refuses most writes in advance, so none of them would reveal a failed compaction.
     const isFull = shortage(this.#free, MIN_FREE) !== undefined;
     const intervalMs = isUrgent || isFull ? URGENT_INTERVAL_MS : INTERVAL_MS;
-    if (this.#writingSince !== undefined || idleMs < intervalMs) return;
+    if (this.#isWriting || idleMs < intervalMs) return;
     void this.#write();
   }
 
@@ -90,15 +90,16 @@ export class DiskProbe {
 
   async #write(): Promise<void> {
     const since = this.#clock.now();
-    this.#writingSince = since;
+    this.#isWriting = true;
     try {
       const row = utf8Bytes(String(this.#clock.wallMs()));
       await this.#store.root.sub('fitness').put(KEY, row, { sync: true });
       this.#lastMs = [this.#clock.now() - since, ...this.#lastMs].slice(0, 2);
+      this.#probedAt = since;
     } catch {
       // The store records the error, and reports it through `writeError`.
     } finally {
-      this.#writingSince = undefined;
+      this.#isWriting = false;
       this.#wroteAt = this.#clock.now();
     }
   }

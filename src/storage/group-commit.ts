@@ -10,6 +10,7 @@ import { systemCode } from '../base/errors.ts';
 import type { WriteOptions } from '../base/ports.ts';
 import type { Database } from './reopen-after-failure.ts';
 import { WriteBacklog } from './write-backlog.ts';
+import { WriteWatchdog } from './write-watchdog.ts';
 
 /** Within a group, the last change to a key wins. */
 type Change =
@@ -30,20 +31,36 @@ interface Request {
 /** Commits writes in groups, in arrival order. */
 class GroupCommitter {
   readonly #commit: (changes: readonly Change[], options: Options) => Promise<void>;
+  readonly #watchdog: WriteWatchdog;
   readonly #backlog = new WriteBacklog();
+  /**
+   * The writes with `retry` that a hung disk has refused. They are newer than the pending writes,
+   * whereas the backlog is older, so they cannot share it.
+   */
+  readonly #deferred = new WriteBacklog();
   #pending: Request[] = [];
   #sync = false;
   #running: Promise<void> | undefined;
   /** Ends the wait for more writes, if there is one. */
   #endWait: (() => void) | undefined;
 
-  constructor(commit: (changes: readonly Change[], options: Options) => Promise<void>) {
+  constructor(
+    commit: (changes: readonly Change[], options: Options) => Promise<void>,
+    watchdog: WriteWatchdog,
+  ) {
     this.#commit = commit;
+    this.#watchdog = watchdog;
   }
 
   /** Resolves when the changes are in the database and, with `sync`, fsynced. */
   write(changes: readonly Change[], options: WriteOptions): Promise<void> {
     const { sync = false, immediate = false } = options;
+    const refusal = this.#running && this.#watchdog.refusal();
+    if (refusal !== undefined) {
+      if (options.retry) this.#deferred.add(changes, sync);
+      return Promise.reject(refusal);
+    }
+    this.#queueDeferred();
     return new Promise((done, failed) => {
       this.#pending.push({ changes, options, done, failed });
       this.#sync ||= sync;
@@ -69,8 +86,18 @@ class GroupCommitter {
       this.#pending = [];
       this.#sync = false;
       await this.#write(group, options);
+      this.#queueDeferred();
     }
     this.#running = undefined;
+  }
+
+  #queueDeferred(): void {
+    if (this.#deferred.changes.size === 0) return;
+    const changes = [...this.#deferred.changes.values()];
+    this.#deferred.clear();
+    // The callers have already received an error. After a failure, the backlog keeps the changes.
+    this.#pending.push({ changes, options: { retry: true, sync: true }, done() {}, failed() {} });
+    this.#sync = true;
   }
 
   #waitForMore(): Promise<void> {
@@ -85,7 +112,8 @@ class GroupCommitter {
     const hasBacklog = last.size > 0;
     for (const { changes } of group) for (const change of changes) last.set(change.key, change);
     try {
-      await this.#commit([...last.values()], hasBacklog ? { sync: true } : options);
+      const commit = this.#commit([...last.values()], hasBacklog ? { sync: true } : options);
+      await this.#watchdog.track(commit);
     } catch (error) {
       if (group.length === 1) {
         for (const request of group) this.#fail(request, error);
@@ -110,9 +138,12 @@ class GroupCommitter {
  * Patches `db.put`, `db.del` and `db.batch` to use group commit.
  * @returns a function that waits until no write is pending.
  */
-export function commitInGroups(db: Database): () => Promise<void> {
+export function commitInGroups(db: Database, watchdog = new WriteWatchdog()): () => Promise<void> {
   const batch = db.batch.bind(db) as (changes: Change[], options: Options) => Promise<void>;
-  const committer = new GroupCommitter((changes, options) => batch([...changes], options));
+  const committer = new GroupCommitter(
+    (changes, options) => batch([...changes], options),
+    watchdog,
+  );
   db.put = ((key: string, value: Uint8Array, options: WriteOptions = {}) =>
     committer.write([{ type: 'put', key, value }], options)) as Database['put'];
   db.del = ((key: string, options: WriteOptions = {}) =>

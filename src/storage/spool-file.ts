@@ -7,6 +7,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { toBzzzError } from '../base/errors.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { SpoolFile } from '../dht/blocks/spool.ts';
+import { WriteWatchdog } from './write-watchdog.ts';
 
 /**
  * @param path the name that each file has until it is unlinked. Files are opened one at a time, so
@@ -14,12 +15,12 @@ import type { SpoolFile } from '../dht/blocks/spool.ts';
  * reused.
  * @returns a function that opens a new file, or throws DISK_FAILED.
  */
-export function spoolFiles(path: string): () => Promise<SpoolFile> {
+export function spoolFiles(path: string, watchdog = new WriteWatchdog()): () => Promise<SpoolFile> {
   const queue = new SerialQueue();
-  return () => queue.run(() => openUnnamed(path));
+  return () => queue.run(() => watchdog.track(openUnnamed(path, watchdog)));
 }
 
-async function openUnnamed(path: string): Promise<SpoolFile> {
+async function openUnnamed(path: string, watchdog: WriteWatchdog): Promise<SpoolFile> {
   const handle = await onDisk(open(path, 'w+', 0o600));
   try {
     await onDisk(unlink(path));
@@ -28,7 +29,7 @@ async function openUnnamed(path: string): Promise<SpoolFile> {
     throw thrown;
   }
   return {
-    write: (bytes, at) => onDisk(writeAll(handle, bytes, at)),
+    write: (bytes, at) => onDisk(watchdog.track(writeAll(handle, bytes, at))),
     async read(at, length, into = new Uint8Array(length)) {
       const { buffer, bytesRead } = await onDisk(handle.read(into, 0, length, at));
       return buffer.subarray(0, bytesRead);

@@ -34,6 +34,7 @@ import { isOpenWithoutLock } from './removed-lock.ts';
 import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
 import { SpaceKeeper } from './space-keeper.ts';
 import { sweeper } from './sweep.ts';
+import { WriteWatchdog } from './write-watchdog.ts';
 
 /** The prefix of all database keys of a namespace. */
 export const prefixOf = (namespace: string): string => `${namespace}!`;
@@ -58,7 +59,8 @@ export interface Store extends Integrity {
    */
   writeError(): string | undefined;
   /**
-   * Calls `listener` at the first successful write after a failed write or read. It must not throw.
+   * Calls `listener` at the first successful write after a failed write or read, and at the end of a
+   * stall. It must not throw.
    */
   onRecovered(listener: () => void): Cancel;
   /** Says which of the database's files someone else has removed, which also stops writes. */
@@ -66,6 +68,7 @@ export interface Store extends Integrity {
   /** Speeds up reads of missing keys that have the given prefixes. May be called once. */
   filterKeys(options: KeyFilterOptions): void;
   readonly reserve: SpaceKeeper;
+  readonly writes: WriteWatchdog;
   /** Measures the free space on the store's file system, and maintains the ballast. Never rejects. */
   freeSpace(): Promise<FreeSpace>;
   close(): Promise<void>;
@@ -167,11 +170,19 @@ export async function openStore(
   const integrity = await guardIntegrity(db, path);
   const removed = new RemovedFilesGuard(db, path);
   const reopening = reopenAfterFailure(db, path);
-  const { settled, writeError, onRecovered, readFailed } = reopening;
-  const reserve = new SpaceKeeper(path, { database: reopening, testWrite: () => db.del('!') });
+  const { settled, writeError, readFailed } = reopening;
+  const writes = new WriteWatchdog();
+  const onRecovered = (listener: () => void): Cancel => {
+    const subscriptions = [reopening.onRecovered(listener), writes.onRecovered(listener)];
+    return () => {
+      for (const cancel of subscriptions) cancel();
+    };
+  };
+  const database = { ...reopening, onRecovered };
+  const reserve = new SpaceKeeper(path, { database, testWrite: () => db.del('!') });
   await reserve.refresh();
   const filter = new KeyFilter(db);
-  const written = commitInGroups(db);
+  const written = commitInGroups(db, writes);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, path, reopening);
   const root = keyValueOf(db, '', readFailed);
@@ -181,7 +192,7 @@ export async function openStore(
     db,
     root,
     format,
-    blockFiles: blockFiles(path, root, reserve),
+    blockFiles: blockFiles(path, root, reserve, writes),
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
     onRecovered,
@@ -189,6 +200,7 @@ export async function openStore(
     removal: () => removed.problem(),
     filterKeys: (options) => filter.enable(options),
     reserve,
+    writes,
     freeSpace: () => reserve.maintain(),
     async close() {
       await format.stop();

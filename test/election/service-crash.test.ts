@@ -43,6 +43,52 @@ it('cannot be started again after a crash', async () => {
   await expect(election.start()).rejects.toMatchObject({ code: 'INTERNAL' });
 });
 
+describe('with a stalled disk', () => {
+  const stalled = new BzzzError('DISK_FAILED', 'the disk is stalled');
+
+  it('a leader is replaced, and is not elected again until the stall ends', async () => {
+    lab = new ElectionLab(3);
+    await lab.start(3);
+    const node = await lab.leader();
+    const others = lab.nodes.filter((other) => other !== node);
+    node.election.abstain(stalled);
+    expect(node.election.lease()).toBeNull();
+    const successor = await lab.leader(others);
+    await sleep(3_000);
+    await expect(successor.election.transfer(node.peerId, { force: true })).rejects.toThrow();
+    expect(node.hookCalls.at(-1)).toMatch(/^stop/);
+    node.election.abstain(undefined);
+    await lab.leader();
+    await successor.election.transfer(node.peerId, { force: true });
+    expect(await lab.leader()).toBe(node);
+  });
+
+  it('E3: a voter does not resume before its pending write has ended', async () => {
+    lab = new ElectionLab(3);
+    const disk = Promise.withResolvers<void>();
+    let isPending = false;
+    const store = (inner: KeyValue): KeyValue => ({
+      ...inner,
+      async put(key, ...rest) {
+        isPending ||= key === 'hard';
+        if (key === 'hard') await disk.promise;
+        await inner.put(key, ...rest);
+      },
+    });
+    const { election } = await lab.make(ada, { store });
+    await election.start();
+    for (const signer of [ben, cyd]) await (await lab.make(signer)).election.start();
+    await until('a write', () => isPending);
+    election.abstain(stalled);
+    election.abstain(undefined);
+    await sleep(3_000);
+    const whilePending = election.failures();
+    disk.resolve();
+    expect(whilePending).toHaveLength(1);
+    await lab.leader();
+  });
+});
+
 describe.each([false, true])('after a failed write (reached the disk: %s)', (isStored) => {
   const failing = new Set<Signer>();
   afterEach(() => failing.clear());

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { commitInGroups } from '../../src/storage/group-commit.ts';
 import type { Database } from '../../src/storage/reopen-after-failure.ts';
+import { WriteWatchdog } from '../../src/storage/write-watchdog.ts';
 
 interface Change {
   readonly type: string;
@@ -31,16 +32,35 @@ class SlowDatabase {
 let slow: SlowDatabase;
 let db: Database;
 let idle: () => Promise<void>;
+let watchdog: WriteWatchdog;
 beforeEach(() => {
   slow = new SlowDatabase();
   db = slow as unknown as Database;
-  idle = commitInGroups(db);
+  watchdog = new WriteWatchdog();
+  idle = commitInGroups(db, watchdog);
 });
 const bytes = Uint8Array.of(1);
 const settledBy = async (work: Promise<unknown>): Promise<boolean> =>
   Promise.race([work.then(() => true), Promise.resolve().then(() => false)]);
 
 describe('writes', () => {
+  it('are refused while a commit hangs, and those with `retry` follow the earlier ones', async () => {
+    const first = db.put('a', bytes);
+    await nextTurn();
+    const queued = db.put('token', bytes);
+    for (let i = 0; i < 2; i++) watchdog.tick(1_000);
+    const refusal = { code: 'DISK_FAILED' };
+    await expect(db.put('lost', bytes)).rejects.toMatchObject(refusal);
+    await expect(db.del('token', { retry: true } as object)).rejects.toMatchObject(refusal);
+    await slow.release();
+    await slow.release();
+    await Promise.all([first, queued, idle()]);
+    expect(slow.groups).toEqual([
+      { keys: 'a', sync: false },
+      { keys: '-token', sync: true },
+    ]);
+  });
+
   it('in the same tick form one group, and those that arrive during its commit form the next', async () => {
     const first = [db.put('a', bytes), db.put('b', bytes), db.del('c')];
     await nextTurn();

@@ -112,6 +112,7 @@ const denyPending = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'statements' },
   audit: 'session.deny',
+  whileStalled: true,
   body: denyRequest,
   response: pendingRequest,
   run: ({ node }, call) =>

@@ -31,6 +31,7 @@ const publish = operation({
   trust: { oneHost: 'files' },
   target: (_, { body }) => ({ address: addressOf(body.channel) }),
   audit: 'channel.publish',
+  whileStalled: true,
   body: z.strictObject({ channel, message: z.string() }),
   response: z.strictObject({
     channel: z.string(),

@@ -71,6 +71,7 @@ const stopKey = operation({
   retry: 'same-host',
   trust: { oneHost: 'action' },
   audit: 'key.stop',
+  whileStalled: true,
   response: key,
   run: ({ node }, { params }) => node.party.stopKey(params.name ?? ''),
 });

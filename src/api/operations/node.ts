@@ -283,6 +283,7 @@ const changeSetting = operation({
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
+  whileStalled: true,
   audit: {
     action: 'config.set',
     describe: (call, result) => {
@@ -317,6 +318,7 @@ const createBackup = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
   audit: 'backup.make',
+  whileStalled: true,
   query: backupQuery,
   body: s.backupRequest,
   binary: 'buffer',
@@ -345,6 +347,7 @@ export const downloadBackup = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
   audit: 'backup.make',
+  whileStalled: true,
   query: backupQuery,
   body: s.backupRequest,
   binary: 'buffer',
@@ -375,6 +378,7 @@ const shutDown = operation({
   trust: { oneHost: 'owner' },
   needs: 'daemon',
   audit: 'node.shutdown',
+  whileStalled: true,
   response: z.strictObject({ stopping: z.literal(true) }),
   run: ({ shutdown }) => {
     // Send the response before the shutdown closes the socket.

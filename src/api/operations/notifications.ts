@@ -14,6 +14,7 @@ const testWebhook = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: { action: 'notify.test' },
+  whileStalled: true,
   response: z.strictObject({ id: z.string(), format: z.string(), status: z.int() }),
   run: ({ node }, { signal }) => sendTestNotification(node, signal),
 });

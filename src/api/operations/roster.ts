@@ -273,6 +273,7 @@ const revokeInvitation = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: 'invitation.revoke',
+  whileStalled: true,
   response: s.revoked,
   run: async ({ node }, { params: { id = '' } }) => {
     await node.invitations.revoke(id);

@@ -114,6 +114,7 @@ const cancelSession = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: 'session.cancel',
+  whileStalled: true,
   response: s.session,
   run: ({ node }, { params, caller }) => node.party.sessions.cancel(params.id ?? '', caller),
 });
@@ -162,6 +163,7 @@ const denySession = operation({
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: 'session.deny',
+  whileStalled: true,
   body: denyRequest.extend({ request: requestIdentity.optional() }),
   response: s.session,
   run: ({ node }, call) => {

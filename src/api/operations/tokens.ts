@@ -130,6 +130,7 @@ const revokeToken = operation({
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
   trust: { oneHost: 'owner' },
+  whileStalled: true,
   audit: {
     action: 'token.revoke',
     describe: (call, token) => ({

@@ -5,6 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { learnerPercent } from '../../base/learner-text.ts';
+import type { PeerResponse } from '../../schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
@@ -68,7 +69,7 @@ async function peers(context: Context, { can }: { readonly can?: string }): Prom
           p.name ?? '',
           p.role,
           p.learner ? `learner ${learnerPercent(p.learner)}%` : p.voter ? 'yes' : '',
-          p.connected ? (p.slow ? 'slow' : p.ready ? 'ready' : 'connected') : 'offline',
+          peerState(p),
           p.rttMs === null ? '' : `${p.rttMs.toFixed(1)}ms`,
           number(p.term),
           number(p.lag),
@@ -79,6 +80,12 @@ async function peers(context: Context, { can }: { readonly can?: string }): Prom
       ),
     (all) => all.map(({ peerId }) => peerId),
   );
+}
+
+function peerState({ connected, disk, slow, ready }: PeerResponse): string {
+  if (!connected) return 'offline';
+  if (disk !== undefined) return `disk ${disk}`;
+  return slow ? 'slow' : ready ? 'ready' : 'connected';
 }
 
 interface EventsOptions extends EventFilterOptions {

@@ -12,6 +12,7 @@ export interface ClusterRoutes {
       voter: boolean;
       learner?: { done: number; total: number };
       ready: boolean;
+      disk?: 'stalled' | 'failed';
       connected: boolean;
       rttMs: number | null;
       slow?: boolean;

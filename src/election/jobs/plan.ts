@@ -5,8 +5,8 @@
  *
  * Members are ranked per job by rendezvous hashing, and the highest-ranked member gets the job.
  * After a failed attempt, the job goes to the member ranked after the last owner. A member that
- * fails a readiness check (of its disk, clock or network) gets a job only if no other member can
- * take it.
+ * fails a readiness check (of its disk, clock or network) gets a job only if no ready member can
+ * run it, and loses the jobs that it has not begun.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';
@@ -76,21 +76,29 @@ function isLost(job: Job, owner: PeerId, facts: PlanFacts): boolean {
     // A job that has not begun can safely be taken back immediately.
     return !job.began || facts.now - facts.seenAt(owner) >= facts.orphanMs;
   }
+  // An owner with a stalled disk still confirms the jobs that wait in its queue.
+  if (!job.began && !facts.isReady(owner) && candidates(job, facts).some(facts.isReady))
+    return true;
   return facts.now - facts.confirmedAt(job) >= job.leaseMs;
 }
 
-function chooseOwner(job: Job, facts: PlanFacts, load: Loads): PeerId | undefined {
+/** The members that can run a job, if they have room for it. */
+function candidates(job: Job, facts: PlanFacts): readonly PeerId[] {
   const present = [...facts.present];
   const suited = facts.suitedOwners?.(job, present) ?? [];
   // If no suited member is online, another one runs the job and reports why it fails.
-  const eligible = (suited.length > 0 ? suited : present).filter(
-    (peer) =>
-      facts.members.has(peer) &&
-      !facts.isUnsupported(peer, job.kind) &&
-      load.hasCapacity(peer, facts.submitter(job.id)),
+  return (suited.length > 0 ? suited : present).filter(
+    (peer) => facts.members.has(peer) && !facts.isUnsupported(peer, job.kind),
   );
-  const ready = eligible.filter((peer) => facts.isReady(peer));
-  return nextByRank(job.id, ready.length > 0 ? ready : eligible, job.past.at(-1)?.peer);
+}
+
+function chooseOwner(job: Job, facts: PlanFacts, load: Loads): PeerId | undefined {
+  const all = candidates(job, facts);
+  const ready = all.filter(facts.isReady);
+  const eligible = (ready.length > 0 ? ready : all).filter((peer) =>
+    load.hasCapacity(peer, facts.submitter(job.id)),
+  );
+  return nextByRank(job.id, eligible, job.past.at(-1)?.peer);
 }
 
 /**

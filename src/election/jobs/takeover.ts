@@ -13,7 +13,7 @@
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
-import type { Logger } from '../../base/ports.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import type { Requester } from './calls.ts';
 import {
@@ -37,6 +37,11 @@ export interface TakeoverDeps {
    * All connected members. Former voters may have a replica, but do not count toward the majority.
    */
   readonly reachable: readonly PeerId[];
+  /**
+   * If set, the attempt waits only this long for the other members once a majority of the voters has
+   * responded. It can then fail for lack of a complete replica.
+   */
+  readonly stragglers?: { readonly clock: Clock; readonly waitMs: number } | undefined;
   readonly log: Logger;
 }
 
@@ -80,17 +85,13 @@ interface Holder {
  */
 export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover> {
   const damaged = new Map<PeerId, number>();
-  const queried = deps.reachable;
-  requireMajority(deps.voters, new Set(queried));
-  const responses = await Promise.all(
-    queried.map((peer) => fetchManifest(deps, peer, term, damaged)),
-  );
-  const responded = new Set(queried.filter((_, i) => responses[i] !== undefined));
-  const holders = responses.flatMap((response) =>
-    response === undefined || response.signed === null
-      ? []
-      : [{ peer: response.peer, signed: response.signed }],
-  );
+  requireMajority(deps.voters, new Set(deps.reachable));
+  const manifests = await fetchManifests(deps, term, damaged);
+  const responded = new Set(manifests.keys());
+  const holders = deps.reachable.flatMap((peer) => {
+    const signed = manifests.get(peer);
+    return signed ? [{ peer, signed }] : [];
+  });
   holders.sort((a, b) => compareVersions(b.signed.manifest, a.signed.manifest));
   // A voter whose replica is incomplete does not count. Fall back to the next newest replica.
   for (;;) {
@@ -111,6 +112,26 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
       holders.shift();
     }
   }
+}
+
+/** Returns the manifest of each member that has responded, or null if it has none. */
+async function fetchManifests(
+  deps: TakeoverDeps,
+  term: Term,
+  damaged: Map<PeerId, number>,
+): Promise<ReadonlyMap<PeerId, SignedManifest | null>> {
+  const { voters, reachable, stragglers } = deps;
+  const manifests = new Map<PeerId, SignedManifest | null>();
+  const overdue = Promise.withResolvers<void>();
+  let cancel: Cancel | undefined;
+  const ask = async (peer: PeerId): Promise<void> => {
+    const response = await fetchManifest(deps, peer, term, damaged);
+    if (response !== undefined) manifests.set(peer, response.signed);
+    if (voters.filter((voter) => manifests.has(voter)).length >= majority(voters.length))
+      cancel ??= stragglers?.clock.after(stragglers.waitMs, overdue.resolve);
+  };
+  await Promise.race([Promise.all(reachable.map(ask)), overdue.promise]).finally(() => cancel?.());
+  return manifests;
 }
 
 function requireMajority(voters: readonly PeerId[], responded: ReadonlySet<PeerId>): void {

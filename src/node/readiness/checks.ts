@@ -9,6 +9,8 @@
  * | a file of the database has been removed                  | removed | never select it    |
  * | less than 32 MiB or 8 inodes are free                    | disk    | never select it    |
  * | a write has been pending for 10 s                        | disk    | never select it    |
+ * | the host has withdrawn from a stall (disk-stall.ts)      | disk    | never select it    |
+ * | the disk is stalled, but the host is needed              | slow    | select it last     |
  * | the last two writes each took at least 3 s               | slow    | select it last     |
  * | fewer than 4 file descriptors are free                   | files   | select it last     |
  * | no connection to any member for 45 s                     | network | never select it    |
@@ -35,6 +37,10 @@ import { MIN_FREE, shortage } from '../../storage/disk-space.ts';
 /** The measurements on which the checks are based. */
 export interface Measurements {
   readonly disk: DiskState & {
+    /** How long the oldest pending write has waited. */
+    readonly waitingMs: number;
+    /** `withdrawn` if the host refuses work because of the stall. */
+    readonly stall?: 'stalled' | 'withdrawn' | undefined;
     /** The reason why the store rejects writes, if it does. */
     readonly refusal: string | undefined;
     /** Says which of the database's files has been removed, if any has. */
@@ -141,20 +147,24 @@ function checkDisk({
   freeBytes,
   freeInodes,
   waitingMs,
+  stall,
 }: Measurements['disk']): string | undefined {
   const what = 'cannot write to the data directory';
   if (refusal !== undefined) return `${what}: ${refusal}`;
   const lack = shortage({ bytes: freeBytes, inodes: freeInodes }, MIN_FREE);
   if (lack !== undefined) return `the disk of the data directory is full (${lack})`;
-  if (waitingMs >= HANGING_MS)
-    return `${what}: the disk has not responded for ${durationText(waitingMs)}`;
-  return undefined;
+  if (waitingMs < HANGING_MS && stall !== 'withdrawn') return undefined;
+  if (waitingMs < SLOW_MS) return `${what}: the disk is stalled`;
+  return `${what}: the disk has not responded for ${durationText(waitingMs)}`;
 }
 
-function checkDiskSpeed({ lastMs }: Measurements['disk']): string | undefined {
+function checkDiskSpeed({ lastMs, waitingMs, stall }: Measurements['disk']): string | undefined {
+  if (stall === 'withdrawn' || waitingMs >= HANGING_MS) return undefined;
+  const what = 'the disk of the data directory is too slow';
   const fastest = Math.min(...lastMs);
-  if (lastMs.length < 2 || fastest < SLOW_MS) return undefined;
-  return `the disk of the data directory is too slow: a write takes ${durationText(fastest)}`;
+  if (lastMs.length >= 2 && fastest >= SLOW_MS)
+    return `${what}: a write takes ${durationText(fastest)}`;
+  return stall && `${what}: a write took more than ${durationText(SLOW_MS)}`;
 }
 
 function checkLinks(links: Links): string | undefined {

@@ -1,8 +1,9 @@
 /**
- * Non-blocking writes to standard error, so that a stalled log reader cannot stall the process.
+ * Non-blocking writes to standard error, so that a stalled log reader or disk cannot stall the
+ * process.
  * @module
  */
-import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readFileSync, write, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { systemCode } from '../../base/errors.ts';
 import type { LogOutput } from './buffer.ts';
@@ -15,6 +16,7 @@ const EXIT_POLL_MS = 10;
 
 /** Returns an output whose writes return 0 instead of blocking. */
 export function standardError(): LogOutput {
+  if (fstatSync(STDERR).isFile()) return fileOutput(STDERR);
   const fd = nonBlocking();
   return {
     write(bytes) {
@@ -26,6 +28,44 @@ export function standardError(): LogOutput {
       }
     },
     later: (next) => void setTimeout(next, RETRY_MS).unref(),
+  };
+}
+
+/**
+ * A write to a regular file blocks while its disk is stalled, whatever the descriptor's flags. It
+ * therefore runs on a worker thread, and the caller gets its result by repeating the call.
+ */
+function fileOutput(fd: number): LogOutput {
+  let isWriting = false;
+  let isExiting = false;
+  let result: number | Error | undefined;
+  let onWritten: (() => void) | undefined;
+  process.prependOnceListener('exit', () => {
+    isExiting = true;
+  });
+  return {
+    write(bytes) {
+      // No callback runs during an exit. The worker gets one poll interval to finish its line.
+      if (isExiting && isWriting) {
+        [isWriting, result] = [false, bytes.length];
+        return 0;
+      }
+      const last = result;
+      result = undefined;
+      if (last instanceof Error) throw last;
+      if (last !== undefined) return last;
+      if (isExiting) return writeSync(fd, bytes);
+      if (isWriting) return 0;
+      isWriting = true;
+      write(fd, bytes, (error, written) => {
+        [isWriting, result] = [false, error ?? written];
+        onWritten?.();
+      });
+      return 0;
+    },
+    later(next) {
+      onWritten = next;
+    },
   };
 }
 
@@ -42,7 +82,7 @@ export function flushAtExit(flush: () => boolean): void {
 /** @returns a descriptor for standard error whose writes fail with EAGAIN instead of blocking. */
 function nonBlocking(): number {
   if (isatty(STDERR)) return reopenTerminal() ?? STDERR;
-  // Creating this stream makes a pipe or socket non-blocking. Regular files never block.
+  // Creating this stream makes a pipe or socket non-blocking.
   void process.stderr;
   return STDERR;
 }

@@ -62,6 +62,16 @@ describe('planJobs', () => {
     expect(owners([A])).toContain(A);
   });
 
+  it('moves a job that has not begun from an unready owner, if another is ready', () => {
+    const table = apply(submitted('job'), { type: 'assign', id: 'job', owner: A });
+    const present = new Set([A, B]);
+    const onlyB = facts({ present, isReady: (peer) => peer === B });
+    expect(planJobs(table, onlyB)).toMatchObject([{ type: 'release' }, { owner: B }]);
+    expect(planJobs(table, facts({ present, isReady: () => false }))).toEqual([]);
+    const begun = apply(table, { type: 'begin', id: 'job', owner: A, attempt: 1 });
+    expect(planJobs(begun, onlyB)).toEqual([]);
+  });
+
   it('respects the per-owner limit and assigns the oldest jobs first', () => {
     const ids = Array.from({ length: LIMITS.jobsPerOwner + 5 }, (_, i) => `job-${i}`);
     const plan = planJobs(submitted(...ids), facts({ present: new Set([A]) }));

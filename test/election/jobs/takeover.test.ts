@@ -9,6 +9,7 @@ import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { takeOver } from '../../../src/election/jobs/takeover.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
 import { jobRpc } from '../../../src/election/jobs/wire.ts';
+import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger, testSigner } from '../../support/world.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -36,6 +37,7 @@ interface Fake {
   /** Sent instead of the snapshot's manifest. */
   readonly manifest?: Uint8Array;
   readonly fails?: ErrorCode;
+  readonly hangs?: true;
   readonly chunks?: 'bent' | 'none' | 'down' | 'stale' | 'aborted';
 }
 
@@ -54,6 +56,7 @@ async function run(
   const asked: PeerId[] = [];
   const call = async (to: PeerId, topic: string, body: Uint8Array): Promise<Uint8Array> => {
     const fake = fakes.get(to) ?? {};
+    if (fake.hangs) return new Promise(() => {});
     if (fake.fails !== undefined) throw new BzzzError(fake.fails, `${to} fails`);
     if (topic === jobRpc.state.topic) {
       const manifest = fake.manifest ?? fake.snapshot?.signed.bytes ?? null;
@@ -76,7 +79,8 @@ async function run(
   };
   const warnings: string[] = [];
   const log = { ...quietLogger, warn: (_: object, text: string) => void warnings.push(text) };
-  const deps = { clusterId, direct: { request: call }, voters, reachable, log };
+  const stragglers = { clock: steadyClock, waitMs: 1 };
+  const deps = { clusterId, direct: { request: call }, voters, reachable, stragglers, log };
   return { found: await takeOver(deps, 9 as Term), asked, warnings };
 }
 
@@ -99,6 +103,14 @@ describe('a new leader that recovers the job table', () => {
     );
     expect(found.from).toBe(C);
     expect(found.table).toEqual(tableOf(6));
+  });
+
+  it('does not wait for a slow voter once a majority has responded', async () => {
+    const { found } = await run(
+      [A, B, C],
+      fakes([A, { hangs: true }], [C, { snapshot: sign(6, 5) }]),
+    );
+    expect(found.from).toBe(C);
   });
 
   it('needs responses from a majority of the voters', async () => {

@@ -114,6 +114,18 @@ describe('a signature that a client has received', () => {
     expect((await sign(node)).signature).toBe(signature);
   });
 
+  it('is returned although the write to the outbox never completes', async () => {
+    cluster = await TestCluster.start(2);
+    const node = cluster.node(0);
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 2 };
+    await node.party.createKey(keyRequest, forever());
+    const disk = Promise.withResolvers<void>();
+    const written = vi.spyOn(node.deps.outbox, 'written').mockReturnValue(disk.promise);
+    expect(await sign(node)).toMatchObject({ cached: false });
+    expect(written).toHaveBeenCalled();
+    disk.resolve();
+  });
+
   it('P2, S6: stays in the outbox until its signature is stored', async () => {
     const [reached, disk] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     cluster = await TestCluster.start(2, {

@@ -50,6 +50,9 @@ const COMPARE_MS = 1_000;
 /** If the session expires within this margin after the client's deadline, wait for its outcome. */
 const DEADLINE_MARGIN_MS = 1_000;
 
+/** The longest wait for the outbox, if another host has the signature too. */
+const OUTBOX_WAIT_MS = 1_000;
+
 /** A signature. `cached` is true if it existed before the request. */
 export interface SignResult {
   readonly result: SignatureResult;
@@ -219,7 +222,7 @@ export class SignRequests {
       this.#searchLater(session, request);
       const outcome = await this.#endOf(session, request, signal, () => {});
       if (outcome.state === 'completed') {
-        await this.#context.results.persisted(requestId);
+        await this.#persisted(outcome.result);
         return { result: outcome.result, attempts: outcome.attempts, cached: false };
       }
     }
@@ -419,10 +422,20 @@ export class SignRequests {
     if (expired.length > 0) throw noSignature(session, request, expired, this.#context);
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
-    await this.#context.results.persisted(result.requestId);
+    await this.#persisted(result);
     // A result from another session means that a holder returned an existing signature.
     const existed = result.sid !== session.sid;
     return { result, attempts: existed ? 0 : attempts, cached: existed };
+  }
+
+  /** Waits until the result is in the outbox. An overdue write is tolerated, like a failed one. */
+  async #persisted({ requestId, signers }: SignatureResult): Promise<void> {
+    const { results, deps, self } = this.#context;
+    const written = results.persisted(requestId);
+    if (signers.every((signer) => signer === self)) return written;
+    return new Promise((resolve, reject) => {
+      written.then(resolve, reject).then(deps.clock.after(OUTBOX_WAIT_MS, resolve));
+    });
   }
 
   #cancel(session: SigningSession): void {
