@@ -44,6 +44,8 @@ export abstract class Cluster {
   readonly traces: boolean;
   /** True while the network and the disks are fast and reliable. */
   peaceful = true;
+  /** Whether hosts wrongly take each other for slow. No invariant may depend on those verdicts. */
+  hasFalseVerdicts = false;
   readonly #seed: number;
   readonly #time: VirtualTime;
   #unique = 0;

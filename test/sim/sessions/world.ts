@@ -36,6 +36,7 @@ export class World extends Cluster {
 
   constructor(seed: number, trace: boolean) {
     super(seed, trace, MAX_EVENTS);
+    this.hasFalseVerdicts = seed % 11 === 7;
     const more = createRng(~seed);
     const plan = planOf(this.rng, more);
     this.plan = IS_ECDSA ? withEcdsaFaults(plan, more) : plan;
