@@ -1,6 +1,6 @@
 /** Gives each check small histories that it must accept, and similar ones that it must reject. */
 import { describe, expect, it } from 'vitest';
-import { withoutNamespaces } from './faults.ts';
+import { LOAD_FAULTS, withoutNamespaces } from './faults.ts';
 import {
   busyAsRefusal,
   type History,
@@ -35,6 +35,7 @@ const historyOf = (operations: readonly Operation[], isMixed = false): History =
 });
 
 const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
+const TIMEOUT = { result: 'unknown', code: 'TIMEOUT' } as const;
 const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
 const BUSY = busyAsRefusal<never>({ result: 'unknown', code: 'BUSY' });
 const address = 'file';
@@ -121,6 +122,17 @@ const create = (at: string, publicKey: string) =>
   op(at, 'create-key', { name: 'k', holders: ['h1', 'h2'] }, ok({ publicKey }));
 const partition = (seconds: string, ...hosts: string[]) =>
   op(`all ${seconds}`, 'fault', { fault: 'partition', hosts });
+const slowdown = (seconds: string, ...hosts: string[]) =>
+  op(`all ${seconds}`, 'fault', { fault: 'stalled-disk', hosts, isSlowdown: true });
+const call = (seconds: string, outcome: Outcome<object> = ok({})) =>
+  op(`app ${seconds}`, 'call', { call: 'sign' }, outcome);
+const flood = (opened: number, failures: Record<string, number> = {}) =>
+  op(
+    'app 1 30',
+    'flood',
+    { calls: ['sign'], count: 2_000 },
+    ok({ connections: { opened, peak: 9 }, failures }),
+  );
 const publish = (second: number, message: string) => op(`h2 ${second}`, 'publish', { message });
 const notice = (second: number, event: string) =>
   op(`h1 ${second}`, 'channel-event', { subscription: 1, event });
@@ -457,6 +469,28 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       ],
     ],
   },
+  'quorum-available': {
+    given: [slowdown('30 55', 'h1')],
+    good: [
+      [call('31 45')],
+      // Before the slowdown, and after the recovery from it
+      [call('1 11', TIMEOUT), call('76 86', TIMEOUT)],
+      [call('31 41', TIMEOUT), partition('5 15', 'h1')],
+      [call('31 41', TIMEOUT), slowdown('1 25', 'h2')],
+    ],
+    bad: [
+      [call('31 41', TIMEOUT)],
+      [call('31', { ...TIMEOUT, code: 'BUSY' })],
+      [call('31 55')],
+      [call('60 70', TIMEOUT)],
+      [call('31 41', TIMEOUT), partition('1 10', 'h2')],
+      [call('31 41', TIMEOUT), slowdown('1 25', 'h1')],
+    ],
+  },
+  'burst-queued': {
+    good: [[flood(600)]],
+    bad: [[flood(601)], [flood(9, { DAEMON_UNREACHABLE: 1 })], [flood(9, { BUSY: 1 })]],
+  },
   'clean-shutdown': {
     good: [[shutdown('h1 1', '0')]],
     bad: [[shutdown('h1 1 8', '1')], [shutdown('h1 1 40', '0')]],
@@ -488,6 +522,10 @@ describe.each(Object.entries(PROPERTIES))('%s', (name, { check }) => {
 
 it('keeps a burst where partitions are unavailable', () => {
   expect(withoutNamespaces(['lossy-burst', 'partition', 'kill'])).toEqual(['burst', 'kill']);
+});
+
+it('keeps only the slowdown that needs no root where namespaces are unavailable', () => {
+  expect(withoutNamespaces(LOAD_FAULTS)).toEqual(['starved-cpu', 'flood']);
 });
 
 describe('the report', () => {

@@ -1,23 +1,30 @@
 /** The faults. Each repairs its own damage before it returns. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { AFTER_FAULT_MS } from './checks/check.ts';
+import { CALLS } from './harness/application.ts';
 import type { Repair } from './harness/disk.ts';
 import type { Build, Host } from './harness/host.ts';
 import { pollFor } from './harness/poll.ts';
 import type { Random } from './harness/random.ts';
-import { majorityOf, ok, successes } from './history.ts';
+import { all, majorityOf, now, ok, successes } from './history.ts';
 import type { Round } from './round.ts';
 import { NEED_DISK, SHORTAGES } from './shortages.ts';
+import { NEED_ROOT, SLOWDOWNS } from './slowdowns.ts';
 import { crashUnderWriters, preparePauseProbe } from './work/files.ts';
+import { flood } from './work/library.ts';
 
 const START_MS = 60_000;
 /** The faults that make a host unavailable to all others. */
 const OUTAGES = ['kill', 'pause', 'partition'];
 const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
+/** The faults after which the checker expects no failed call. They need a current, stable cluster. */
+export const LOAD_FAULTS: readonly string[] = [...Object.keys(SLOWDOWNS), 'flood'];
 
 interface Plan {
   readonly hosts: readonly Host[];
   readonly detail?: string;
+  readonly isSlowdown?: true;
   inject(): Promise<void>;
 }
 
@@ -110,12 +117,37 @@ const shortage =
     },
   });
 
+/** Waits until the earlier faults no longer excuse a failure. */
+async function calm({ history }: Round): Promise<void> {
+  const end = all(history, 'fault').at(-1)?.end ?? 0;
+  await sleep(Math.max(0, end + AFTER_FAULT_MS - now()));
+}
+
+const slowdown =
+  (name: string) =>
+  async ({ round, random, minority }: Scene): Promise<Plan> => {
+    await calm(round);
+    return {
+      hosts: minority,
+      isSlowdown: true,
+      async inject() {
+        // A daemon that has crashed stays down until the round ends.
+        const running = minority.filter(({ pid }) => pid !== undefined);
+        const repairs = await Promise.all(
+          running.map((host) => SLOWDOWNS[name]!.cause(host, round.cluster.network)),
+        );
+        // Longer than a call may take, so that waiting for the repair does not pass.
+        await sleep(random.between(20_000, 30_000));
+        await Promise.all(repairs.map((repair) => repair()));
+      },
+    };
+  };
+
 /** Replaces or omits the faults that need namespaces. */
 export function withoutNamespaces(faults: readonly string[]): string[] {
   const lossless = new Set(faults.map((name) => (name === 'lossy-burst' ? 'burst' : name)));
-  return [...lossless].filter(
-    (name) => !['partition', 'one-way', 'link', ...NEED_DISK].includes(name),
-  );
+  const impossible = ['partition', 'one-way', 'link', ...NEED_DISK, ...NEED_ROOT];
+  return [...lossless].filter((name) => !impossible.includes(name));
 }
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>> = {
@@ -179,6 +211,17 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Pl
         await sleep(random.between(2_000, 4_000));
         await select('hybrid');
       },
+    };
+  },
+  ...Object.fromEntries(Object.keys(SLOWDOWNS).map((name) => [name, slowdown(name)])),
+  async flood({ round, random }) {
+    await calm(round);
+    const application = await round.cluster.startApplication();
+    const calls = random.pick([['sign'], ['put'], CALLS] as const);
+    return {
+      hosts: round.hosts,
+      detail: calls.join(),
+      inject: () => flood(round, application, calls).finally(() => application.stop()),
     };
   },
 };

@@ -80,7 +80,17 @@ interface Kinds {
   'add-user': [{ user: string }, object];
   'remove-user': [{ user: string }, object];
   'user-request': [{ user: string }, object];
-  fault: [{ fault: string; hosts: readonly string[]; detail?: string }, object];
+  call: [{ call: string }, object];
+  flood: [
+    { calls: readonly string[]; count: number },
+    {
+      connections: { opened: number; peak: number };
+      /** The number of failed calls with each error code. */
+      failures: Readonly<Record<string, number>>;
+      example?: string;
+    },
+  ];
+  fault: [{ fault: string; hosts: readonly string[]; detail?: string; isSlowdown?: true }, object];
   shutdown: [object, { status: string }];
   crash: [{ status: string }];
   recovery: [{ goal: string }, { overdueMs: number }];

@@ -10,7 +10,7 @@
  *   --fill N         Number of small files at the start, which scales all other data (default: 5000)
  *   --seed S         Seed for the choice of faults and requests (default: random)
  *   --work A,B       Workloads (default: all that the cluster supports)
- *   --faults A,B     Faults, or none (default: all)
+ *   --faults A,B     Faults, or none (default: all that the cluster supports)
  *   --rate N         Multiplies the clients' request rate (default: 1)
  *   --ignore A,B     Properties that are not checked (default: none)
  *   --checkout DIR   Built checkout to test (default: this one)
@@ -27,7 +27,7 @@ import { runMain } from '../../scripts/program.ts';
 import { root } from '../../scripts/root.ts';
 import { openOldRelease } from '../support/old-release.ts';
 import type { Change } from './changes.ts';
-import { FAULTS } from './faults.ts';
+import { FAULTS, LOAD_FAULTS } from './faults.ts';
 import { buildAt } from './harness/host.ts';
 import type { History } from './history.ts';
 import { checkHistory, PROPERTIES } from './properties.ts';
@@ -109,6 +109,8 @@ await runMain(import.meta, async () => {
   const { seed } = values;
   const kind = oneOf('cluster', values.cluster, Object.keys(CLUSTERS));
   const { size, change, work = Object.keys(WORKLOADS) } = CLUSTERS[kind]!;
+  const isStable = !change && kind !== 'upgrade';
+  const faults = Object.keys(FAULTS).filter((name) => isStable || !LOAD_FAULTS.includes(name));
   const files = positive('fill', values.fill);
   if (values.old !== undefined && kind !== 'upgrade')
     throw new Error('--old needs --cluster upgrade');
@@ -124,7 +126,7 @@ await runMain(import.meta, async () => {
     minutes: positive('minutes', values.minutes),
     rate: positive('rate', values.rate),
     work: someOf('work', values.work, work),
-    faults: values.faults === 'none' ? [] : someOf('faults', values.faults, Object.keys(FAULTS)),
+    faults: values.faults === 'none' ? [] : someOf('faults', values.faults, faults),
     build: buildAt(resolve(values.checkout)),
     oldBuild: kind === 'upgrade' ? buildAt(oldCheckout()) : undefined,
     ignored,

@@ -1,5 +1,6 @@
 /** The properties that every history must have. README.md describes them. */
 
+import * as availability from './checks/availability.ts';
 import * as channels from './checks/channels.ts';
 import type { Check, Contradiction } from './checks/check.ts';
 import * as cluster from './checks/cluster.ts';
@@ -57,6 +58,8 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   fencing: { check: cluster.fencing, invariants: ['E5'] },
   'roster-linear': { check: cluster.rosterLinear, invariants: ['E5', 'E8'] },
   'removed-user-refused': { check: cluster.removedUserRefused, invariants: [] },
+  'quorum-available': { check: availability.quorumAvailable, invariants: ['S3'], isNew: true },
+  'burst-queued': { check: availability.burstQueued, invariants: ['P3'], isNew: true },
   'clean-shutdown': { check: cluster.cleanShutdown, invariants: ['P1'] },
   'no-crash': { check: cluster.noCrash, invariants: ['P4'] },
   recovers: { check: cluster.recovers, invariants: ['E6', 'P2', 'P5', 'P6'] },

@@ -44,6 +44,7 @@ function labelOf(op: Operation): string {
   const { input } = op;
   if ('isHostPaused' in input) return 'read paused';
   if ('consistent' in input) return input.consistent ? 'read consistent' : 'read ordinary';
+  if ('call' in input) return `library ${input.call}`;
   if ('event' in input) return `${op.kind} ${input.event}`;
   if ('change' in input) return `${op.kind} ${input.change}`;
   return op.kind;

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Change, changeHosts } from './changes.ts';
 import { Faults, install, withoutNamespaces } from './faults.ts';
 import { Cluster } from './harness/cluster.ts';
+import type { FileSystem } from './harness/disk.ts';
 import type { Build } from './harness/host.ts';
 import { Random } from './harness/random.ts';
 import { now, Recorder } from './history.ts';
@@ -13,6 +14,7 @@ import { checkHistory } from './properties.ts';
 import { Counts, formatViolations } from './report.ts';
 import { Round, type Settle } from './round.ts';
 import { NEED_DISK } from './shortages.ts';
+import { lacking } from './slowdowns.ts';
 import { type FillSize, StoredData } from './stored-data.ts';
 import { revisitFiles, settleFiles } from './work/files.ts';
 import { WORKLOADS } from './workloads.ts';
@@ -43,22 +45,29 @@ interface RunOptions {
   log(text: string): void;
 }
 
+function disksFor(faults: readonly string[]): FileSystem | undefined {
+  if (faults.includes('stalled-disk')) return 'ext4';
+  return faults.some((name) => NEED_DISK.includes(name)) ? 'tmpfs' : undefined;
+}
+
 /** If it throws, the cluster is removed only when the process exits. */
 export async function run(options: RunOptions): Promise<{ hasPassed: boolean; counts: Counts }> {
   const { build, oldBuild, change, seed, rate, out, log } = options;
   const logs = join(out, 'logs');
   mkdirSync(logs, { recursive: true });
-  const disks = options.faults.some((name) => NEED_DISK.includes(name)) ? 'tmpfs' : undefined;
+  const possible = options.faults.filter((name) => {
+    const missing = lacking(name).join(', ');
+    if (missing) log(`running without the fault ${name}: this machine lacks ${missing}`);
+    return !missing;
+  });
+  const disks = disksFor(possible);
   const cluster = new Cluster({ ...options, build: oldBuild ?? build, logs, disks });
   const destroy = (): void => cluster.destroy();
   process.on('exit', destroy);
   const { limitation } = cluster.network;
-  if (limitation) log(`running on loopback, without partitions or full disks: ${limitation}`);
+  if (limitation) log(`running on loopback, without faults of networks or disks: ${limitation}`);
   const random = new Random(`${seed}/faults`);
-  const faults = new Faults(
-    limitation ? withoutNamespaces(options.faults) : options.faults,
-    random,
-  );
+  const faults = new Faults(limitation ? withoutNamespaces(possible) : possible, random);
   const counts = new Counts();
   async function timed<T>(phase: keyof Counts['seconds'], task: () => Promise<T>): Promise<T> {
     const begin = now();

@@ -115,6 +115,8 @@ export const SLOWDOWNS: Readonly<Record<string, Slowdown>> = {
   },
 };
 
+export const NEED_ROOT = Object.keys(SLOWDOWNS).filter((name) => name !== 'starved-cpu');
+
 /** Returns the programs and devices that a slowdown needs, and that this machine lacks. */
 export const lacking = (name: string): string[] =>
   (SLOWDOWNS[name]?.needs ?? []).filter((need) =>

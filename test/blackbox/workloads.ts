@@ -1,8 +1,10 @@
+import { CALLS } from './harness/application.ts';
 import type { Workload } from './round.ts';
 import { channels } from './work/channels.ts';
 import { encryption } from './work/encryption.ts';
 import * as files from './work/files.ts';
 import { leader } from './work/leader.ts';
+import { library } from './work/library.ts';
 import { members } from './work/members.ts';
 import { keys, signatures } from './work/signatures.ts';
 import { stored } from './work/stored.ts';
@@ -34,4 +36,5 @@ export const WORKLOADS: Readonly<Record<string, Entry>> = {
   leader: { prepare: leader, needs: ['leader', 'leader-program'] },
   members: { prepare: members, needs: ['change-member admit', 'roster'] },
   users: { prepare: users, needs: ['add-user', 'user-request', 'remove-user'] },
+  library: { prepare: library, needs: CALLS.map((call) => `library ${call}`) },
 };

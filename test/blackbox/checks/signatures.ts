@@ -1,11 +1,7 @@
 /** Checks of signatures, sessions and keys. */
-import { all, type History, majorityOf, type Operation, successes } from '../history.ts';
-import { type Check, contradiction, disagreements, groups } from './check.ts';
+import { all, majorityOf, type Operation, successes } from '../history.ts';
+import { type Check, contradiction, disagreements, faultsAround, groups } from './check.ts';
 
-/** A fault can interrupt the replication of a result that was returned this long before it. */
-const BEFORE_FAULT_MS = 2_000;
-/** Hosts may need this long after a fault to reconnect and catch up. */
-const AFTER_FAULT_MS = 20_000;
 /** A slower request can mean that a host stalled for so long that the others signed without it. */
 const STALL_MS = 300;
 const SESSION_GRACE_MS = 20_000;
@@ -13,11 +9,6 @@ const UNSUCCESSFUL = ['failed', 'expired', 'cancelled'];
 
 const requestOf = ({ input }: Operation<'sign' | 'final-signature'>): string =>
   `${input.key} ${input.message}`;
-
-const faultsAround = (history: History, op: Operation): Operation<'fault'>[] =>
-  all(history, 'fault').filter(
-    ({ begin, end }) => op.end > begin - BEFORE_FAULT_MS && op.begin < end + AFTER_FAULT_MS,
-  );
 
 export const signatureValid: Check = (history) =>
   successes(history, 'sign')

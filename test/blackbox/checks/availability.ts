@@ -1,0 +1,31 @@
+/** Checks of the client library under a burst of calls, and while hosts are slow. */
+import { all, majorityOf, successes } from '../history.ts';
+import { type Check, contradiction, faultsAround } from './check.ts';
+
+/** The calls have a timeout of 10 seconds. The rest is for a busy machine. */
+const MAX_DELAY_MS = 15_000;
+/** For each host. It counts all that a burst opens, so it also catches a client that keeps reconnecting. */
+const MAX_CONNECTIONS = 200;
+
+export const quorumAvailable: Check = function* (history) {
+  for (const op of all(history, 'call')) {
+    if (op.result === 'ok' && op.end - op.begin <= MAX_DELAY_MS) continue;
+    const faults = faultsAround(history, op);
+    if (faults.length === 0 || faults.some(({ input }) => !input.isSlowdown)) continue;
+    const slow = new Set(faults.flatMap(({ input }) => input.hosts));
+    if (history.hosts.length - slow.size < majorityOf(history.hosts)) continue;
+    const what = op.result === 'ok' ? 'took too long' : 'failed';
+    yield contradiction(`a call ${what} although only a minority was slow`, op, ...faults);
+  }
+};
+
+export const burstQueued: Check = function* (history) {
+  for (const op of successes(history, 'flood')) {
+    const { failures, connections } = op.output;
+    if (failures.DAEMON_UNREACHABLE)
+      yield contradiction('a burst was reported as an unreachable cluster', op);
+    else if (Object.keys(failures).length > 0) yield contradiction('calls of a burst failed', op);
+    if (connections.opened > MAX_CONNECTIONS * history.hosts.length)
+      yield contradiction(`a burst opened ${connections.opened} connections`, op);
+  }
+};
