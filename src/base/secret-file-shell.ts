@@ -61,13 +61,16 @@ export async function readSecret(
  */
 export function checkPrivate(path: string, info: Stats, hint: string): void {
   checkOwner(path, info, hint);
-  const isOwn = info.uid === (process.getuid?.() ?? info.uid);
-  if ((info.mode & (isOwn ? 0o077 : 0o037)) !== 0) {
-    throw new BzzzError('LOOSE_PERMISSIONS', `${path} is accessible by other users`, {
-      why: `the file has mode ${(info.mode & 0o777).toString(8)}`,
-      hint: `if only bzzz uses the file, set its mode to ${isOwn ? 600 : 640}; otherwise, ${hint}`,
-    });
-  }
+  const isRoots = info.uid === 0;
+  if ((info.mode & (isRoots ? 0o037 : 0o077)) === 0) return;
+  // A pod cannot change the mode of a mounted secret, which always belongs to root.
+  const remedy = isRoots
+    ? 'set its mode to 600 or 640, or for a Kubernetes secret set `defaultMode: 0440` and `fsGroup`'
+    : 'set its mode to 600';
+  throw new BzzzError('LOOSE_PERMISSIONS', `${path} is accessible by other users`, {
+    why: `the file has mode ${(info.mode & 0o777).toString(8)}`,
+    hint: `if only bzzz uses the file, ${remedy}; otherwise, ${hint}`,
+  });
 }
 
 /** @throws LOOSE_PERMISSIONS unless this user or root owns the file. */

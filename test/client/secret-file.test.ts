@@ -82,7 +82,7 @@ it('does not print a token that was given in place of its file', async () => {
 it('follows a symbolic link to a share, and checks the target', async () => {
   symlinkSync(file('share', 'text'), join(dir, 'link'));
   expect(await readSecretText(join(dir, 'link'), shareFile(4))).toBe('text');
-  symlinkSync(file('loose', 'text', 0o640), join(dir, 'loose-link'));
+  symlinkSync(file('loose', 'text', 0o604), join(dir, 'loose-link'));
   await expect(readSecretText(join(dir, 'loose-link'), shareFile(4))).rejects.toMatchObject({
     code: 'LOOSE_PERMISSIONS',
   });

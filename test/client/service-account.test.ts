@@ -172,6 +172,18 @@ describe.skipIf(!canSwitchUser)('a service account', () => {
     expect(await run(AS_USER, { RUSTLE_TOKEN_FILE: link }, 'tokens')).toEqual({ tokens: 1 });
   });
 
+  it.each([
+    ['a user', AS_USER],
+    ['root', []],
+  ])('that is %s can use a Kubernetes secret, or is told how to mount it', async (_, prefix) => {
+    const mounted = (mode: number) =>
+      run(prefix, { RUSTLE_TOKEN_FILE: tokenFile('mounted', mode, 0, UID) }, 'tokens');
+    expect(await mounted(0o440)).toEqual({ tokens: 1 });
+    expect(await mounted(0o644)).toMatchObject({
+      tokens: { code: 'LOOSE_PERMISSIONS', hint: expect.stringContaining('defaultMode: 0440') },
+    });
+  });
+
   it.each<[string, string, () => string]>([
     ['missing', 'BAD_CONFIG', () => join(root, 'none')],
     ['unreadable', 'DISK_FAILED', () => tokenFile('unreadable', 0o600)],
