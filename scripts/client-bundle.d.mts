@@ -1,10 +1,13 @@
 /** Type declarations for client-bundle.mjs. */
-import type { OutputOptions, RolldownBuild, RolldownOutput } from 'rolldown';
+import type { OutputOptions, Plugin, RolldownBuild, RolldownOutput } from 'rolldown';
 
 type Platform = 'node' | 'browser';
 
 export function clientBundle(platform: Platform): Promise<RolldownBuild>;
-export function clientOutput(platform: Platform): OutputOptions;
+export function clientOutput(platform: Platform, format?: 'esm' | 'cjs'): OutputOptions;
+export function writeLibrary(dir: string): Promise<RolldownOutput[]>;
+export function writeLibraryTypes(dir: string): void;
+export const withoutNativeSodium: Plugin;
 export function pageBundle(): Promise<RolldownBuild>;
 export const pageOutput: OutputOptions;
 export function writePage(dir: string): Promise<RolldownOutput>;

@@ -51,6 +51,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/ca-restore',
   'cluster/churn',
   'cluster/client-browser',
+  'cluster/client-runtimes.long',
   'cluster/clocks',
   'cluster/compat-suites',
   'cluster/compromised-host',

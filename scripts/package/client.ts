@@ -3,111 +3,40 @@
  * the tarball, which is in build/ by default.
  *
  * The package has the client library and the whole command line, bundled for Node 20 without any
- * dependencies. There is no list of commands. Commands load the daemon's code with `import()`, and
- * each such chunk is replaced by one that throws an error.
+ * dependencies.
  * @module
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, posix, relative, resolve } from 'node:path';
+import { join, posix, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
 import { CLIENT_PACKAGE } from '../../src/system/version.ts';
 import {
-  clientBundle,
-  clientOutput,
-  programOutput,
   sourcesOf,
   writeBundledList,
+  writeLibrary,
+  writeLibraryTypes,
   writePage,
 } from '../client-bundle.mjs';
+import { bundleClientProgram } from './client-program.ts';
 import { bundledPackages, licenceText } from './packages.ts';
 import { Stage } from './stage.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-/** The sources that run a daemon, or open, create or examine its data directory. */
-const DAEMON_SOURCES = [
-  'src/daemon/daemon.ts',
-  'src/storage/store.ts',
-  'src/storage/setup.ts',
-  'src/cli/local-cluster/cluster.ts',
-  'src/cli/doctor/examine.ts',
-  // Offline use of backups needs the daemon's protocols, and the Argon2 of its Node runtime.
-  'src/cli/offline/share-set.ts',
-].map((name) => join(root, name));
-const STUB = 'needs-daemon';
-const AGE_PLUGIN = 'age-plugin/main';
 /** tiny-secp256k1 reads this file from the folder of its own code. */
 const SECP256K1 = join(root, 'node_modules/tiny-secp256k1/lib');
 
-/** Returns a plugin that bundles `code` in place of the source file at `path`. */
-const replaceModule = (path: string, code: string): Plugin => ({
-  name: `replace ${path}`,
-  load: (id) => (id === join(root, path) ? code : null),
-});
-
 /**
- * Bundles the command line and the age plugin.
+ * Adds the command line and the age plugin.
  * @returns the source files whose code is included.
  */
 async function addProgram(stage: Stage): Promise<readonly string[]> {
-  const entry = join(root, 'src/cli/main.ts');
-  const bundle = await rolldown({
-    input: {
-      main: entry,
-      [AGE_PLUGIN]: join(root, 'src/cli/age-plugin.ts'),
-      [STUB]: join(root, `src/cli/${STUB}.ts`),
-    },
-    platform: 'node',
-    transform: { target: 'node20' },
-    plugins: [
-      // The sources load libsecp256k1 from node_modules, but this package has no dependencies.
-      replaceModule(
-        'src/threshold/groups/libsecp256k1.ts',
-        "import * as library from 'tiny-secp256k1'; export const libsecp256k1 = () => library;",
-      ),
-      // This package has no native code.
-      replaceModule('src/base/native-sodium.ts', 'export const nativeSodium = () => ({});'),
-    ],
-    external: ['level'],
-  });
-  // Names are kept, so that stack traces stay readable.
-  const minify = { mangle: false, compress: false };
-  const { output } = await bundle.generate({ ...programOutput(entry), minify });
-  await bundle.close();
-  const chunks = new Map(
-    output.flatMap((one) => (one.type === 'chunk' ? [[one.fileName, one]] : [])),
-  );
-  const chunksOf = (names: readonly string[]): OutputChunk[] =>
-    names.flatMap((name) => chunks.get(name) ?? []);
-  const needsDaemon = (chunk: OutputChunk): boolean => {
-    const loaded = new Set([chunk]);
-    for (const { imports, moduleIds } of loaded) {
-      if (imports.includes('level') || moduleIds.some((id) => DAEMON_SOURCES.includes(id))) {
-        return true;
-      }
-      for (const next of chunksOf(imports)) loaded.add(next);
-    }
-    return false;
-  };
-
-  const sources: string[] = [];
-  const reachable = new Set(chunksOf(['main.js', `${AGE_PLUGIN}.js`, `${STUB}.js`]));
-  for (const chunk of reachable) {
-    if (!needsDaemon(chunk)) {
-      stage.write(`dist/${chunk.fileName}`, chunk.code);
-      sources.push(...chunk.moduleIds);
-      for (const next of chunksOf([...chunk.imports, ...chunk.dynamicImports])) reachable.add(next);
-    } else if (chunk.isEntry) {
-      throw new Error("a command imports the daemon's code statically; load it with import()");
-    } else {
-      stage.write(`dist/${chunk.fileName}`, `import './${STUB}.js';\n`);
-      process.stderr.write(`left out ${relative(root, chunk.facadeModuleId ?? chunk.name)}\n`);
-    }
-  }
+  const { files, sources, leftOut } = await bundleClientProgram();
+  for (const [name, code] of files) stage.write(`dist/${name}`, code);
+  for (const name of leftOut) process.stderr.write(`left out ${name}\n`);
   if (sources.some((id) => id.startsWith(SECP256K1))) {
     stage.copy(join(SECP256K1, 'secp256k1.wasm'), 'dist/secp256k1.wasm');
   }
@@ -122,25 +51,16 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
  * @returns the source files whose code is included.
  */
 async function addLibrary(stage: Stage): Promise<readonly string[]> {
-  const outputs = [await writePage(join(stage.dir, 'dist/page'))];
-  for (const platform of ['node', 'browser'] as const) {
-    const bundle = await clientBundle(platform);
-    const dir = join(stage.dir, 'dist/client');
-    outputs.push(await bundle.write({ dir, ...clientOutput(platform) }));
-    await bundle.close();
-  }
-  return sourcesOf(outputs);
+  const page = await writePage(join(stage.dir, 'dist/page'));
+  return sourcesOf([page, ...(await writeLibrary(join(stage.dir, 'dist/client')))]);
 }
 
 /** Adds the library's type declarations, and only those that they import. */
 function addTypes(stage: Stage, scratch: string): void {
-  const compiler = join(root, 'node_modules/typescript/bin/tsc');
-  const project = join(root, 'packaging/client-types.json');
-  const outDir = join(scratch, 'dist/client/types');
-  execFileSync(process.execPath, [compiler, '-p', project, '--outDir', outDir], {
-    stdio: ['ignore', 2, 2],
-  });
-  const files = new Set<string>([posix.normalize(manifest.exports['./client'].types)]);
+  writeLibraryTypes(join(scratch, 'dist/client'));
+  const files = new Set(
+    ['node.d.ts', 'node.d.cts', 'types/package.json'].map((name) => `dist/client/${name}`),
+  );
   for (const file of files) {
     const text = readFileSync(join(scratch, file), 'utf8');
     stage.write(file, text);
@@ -167,6 +87,8 @@ function addManifest(stage: Stage): void {
     type,
     license,
     bin,
+    // For TypeScript's module resolution `node10`, which ignores `exports`.
+    main: exports['./client'].node.require,
     exports: {
       '.': exports['./client'],
       './openapi.json': exports['./openapi.json'],

@@ -12,9 +12,9 @@ import {
   SETTLE_FORK,
   showSessionHint,
 } from './hints.ts';
+import { isError } from './is-error.ts';
 import { LIMITS } from './limits.ts';
 import { sizeText } from './size-text.ts';
-import { isError } from './is-error.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
 
 /**

@@ -19,7 +19,8 @@ const CALL_MS = APPROVAL_MS + 5_000;
 function send(text: string): void {
   // age ends the plugin with SIGINT, so Node never saves the compile cache at exit. Node 20 has no
   // such cache.
-  nodeModule.flushCompileCache?.();
+  const cache: object & { flushCompileCache?: () => void } = nodeModule;
+  cache.flushCompileCache?.();
   process.stdout.write(text);
 }
 

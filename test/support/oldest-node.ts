@@ -7,15 +7,3 @@ export const node20: string | undefined = (process.env.PATH ?? '')
   .split(delimiter)
   .map((dir) => join(dir, 'node'))
   .find((path) => spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout?.startsWith('v20.'));
-
-/** A script for `node --require` that deletes the functions that Node gained after 20.11. */
-export const AS_NODE_20_11 = `delete URL.parse;
-delete process.getBuiltinModule;
-delete process.availableMemory;
-delete process.loadEnvFile;
-delete require('node:crypto').hash;
-delete require('node:zlib').crc32;
-delete require('node:util').parseEnv;
-delete require('node:util').styleText;
-require('node:module').syncBuiltinESMExports();
-`;

@@ -31,7 +31,8 @@ export const KDF = { name: 'argon2id', memoryKiB: 65_536, passes: 3 } as const;
  * parameters are weaker than {@link KDF}, which means that they were tampered with.
  */
 export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Promise<Uint8Array> {
-  if (typeof crypto.argon2 !== 'function') {
+  const { argon2 } = crypto;
+  if (typeof argon2 !== 'function') {
     throw new BzzzError(
       'UNSUPPORTED_RUNTIME',
       'this version of Node.js lacks Argon2, which is required to use a passphrase',
@@ -45,7 +46,7 @@ export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Pro
     });
   }
   return new Promise((resolve, reject) => {
-    crypto.argon2(
+    argon2(
       'argon2id',
       {
         message: passphrase,

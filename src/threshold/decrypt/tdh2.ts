@@ -27,7 +27,12 @@ const HINT_BYTES = 8;
 const LABEL_OFFSET = 1 + HINT_BYTES + 1;
 
 /** A second generator, whose discrete logarithm nobody knows. */
-const H = sodium.crypto_core_ristretto255_from_hash(hashParts('bzzz/tdh2/1/generator'));
+function H(): Uint8Array {
+  // The client library loads this module before libsodium is ready.
+  generator ??= sodium.crypto_core_ristretto255_from_hash(hashParts('bzzz/tdh2/1/generator'));
+  return generator;
+}
+let generator: Uint8Array | undefined;
 
 export interface Header {
   readonly label: string;
@@ -80,7 +85,7 @@ const statementOf = (
 ): Statement => ({
   context: hashParts('bzzz/tdh2/1/proof', publicKey, label, bodyHash),
   xG: U,
-  P: H,
+  P: H(),
   xP: V,
 });
 
@@ -102,7 +107,7 @@ export function encrypt(
   const seed = random.bytes(32);
   const r = hashToScalar('bzzz/tdh2/1/r', seed, publicKey, label, associatedData, plaintext);
   const U = RISTRETTO.multiplyBase(r);
-  const V = RISTRETTO.multiply(r, H);
+  const V = RISTRETTO.multiply(r, H());
   const secret = RISTRETTO.multiply(r, publicKey);
   const body = sealBody(keyMaterialOf(publicKey, { label, U }, secret), plaintext, associatedData);
   const bodyHash = bodyHashOf(associatedData, body);

@@ -1,0 +1,238 @@
+/** Tests of the packed client package in a user's project, through a login on a hardened cluster. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  copyFileSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { bzzzPath, run, until } from '../support/cluster.ts';
+import { freePort } from '../support/free-port.ts';
+import { NODES, type NodeVersion, TOOLS } from '../support/runtimes.ts';
+
+const PACKAGE = 'node_modules/bzzz-client';
+const VITEST = resolve(import.meta.dirname, '../../node_modules/vitest/vitest.mjs');
+const IMPORTS = "import * as library from 'bzzz-client'; import backend from './backend.cjs';";
+const CALL = "require('./backend.cjs')(require('bzzz-client'))";
+
+const FILES = {
+  'package.json': '{}',
+  'config.yaml': 'connector:\n  backend: real\n  retry_attempts: 7\n',
+  'app.mjs': `${IMPORTS} backend(library);`,
+  'app.cjs': CALL,
+  'jest.test.js': `test('backend', () => ${CALL}, 60000);`,
+  'vitest.test.mjs': `${IMPORTS} test('backend', () => backend(library), 60000);`,
+};
+
+/** Bundles are written outside the project, because they are deployed without node_modules. */
+const esbuild = (entry: string, file: string, options = ''): string =>
+  `"$TOOLS/@esbuild/linux-${process.arch}/bin/esbuild" ${entry} --bundle --platform=node ${options} \
+    --log-level=warning --outfile="$OUT/${file}"
+  "$NODE" "$OUT/${file}"`;
+
+const webpack = (entry: string): string =>
+  `"$NODE" -e 'require(process.env.TOOLS + "/webpack")(
+    { entry: "./${entry}", target: "node", mode: "production", output: { path: process.env.OUT } },
+    (error, stats) => { if (error || stats.hasErrors() || stats.hasWarnings()) console.error(error ?? String(stats)); })'
+  "$NODE" "$OUT/main.js"`;
+
+/** The shell script for each way to run the backend. */
+const CONSUMERS = {
+  import: '"$NODE" app.mjs',
+  require: '"$NODE" app.cjs',
+  esbuild: esbuild('app.mjs', 'app.cjs'),
+  'esbuild from CommonJS': esbuild('app.cjs', 'app.cjs', '--minify'),
+  'esbuild to an ES module': esbuild('app.mjs', 'app.mjs', '--format=esm'),
+  webpack: webpack('app.mjs'),
+  'webpack from CommonJS': webpack('app.cjs'),
+  Jest: '"$NODE" "$TOOLS/jest/bin/jest.js" jest.test --runInBand --no-watchman 2>&1',
+  Vitest: `"$NODE" "${VITEST}" run vitest.test --globals 2>&1`,
+};
+type Consumer = keyof typeof CONSUMERS;
+
+let home: string;
+let project: string;
+let variables = '';
+let env: NodeJS.ProcessEnv;
+
+const write = (name: string, text: string): void =>
+  writeFileSync(join(project, name), text, { mode: 0o600 });
+
+/** Runs a script in the project. `$NODE` is the runtime, and `client` runs the packed command on it. */
+async function shell(version: NodeVersion, script: string, more = {}) {
+  const client = `client() { "$NODE" ${PACKAGE}/bin/bzzz "$@"; }\n`;
+  const options = { env: { ...env, NODE: NODES[version], ...more }, cwd: project };
+  const ran = await run('sh', ['-ec', variables + client + script], options);
+  expect(ran.code, ran.stdout + ran.stderr).toBe(0);
+  return { stdout: ran.stdout.trim(), stderr: ran.stderr.trim() };
+}
+
+/** Packs and installs the client, and starts the cluster, for the tests of the current suite. */
+export function usePackedClient(): void {
+  let dev: ReturnType<typeof spawn>;
+  beforeAll(async () => {
+    home = mkdtempSync(join(tmpdir(), 'bzzz-'));
+    project = join(home, 'project');
+    mkdirSync(join(project, PACKAGE), { recursive: true });
+    for (const [name, text] of Object.entries(FILES)) write(name, text);
+    copyFileSync(new URL('backend-program.cjs', import.meta.url), join(project, 'backend.cjs'));
+    const PATH = [dirname(bzzzPath), dirname(process.execPath), process.env.PATH].join(':');
+    env = { PATH, HOME: home, TMPDIR: home, TOOLS };
+
+    const packed = await run('npm', ['run', 'pack:client', '--', '--out', home]);
+    expect(packed.code, packed.stderr).toBe(0);
+    dev = spawn(bzzzPath, ['dev', '--hardened'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+    dev.stdout?.on('data', (chunk) => (variables += chunk));
+    await until('the variables are printed', () => /CLUSTER=.*\n/.test(variables));
+    await shell(
+      24,
+      `tar xzf ../bzzz-client-*.tgz -C ${PACKAGE} --strip-components=1
+      client user edit admin --add write:docs/ --add read --add sign:release
+      client user add shop --may keys:shop-,read,write --out shop.login
+      client --token-file shop.login key create shop-wallet --suite ecdsa-secp256k1
+      client --token-file shop.login key create shop-secrets --suite tdh2`,
+    );
+  }, 240_000);
+  afterAll(async () => {
+    if (dev?.kill('SIGTERM')) await once(dev, 'close');
+    rmSync(home, { recursive: true, force: true });
+  });
+}
+
+export function testBackend(version: NodeVersion, consumers: readonly Consumer[]): void {
+  it.each(consumers)(`runs a backend on Node ${version} with %s`, async (consumer) => {
+    const OUT = mkdtempSync(join(home, 'out-'));
+    const settings = 'export BZZZ_TOKEN_FILE=shop.login BZZZ_CONFIG=config.yaml\n';
+    const { stdout, stderr } = await shell(version, settings + CONSUMERS[consumer], {
+      OUT,
+      NOBODY_URL: `http://127.0.0.1:${await freePort()}`,
+    });
+    expect(stderr).toBe('');
+    expect(JSON.parse(/result: (.*)/.exec(stdout)?.[1] ?? 'null'), stdout).toEqual({
+      ed25519: [true, false],
+      ecdsa: [true, false],
+      account: 42,
+      decrypted: 'secret',
+      content: 'content',
+      retryAttempts: 7,
+      mock: [true, false],
+      offline: [true, 'DAEMON_UNREACHABLE'],
+      missing: 'BAD_CONFIG',
+    });
+  });
+}
+
+export function testCommands(version: NodeVersion): void {
+  const output = async (script: string): Promise<string> => (await shell(version, script)).stdout;
+
+  // The type check covers only this project's code.
+  it(`bundles no library that uses a global or static method that Node ${version} lacks`, async () => {
+    // Lists them at the exit, when the polyfills are in place.
+    write(
+      'globals.cjs',
+      `process.on('exit', () => {
+        for (const name of Object.getOwnPropertyNames(globalThis).filter((one) => /^[A-Z]|^process$/.test(one)))
+          console.log(['new ' + name, ...Object.getOwnPropertyNames(globalThis[name] ?? {}).map((key) => name + '.' + key)].join('\\n'));
+      });`,
+    );
+    const namesOn = async (on: NodeVersion, args: string) =>
+      (await shell(on, `"$NODE" --no-warnings --require ./globals.cjs ${args}`)).stdout.split('\n');
+    const newest = await namesOn(24, '-e 0');
+    async function missing(args: string, pattern: string): Promise<readonly string[]> {
+      const files = globSync(join(project, PACKAGE, pattern));
+      const code = files.map((file) => readFileSync(file, 'utf8')).join('\n');
+      const used = new Set(code.match(/\bnew [A-Z]\w*|\b(?:[A-Z]\w*|process)\.\w+/g));
+      expect(used).toContain('Promise.all');
+      const present = new Set(await namesOn(version, args));
+      // Libraries check for the first three. The last is in Hono's WebSocket server, which never runs.
+      const harmless = [
+        'Uint8Array.fromBase64',
+        'Uint8Array.fromHex',
+        'URL.parse',
+        'new CloseEvent',
+      ];
+      return newest.filter((one) => used.has(one) && !present.has(one) && !harmless.includes(one));
+    }
+    expect(newest).toContain('Array.fromAsync');
+    expect(await missing(`${PACKAGE}/bin/bzzz --version`, 'dist/{*,age-plugin/*}.js')).toEqual([]);
+    expect(await missing('-e 0', 'dist/client/node*.js')).toEqual([]);
+  });
+
+  it(`loads each part of the library before libsodium is ready, on Node ${version}`, async () => {
+    const parts = globSync(join(project, PACKAGE, 'dist/client/node-*.cjs'));
+    expect(parts.length).toBeGreaterThan(20);
+    write('parts.cjs', `for (const part of ${JSON.stringify(parts)}) require(part);`);
+    expect(await output('"$NODE" parts.cjs')).toBe('');
+  });
+
+  it(`keeps a timeout through a garbage collection on Node ${version}`, async () => {
+    write(
+      'collect.mjs',
+      `import './${PACKAGE}/dist/polyfills.js';
+      const signal = AbortSignal.any([AbortSignal.timeout(200)]);
+      setTimeout(gc);
+      setTimeout(() => console.log(signal.aborted), 400);`,
+    );
+    expect(await output('"$NODE" --expose-gc collect.mjs')).toBe('true');
+  });
+
+  it(`transfers directories, and merges an edit, on Node ${version}`, async () => {
+    // Another write arrives while the editor is open.
+    write('editor', `sed 's/^5$/five/' "$1" | bzzz put docs/small - >&2; sed -i 's/^1$/one/' "$1"`);
+    const script = `mkdir -p tree/sub; seq 40000 > tree/sub/large; seq 5 > tree/small
+    client put docs/ --file tree >&2
+    client get docs/sub/large --out copy >&2
+    cmp copy tree/sub/large
+    EDITOR='sh editor' client edit docs/small >&2
+    client get docs/small`;
+    expect(await output(script)).toBe('one\n2\n3\n4\nfive');
+  });
+
+  it(`saves a snapshot, and unlocks a host, on Node ${version}`, async () => {
+    const script = `HOST="--data-dir $TEMPORARY_BZZZ_CLUSTER/node1"
+    client $HOST snapshot save saved.snapshot >&2
+    test -s saved.snapshot
+    client $HOST recovery unlock -i - < "$TEMPORARY_BZZZ_CLUSTER/keys/node1.key"`;
+    expect(await output(script)).toContain('unlocked until');
+  });
+
+  it(`signs, and serves the web UI, on Node ${version}`, async () => {
+    const script = `client key create release >&2
+    client sign release --message hello --out hello.sig >&2
+    wc -c < hello.sig
+    mkfifo link
+    "$NODE" ${PACKAGE}/bin/bzzz ui --no-open -q > link &
+    trap "kill $!" EXIT
+    read -r LINK < link
+    node -e 'fetch(new URL("/", process.argv[1])).then(({ status }) => console.log(status))' "$LINK"`;
+    expect(await output(script)).toBe('64\n200');
+  });
+}
+
+export function testTypes(): void {
+  const program = `import { BzzzError, connect, type Signature } from 'bzzz-client';
+    export const signed: Promise<Signature> = connect().sign('release', 'hello');
+    export const wrong: number = new BzzzError('BUSY', 'busy').code;`;
+  it.each([
+    ['typed.mts', 'node16', 'node16'],
+    ['typed.cts', 'node16', 'node16'],
+    ['typed.ts', 'commonjs', 'node10'],
+    ['typed.ts', 'preserve', 'bundler'],
+  ])('has types for %s with module %s and resolution %s', async (file, module, resolution) => {
+    write(file, program);
+    const { stdout } = await shell(
+      24,
+      `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2022 --module ${module} \
+        --moduleResolution ${resolution} --typeRoots "$TOOLS/@types" --types node || true`,
+    );
+    // Only the deliberate error, which also shows that the types are not `any`.
+    expect(stdout.match(/^\S+ error TS\d+/gm)).toEqual([`${file}(3,18): error TS2322`]);
+  });
+}
