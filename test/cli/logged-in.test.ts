@@ -111,6 +111,16 @@ describe('doctor', () => {
     );
   });
 
+  it('names the host whose audit log is the shortest', async () => {
+    const lasting = (hours: number) => ({
+      ...{ findings: [], ways: [] },
+      auditLog: { capacityBytes: 2 ** 28, retentionMs: hours * 3_600_000 },
+    });
+    const { bzzz, c } = await setUp({ '/v1/doctor': lasting(11) });
+    c.serve = () => lasting(7);
+    expect((await bzzz('doctor')).stdout).toContain('audit log of c keeps entries for about 7h ');
+  });
+
   it('reports a user without permission once', async () => {
     const { stdout } = await (await setUp({})).bzzz('doctor --json');
     expect(JSON.parse(stdout).findings).toMatchObject([

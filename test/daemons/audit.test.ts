@@ -99,6 +99,10 @@ it('old events move to an archive that verifies without a daemon', async () => {
   expect(refused).toMatchObject({ code: 1, stdout: expect.stringMatching(/line \d+: changed/) });
   const verified = await node.json<AuditVerified>(['audit', 'verify']);
   expect(verified).toMatchObject({ valid: true, first: moved.last + 1 });
+  expect(await linesOf(node, '--action', 'key.create')).toMatchObject({
+    rows: [],
+    deletedBefore: expect.any(String),
+  });
   const filled = { '90d': '0s', '/mnt/audit-2026-01.jsonl': join(cluster.home, 'next.jsonl') };
   const typed = await type(node, steps('audit:archive', filled));
   expect(typed).toMatch(/^valid +yes/m);
@@ -109,4 +113,12 @@ it('the audit score and the violations of each member are reported', async () =>
   expect(score).toBeLessThan(100);
   const peers = await node.json<{ violations: object }[]>(['peers']);
   expect(peers.map(({ violations }) => Object.keys(violations).length)).toEqual([6, 6, 6, 6, 6]);
+});
+
+it('`doctor` estimates the retention from the current capacity', async () => {
+  await node.json(['config', 'set', 'audit.capacity', '1GiB']);
+  await expect
+    .poll(() => node.get('/v1/doctor'), { interval: 500, timeout: 30_000 })
+    .toMatchObject({ auditLog: { capacityBytes: 2 ** 30 } });
+  await node.json(['config', 'unset', 'audit.capacity']);
 });
