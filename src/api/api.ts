@@ -262,9 +262,11 @@ async function unlessStalled<Result>(
   run: () => Promise<Result>,
   abandoned: AbortController | undefined,
 ): Promise<Result> {
-  const { audit, scope, isExpensive, whileStalled } = operation;
-  if (audit === undefined && !isExpensive) return run();
-  const needsDisk = scope !== 'read' && audit !== undefined && !whileStalled;
+  const { audit, scope, retry, isExpensive, whileStalled } = operation;
+  const isSubstantial = audit !== undefined || isExpensive;
+  // ACME has one unaudited operation for all its requests, only some of which write.
+  if (!isSubstantial && retry !== 'if-unsent') return run();
+  const needsDisk = isSubstantial && scope !== 'read' && !whileStalled;
   const canFailOver = isExpensive && typeof grant !== 'string';
   if ((needsDisk && stall.isHung) || (canFailOver && stall.isAside))
     throw stall.error().withDetails({ sent: false });

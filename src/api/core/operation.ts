@@ -127,7 +127,7 @@ interface Properties<Query, Body, Response, Needs> {
   readonly needs?: Needs;
   /** Whether administrators may call it on a host that has conflicting access lists. */
   readonly whileForked?: boolean;
-  /** Whether an audited operation is worth trying on a host whose disk is hung. */
+  /** Whether to try the operation even if the disk is hung, because it takes effect without it. */
   readonly whileStalled?: boolean;
   /** Audits calls under this action while the setting `audit.reads` is on. */
   readonly auditRead?: (typeof READ_ACTIONS)[number];
