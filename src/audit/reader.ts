@@ -11,6 +11,7 @@
 import type { ClusterId } from '../base/brands.ts';
 import { openEnvelope, readStoredEnvelope } from '../base/envelope.ts';
 import type { Clock, KeyValue, Signer } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { AuditLog } from './audit-log.ts';
 import { ChainVerifier, type Fault, type Proof } from './chain.ts';
 import { archiveAfter, openCheckpoint, signCheckpoint } from './checkpoint.ts';
@@ -57,6 +58,8 @@ export class AuditReader {
     keys: [],
     through: 0,
   };
+  /** Concurrent searches wait for one scan of the log, instead of each making its own. */
+  readonly #scans = new SerialQueue();
 
   constructor(deps: AuditReaderDeps) {
     this.#deps = deps;
@@ -74,7 +77,10 @@ export class AuditReader {
     const filter: AuditFilter = {
       ...fields,
       before,
-      key: key === undefined ? undefined : keyFilter(key, keys, await this.#forgottenKeys()),
+      key:
+        key === undefined
+          ? undefined
+          : keyFilter(key, keys, await this.#scans.run(() => this.#forgottenKeys())),
       sinceMs: since === undefined ? undefined : Date.parse(since),
       untilMs: until === undefined ? undefined : Date.parse(until),
     };

@@ -8,16 +8,19 @@
  *
  * A closed iterator of classic-level keeps native memory until the next full garbage collection:
  * the entries of its last read, and 64 bytes for each entry that was requested. V8 does not count
- * that memory, so thousands of iterators can accumulate. This file minimizes what each retains.
+ * that memory, so thousands of iterators can accumulate. This file minimizes what each retains,
+ * and starts collections during a long scan.
  * @module
  */
 import { systemCode, toBzzzError } from '../base/errors.ts';
+import { noteDeadNativeMemory } from '../system/dead-buffers.ts';
 import type { Database } from './reopen-after-failure.ts';
 
 /** A page ends with the entry that exceeds this size, plus one lookahead entry. */
 const PAGE_BYTES = 262_144;
 /** The entries per page. Most scans are short, so the first page is small and later ones double. */
 const PAGE_ENTRIES = { first: 32, max: 1_024 } as const;
+const RETAINED_BYTES_PER_ENTRY = 64;
 
 /** The options that bound a scan. All other options are passed through to each page's iterator. */
 interface Range {
@@ -80,6 +83,7 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
       const { entries, isLast } = await read({ ...rest, ...begin }, Math.min(left, size));
       yield* entries.slice(0, left);
       if (isLast) return;
+      noteDeadNativeMemory(RETAINED_BYTES_PER_ENTRY * size);
       begin = { gt: entries.at(-1)?.[0] };
       left -= entries.length;
       size = Math.min(2 * entries.length, PAGE_ENTRIES.max);

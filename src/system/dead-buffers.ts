@@ -24,6 +24,18 @@ export function noteDeadBuffer(bytes: number): void {
   collect({ type: 'minor' });
 }
 
+const INTERVAL_NATIVE_BYTES = 32 * 1_048_576;
+let nativeBytes = 0;
+
+/** Call for native memory that V8 does not count, and that only a full collection frees. */
+export function noteDeadNativeMemory(bytes: number): void {
+  nativeBytes += bytes;
+  if (nativeBytes < INTERVAL_NATIVE_BYTES) return;
+  nativeBytes = 0;
+  collect ??= exposedCollector();
+  collect();
+}
+
 /** The flag adds `gc` to the contexts that are created while it is set. */
 function exposedCollector(): NodeJS.GCFunction {
   setFlagsFromString('--expose-gc');

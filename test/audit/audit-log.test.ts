@@ -2,7 +2,7 @@
  * Tests the audit log on a store: crashes, full disks, capacity, queries, witnesses and archives.
  * The *floor* is the last row that was archived or dropped.
  */
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import { rowKey } from '../../src/audit/layout.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
@@ -246,6 +246,24 @@ describe('the audit log', () => {
 });
 
 describe('a query', () => {
+  it('shares the scan for deleted keys with concurrent queries', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const reader = host.reader(log);
+    const entries = vi.spyOn(host, 'busy');
+    const scansOf = async (run: () => Promise<unknown>): Promise<number> => {
+      entries.mockClear();
+      await run();
+      return entries.mock.calls.length;
+    };
+    const first = await scansOf(() => reader.page({ key: 'release' }));
+    const later = await scansOf(() => reader.page({ key: 'release' }));
+    const cold = host.reader(log);
+    const both = () => Promise.all([cold.page({ key: 'release' }), cold.page({ key: 'release' })]);
+    expect(later).not.toBe(first);
+    expect(await scansOf(both)).toBe(first + later);
+  });
+
   it('says where the log starts if it covers deleted rows', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
