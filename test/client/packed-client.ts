@@ -94,6 +94,7 @@ export function usePackedClient(): void {
     await shell(
       24,
       `tar xzf ../bzzz-client-*.tgz -C ${PACKAGE} --strip-components=1
+      client key create release
       client user edit admin --add write:docs/ --add read --add sign:release
       client user add shop --may keys:shop-,read,write --out shop.login
       client --token-file shop.login key create shop-wallet --suite ecdsa-secp256k1
@@ -204,8 +205,7 @@ export function testCommands(version: NodeVersion): void {
   });
 
   it(`signs, and serves the web UI, on Node ${version}`, async () => {
-    const script = `client key create release >&2
-    client sign release --message hello --out hello.sig >&2
+    const script = `client sign release --message hello --out hello.sig >&2
     wc -c < hello.sig
     mkfifo link
     "$NODE" ${PACKAGE}/bin/bzzz ui --no-open -q > link &

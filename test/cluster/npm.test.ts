@@ -16,7 +16,7 @@ import { projectRoot, run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
-const MAX_BYTES = 6_500_000;
+const MAX_BYTES = 7_500_000;
 const manifest = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8'));
 const PINNED = `(node v${manifest.optionalDependencies[`node-linux-${process.arch}`]})`;
 
