@@ -1,5 +1,6 @@
 /** One of three hosts is connected, but responds late or never. Times are on a fake clock. */
 import { describe, expect, it } from 'vitest';
+import type { VersionId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
@@ -144,6 +145,19 @@ it('two competing conditional writes are decided without the slow voter', async 
   const outcomes = result.map((one) => (one.status === 'rejected' ? one.reason.code : 'written'));
   expect(outcomes.sort()).toEqual(['CONFLICT', 'written']);
   expect(ms).toBeLessThan(500);
+});
+
+it.each([
+  ['a slow writer ends after one second', true, 1_000],
+  ['any other writer lasts three seconds', false, 3_000],
+])('the reservation of %s', async (_, isDetected, expectedMs) => {
+  const { lan, slow, a, timed } = await threeHosts();
+  const claim = { at: PAGE, seq: 1, id: '1'.repeat(64) as VersionId, parents: [] };
+  await slow.exchange.reservations.reserve(claim, { isReplicated: true, round: 1 });
+  if (isDetected) lan.slow.add(slow.signer.peerId);
+  const { ms } = await timed(() => putText(a, 'one', { ifVersion: 0 }));
+  expect(ms).toBeGreaterThanOrEqual(expectedMs);
+  expect(ms).toBeLessThan(expectedMs + 500);
 });
 
 it('a host that has just started writes and reads without the slow host', async () => {

@@ -6,10 +6,12 @@
  * Otherwise an interrupted write could take effect months later, at the next conditional write.
  * @module
  */
+
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { pause, unlessAborted } from '../../../base/pause.ts';
 import type { Env } from '../../../base/ports.ts';
+import type { PeerSpeed } from '../../../base/slow-peers.ts';
 import { Task } from '../../../base/task.ts';
 import { parseSeries } from '../../parse.ts';
 import type { VersionStore } from '../store/store.ts';
@@ -19,7 +21,7 @@ import { type BallotStore, type OpenBallot, PROMISE_KEEP_MS } from './ballot-sto
 import { type Proposal, proposalFor } from './ballots.ts';
 import type { Claim, Granted, ReservationClient, ReserveOptions } from './reservation-client.ts';
 import type { ReservationVoter } from './reservation-voter.ts';
-import { RESERVATION_TTL_MS } from './reservations.ts';
+import { RESERVATION_TTL_MS, SLOW_RESERVATION_MS } from './reservations.ts';
 
 export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<VersionStore, 'add' | 'has' | 'latest' | 'onAdded'>;
@@ -27,6 +29,7 @@ export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly client: ReservationClient;
   readonly voter: Pick<ReservationVoter, 'undecided'>;
   readonly pusher: Pick<Pusher, 'push'>;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly voters: () => readonly PeerId[];
   readonly isEnabled: () => boolean;
 }
@@ -179,13 +182,16 @@ export class Proposer {
     version: Claim,
     options: ProposeOptions & ReserveOptions,
   ): Promise<Granted | undefined> {
-    const { client, clock } = this.#deps;
+    const { client, clock, speed } = this.#deps;
     while (options.signal?.aborted !== true) {
       const result = await client.reserve(version, options);
       if (result.state !== 'claimed') return result.state === 'granted' ? result : undefined;
       if (this.#isLate(options)) throw competitorError(version, result.by);
       // Asking sooner would take votes from the competitor. Its version ends the wait.
-      await pause(clock, RESERVATION_TTL_MS, options.signal);
+      for (let ms = 0; ms < RESERVATION_TTL_MS; ms += SLOW_RESERVATION_MS) {
+        await pause(clock, SLOW_RESERVATION_MS, options.signal);
+        if (result.by !== null && speed.isSlow(result.by)) break;
+      }
     }
     return undefined;
   }

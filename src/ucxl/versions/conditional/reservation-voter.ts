@@ -5,6 +5,7 @@
  * state machines in reservations.ts and ballots.ts to the disk.
  * @module
  */
+
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { compareText, taggedHashHex } from '../../../base/bytes.ts';
@@ -12,6 +13,7 @@ import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { memoizeWeak } from '../../../base/memoize.ts';
 import type { Env } from '../../../base/ports.ts';
+import type { PeerSpeed } from '../../../base/slow-peers.ts';
 import { parseSeries } from '../../parse.ts';
 import type { VersionStore } from '../store/store.ts';
 import { areDuplicates, openVersion, type Version } from '../store/version.ts';
@@ -37,9 +39,11 @@ import {
 import { toWire } from './proposals.ts';
 import {
   localStatusOf,
+  RESERVATION_TTL_MS,
   type Reply,
   type Reservation,
   type ReservationInput,
+  SLOW_RESERVATION_MS,
   stepReservation,
 } from './reservations.ts';
 
@@ -52,6 +56,7 @@ export interface ReservationVoterDeps extends Pick<Env, 'clock' | 'log'> {
   readonly voters: () => readonly PeerId[];
   /** Whether a peer is connected. True for this host. */
   readonly isConnected: (peer: PeerId) => boolean;
+  readonly speed: Pick<PeerSpeed, 'isSlow'>;
   /** Fetches versions and their ancestors from a peer, with a short timeout. */
   readonly backfill: (peer: PeerId, ids: readonly VersionId[]) => Promise<void>;
   /** Whether this host has the versions that a majority of the voters has at an address. */
@@ -154,7 +159,7 @@ export class ReservationVoter {
     if (round === undefined && status === 'old' && accepted !== undefined && accepted.id !== id)
       return { answer: 'claimed', by: accepted.author, versions: [] };
     const before = this.#reservations.get(key);
-    if (before !== undefined && !this.#deps.isConnected(before.by)) {
+    if (before !== undefined && this.#isAbandoned(before)) {
       this.#step(key, { type: 'end', by: before.by });
     }
     const now = this.#deps.clock.now();
@@ -171,6 +176,12 @@ export class ReservationVoter {
       return { answer: 'outdated', by: null, versions: [], promised: ballot.promised };
     await this.#deps.ballots.set({ at, seq, owner: accepted?.author ?? by, sinceMs: now }, next);
     return { answer: reply, by: null, versions: [], ...next };
+  }
+
+  #isAbandoned({ by, expiresAt }: Reservation): boolean {
+    const { isConnected, speed, clock } = this.#deps;
+    const ageMs = clock.now() - (expiresAt - RESERVATION_TTL_MS);
+    return !isConnected(by) || (ageMs >= SLOW_RESERVATION_MS && speed.isSlow(by));
   }
 
   /**

@@ -75,6 +75,8 @@ export interface ReservationStep {
 
 /** How long an unresponsive writer can block other writers. */
 export const RESERVATION_TTL_MS = 3_000;
+/** The same for a writer that is known to be slow. One that is only far away still finishes. */
+export const SLOW_RESERVATION_MS = 1_000;
 
 /** Returns the voter's reply to an input, and its next state. */
 export function stepReservation(
