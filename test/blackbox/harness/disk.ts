@@ -64,7 +64,8 @@ export class Disk {
     } else if (isSpace) {
       execFileSync('fallocate', ['-l', `${(bavail - LAST_BLOCKS) * bsize}`, join(filler, 'bulk')]);
     }
-    const content = Buffer.alloc(isSpace ? 2 ** 20 : 0);
+    // One block at a time, because ext4 may refuse a larger write although some blocks are free.
+    const content = Buffer.alloc(isSpace ? bsize : 0);
     try {
       for (let i = 0; ; i++) appendFileSync(join(filler, String(i)), content);
     } catch (thrown) {
