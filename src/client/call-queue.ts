@@ -16,27 +16,36 @@ const MIN_LIMIT = 2;
 const GROWTH_MS = 1_000;
 /** How long the queue stays LIFO after a call has expired. */
 const LIFO_MS = 1_000;
-/** Calls are reported as stalled if none has left the queue for this long. */
+/** Calls are reported as stalled if none has started or made progress for this long. */
 export const STALL_MS = 10_000;
 
 export interface QueueOptions {
   readonly maxLimit: number;
   /** If false, the limit is always `maxLimit`. */
   readonly isAdaptive: boolean;
+  /** A further condition for starting a call while this many are running. */
+  readonly hasRoom?: ((running: number) => boolean) | undefined;
+  /** If it throws, the oldest call fails with that error. */
   readonly onStall: () => void;
 }
 
 export interface Patience {
   readonly ms: number;
-  /** Whether `ms` restarts whenever another call completes. */
+  /** Whether `ms` restarts whenever another call makes progress. */
   readonly isExtensible: boolean;
   readonly signals: readonly (AbortSignal | undefined)[];
+  /** Asked once a second while the running calls make no progress. */
+  readonly shouldMove?: (() => boolean) | undefined;
 }
+
+/** How a wait ended. `expired` means that its time was up, or that a signal has aborted. */
+export type Turn = 'started' | 'expired' | 'moved';
 
 /** A node of a doubly linked list, because calls leave from both ends and from the middle. */
 interface Waiter {
   readonly since: number;
-  readonly start: () => void;
+  readonly shouldMove: Patience['shouldMove'];
+  readonly end: (turn: Turn | Promise<never>) => void;
   older: Waiter | undefined;
   newer: Waiter | undefined;
 }
@@ -49,7 +58,7 @@ export class CallQueue {
   #newest: Waiter | undefined;
   /** The limit at its last decrease. */
   #base: { readonly limit: number; readonly at: number };
-  #completedAt = Number.NEGATIVE_INFINITY;
+  #progressAt = Number.NEGATIVE_INFINITY;
   /** When a call last left the queue, or the first one entered it. */
   #movedAt = 0;
   #expired = { at: Number.NEGATIVE_INFINITY, afterMs: 0 };
@@ -61,8 +70,8 @@ export class CallQueue {
     this.#base = { limit: options.isAdaptive ? FIRST_LIMIT : options.maxLimit, at: clock.now() };
   }
 
-  get isIdle(): boolean {
-    return this.#running === 0;
+  get running(): number {
+    return this.#running;
   }
 
   get hasWaiting(): boolean {
@@ -71,44 +80,41 @@ export class CallQueue {
 
   /** Takes a slot if one is free and no call is waiting. */
   tryEnter(): boolean {
-    const isFree = !this.hasWaiting && this.#running < this.#limit;
+    const isFree = !this.hasWaiting && this.#hasRoom;
     if (isFree) this.#running++;
     return isFree;
   }
 
-  /**
-   * Waits for a slot, after `tryEnter` has failed.
-   * @returns false if the time is up or a signal has aborted.
-   */
-  wait({ ms, isExtensible, signals }: Patience): Promise<boolean> {
+  /** Waits for a slot, after `tryEnter` has failed. @throws the error of `onStall`. */
+  wait({ ms, isExtensible, signals, shouldMove }: Patience): Promise<Turn> {
     const clock = this.#clock;
     return new Promise((resolve) => {
       let isQueued = true;
       let stopListening: (() => void) | undefined;
-      const end = (hasSlot: boolean): void => {
+      const end: Waiter['end'] = (turn) => {
         if (!isQueued) return;
         isQueued = false;
         this.#unlink(waiter);
         cancelTimer();
         stopListening?.();
-        if (!hasSlot) this.expired(waiter.since);
-        resolve(hasSlot);
+        if (turn === 'expired') this.expired(waiter.since);
+        resolve(turn);
       };
       const onTimeout = (): void => {
-        const leftMs = isExtensible ? this.#completedAt + ms - clock.now() : 0;
+        const leftMs = isExtensible ? this.#progressAt + ms - clock.now() : 0;
         if (leftMs > 0) cancelTimer = clock.after(leftMs, onTimeout);
-        else end(false);
+        else end('expired');
       };
-      const waiter = this.#append(() => end(true));
+      const waiter = this.#append(end, shouldMove);
       let cancelTimer = clock.after(ms, onTimeout);
-      stopListening = onAbort(() => end(false), ...signals);
+      stopListening = onAbort(() => end('expired'), ...signals);
       if (!isQueued) stopListening();
     });
   }
 
-  /** Records that a call has got its result. */
-  completed(): void {
-    this.#completedAt = this.#clock.now();
+  /** Records that a call has got its result, or that a transfer has advanced. */
+  progressed(): void {
+    this.#progressAt = this.#clock.now();
   }
 
   /** Records that a call was given up, in the queue or in flight. */
@@ -130,6 +136,11 @@ export class CallQueue {
     this.#startWaiting();
   }
 
+  get #hasRoom(): boolean {
+    const running = this.#running;
+    return running === 0 || (running < this.#limit && this.#options.hasRoom?.(running) !== false);
+  }
+
   get #limit(): number {
     const { limit, at } = this.#base;
     const grown = limit + Math.floor((this.#clock.now() - at) / GROWTH_MS);
@@ -138,19 +149,19 @@ export class CallQueue {
 
   #startWaiting(): void {
     const now = this.#clock.now();
-    while (this.#oldest !== undefined && this.#running < this.#limit) {
+    while (this.#oldest !== undefined && this.#hasRoom) {
       const { at, afterMs } = this.#expired;
       // A call that has far outlasted the expired ones has a later deadline, and must not starve.
       const isLifo = now - at < LIFO_MS && now - this.#oldest.since <= 2 * afterMs;
       this.#running++;
       this.#movedAt = now;
-      (isLifo ? this.#newest : this.#oldest)?.start();
+      (isLifo ? this.#newest : this.#oldest)?.end('started');
     }
   }
 
-  #append(start: () => void): Waiter {
+  #append(end: Waiter['end'], shouldMove: Waiter['shouldMove']): Waiter {
     const since = this.#clock.now();
-    const waiter = { since, start, older: this.#newest, newer: undefined };
+    const waiter = { since, end, shouldMove, older: this.#newest, newer: undefined };
     if (this.#newest === undefined) {
       this.#oldest = waiter;
       this.#movedAt = since;
@@ -168,14 +179,23 @@ export class CallQueue {
     if (this.#oldest === undefined) this.#tick?.();
   }
 
-  /** While calls wait, applies the growing limit and reports a stall. */
+  /** While calls wait, applies the growing limit, and handles a queue that stands still. */
   #scheduleTick(): void {
     this.#tick = this.#clock.after(GROWTH_MS, () => {
       this.#scheduleTick();
+      const now = this.#clock.now();
+      if (now - this.#progressAt >= GROWTH_MS) {
+        for (let one = this.#oldest; one !== undefined; one = one.newer)
+          if (one.shouldMove?.()) one.end('moved');
+      }
       this.#startWaiting();
-      if (this.#clock.now() - this.#movedAt < STALL_MS) return;
+      if (!this.hasWaiting || now - Math.max(this.#movedAt, this.#progressAt) < STALL_MS) return;
       this.#movedAt = Number.POSITIVE_INFINITY;
-      this.#options.onStall();
+      try {
+        this.#options.onStall();
+      } catch (thrown) {
+        this.#oldest?.end(Promise.reject(thrown));
+      }
     });
   }
 }

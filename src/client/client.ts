@@ -419,7 +419,8 @@ export class Client implements Connector {
         error = toBzzzError(thrown);
         const isServed = !isUnavailable(error);
         this.#status.count(by, clock.now() - since, isServed);
-        if (isServed || this.#options.backend !== 'hybrid') throw error;
+        // The fallback is for outages. A call that got no turn must not be written later.
+        if (isServed || error.details.queued || this.#options.backend !== 'hybrid') throw error;
       }
     }
     if (fallback === undefined) throw error;

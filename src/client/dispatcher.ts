@@ -221,11 +221,12 @@ export class Dispatcher {
    */
   runOn<T>(index: number, call: Call<T>): Promise<T> {
     return this.#admit(call, async (flow) => {
+      const since = this.#deps.clock.now();
       const deadlines = this.#deadlinesOf(call);
-      const entry = await this.#enter(call, flow, index, deadlines);
-      if ('error' in entry) throw entry.error;
-      const limitMs = call.timeoutMs - (call.isPatient ? 0 : entry.value.waitedMs);
-      const attempt = await this.#attempt(call, index, entry.value, limitMs);
+      const slot = await this.#enter(call, flow, index, deadlines);
+      if (typeof slot === 'string') throw this.#queueError(call, flow, index, since);
+      const limitMs = call.timeoutMs - (call.isPatient ? 0 : slot.waitedMs);
+      const attempt = await this.#attempt(call, index, slot, limitMs);
       if ('error' in attempt) throw attempt.error;
       return attempt.value;
     });
@@ -289,7 +290,7 @@ export class Dispatcher {
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
     // A cluster that is merely overloaded must not trip the circuit breaker.
-    const isServing = isOverloaded(error) || this.#liveness.some((one) => one.completedAt > since);
+    const isServing = isOverloaded(error) || this.#hasCompleted(since);
     if (isUnavailable(error) && !isServing) report('failed');
     throw reported(error);
   }
@@ -361,13 +362,18 @@ export class Dispatcher {
         break;
       }
       const index = winner.value;
-      const entry = await this.#enter(call, flow, index, deadlines);
-      if ('error' in entry) {
-        errors.push(entry.error);
+      const since = clock.now();
+      const shouldMove = (isStuck: boolean): boolean => {
+        const to = pick() ?? index;
+        return to !== index && (isSticky || this.#pool.shouldMove(flow, index, to, isStuck));
+      };
+      const slot = await this.#enter(call, flow, index, deadlines, () => shouldMove(true));
+      if (slot === 'moved') continue;
+      if (slot === 'expired') {
+        errors.push(this.#queueError(call, flow, index, since));
         break;
       }
-      const slot = entry.value;
-      if (slot.waitedMs > 0 && this.#shouldMove(flow, index, pick())) {
+      if (slot.waitedMs > 0 && shouldMove(false)) {
         slot.release();
         continue;
       }
@@ -404,31 +410,39 @@ export class Dispatcher {
     );
   }
 
-  #shouldMove(flow: Flow, from: number, to: number | undefined): boolean {
-    if (to === undefined || to === from) return false;
-    return this.#options.isSticky === true || this.#pool.shouldMove(flow, from, to);
-  }
-
-  /** Waits for the call's turn on a host. */
+  /** Waits for the call's turn on a host. Commands limit their own concurrency, and never wait. */
   async #enter(
-    call: Dispatched,
+    call: AnyCall<unknown>,
     flow: Flow,
     index: number,
     deadlines: Deadlines,
-  ): Promise<Attempt<Slot>> {
-    const { hosts, clock, closed } = this.#deps;
+    shouldMove?: () => boolean,
+  ): ReturnType<HostPool['enter']> {
+    const { clock, closed } = this.#deps;
     const { isPatient = false, signal } = call;
-    const now = clock.now();
+    const since = clock.now();
     const { end, daemonEnd } = deadlines;
-    const ms = (daemonEnd > now ? Math.min(daemonEnd, end) : end) - now;
-    const patience = { ms, isExtensible: isPatient, signals: [signal, closed] };
-    const slot = await this.#pool.enter(flow, index, patience);
-    if (slot !== undefined) {
-      if (isPatient) deadlines.end += slot.waitedMs;
-      return { value: slot };
-    }
-    if (closed.aborted || signal?.aborted) return { error: interrupted() };
-    return { error: queueTimeoutError(hosts[index]?.name, flow.lane, clock.now() - now) };
+    const ms = (daemonEnd > since ? Math.min(daemonEnd, end) : end) - since;
+    const patience = { ms, isExtensible: isPatient, signals: [signal, closed], shouldMove };
+    const slot = await this.#pool.enter(flow, index, 'attempt' in call ? undefined : patience);
+    if (isPatient && slot !== 'expired')
+      deadlines.end += slot === 'moved' ? clock.now() - since : slot.waitedMs;
+    return slot;
+  }
+
+  /** Explains why a call that was queued at `since` got no turn. */
+  #queueError({ signal }: Dispatched, { lane }: Flow, index: number, since: number): BzzzError {
+    const { hosts, clock, closed } = this.#deps;
+    if (closed.aborted || signal?.aborted) return interrupted();
+    const last = this.#errors[index];
+    if (last && isUnavailable(last) && !isOverloaded(last) && !this.#hasCompleted(since))
+      return last.withDetails({ sent: false });
+    return queueTimeoutError(hosts[index]?.name, lane, clock.now() - since);
+  }
+
+  /** Whether any host has completed a call after that time. */
+  #hasCompleted(since: number): boolean {
+    return this.#liveness.some(({ completedAt }) => completedAt > since);
   }
 
   #errorOf(errors: readonly BzzzError[]): BzzzError {
@@ -517,8 +531,7 @@ export class Dispatcher {
       isAlive ? timeout.onAlive() : end(silentHostError(host.name));
     const stopWatching = isWatched ? liveness.watch(onPoll, timeout.firstCheckMs) : undefined;
     // A streamed response keeps its connection, and so its slot, after this method has returned.
-    const isStreamed =
-      call.isStream === true || (call.method === 'GET' && laneOf(call) === 'transfer');
+    const isStreamed = call.isStream === true || laneOf(call) === 'download';
     const body = isStreamed ? new AbortController() : undefined;
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
@@ -530,7 +543,7 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, abort, timeout, body);
+          : this.#send(call, host, abort, timeout, slot, body);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       liveness.completedAt = clock.now();
@@ -565,6 +578,7 @@ export class Dispatcher {
     host: Host,
     abort: AbortController,
     timeout: AttemptTimeout,
+    slot: Slot,
     body: AbortController | undefined,
   ): Promise<T> {
     const { method, path, headers, kind, read } = call;
@@ -576,20 +590,33 @@ export class Dispatcher {
       isRepeatable: kind !== 'other',
       onSent: (bytes) => {
         timeout.onSent(bytes);
+        slot.progress();
         call.onSent?.(bytes);
       },
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(call.body === undefined ? {} : { body: call.body }),
     });
     const watched = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
-    const chunks = body ? abortAtEnd(watched, body) : watched;
-    return read({ ...response, chunks }, host, () => abort.abort(), timeout.extend);
+    const chunks = body ? tracked(watched, call.isStream ? undefined : slot, body) : watched;
+    const progress = (): void => {
+      timeout.extend();
+      slot.progress();
+    };
+    return read({ ...response, chunks }, host, () => abort.abort(), progress);
   }
 }
 
-async function* abortAtEnd<T>(items: AsyncIterable<T>, end: AbortController): AsyncGenerator<T> {
+/** Reports each chunk as progress, and aborts `end` after the last. */
+async function* tracked<T>(
+  chunks: AsyncIterable<T>,
+  slot: Slot | undefined,
+  end: AbortController,
+): AsyncGenerator<T> {
   try {
-    yield* items;
+    for await (const chunk of chunks) {
+      slot?.progress();
+      yield chunk;
+    }
   } finally {
     end.abort();
   }

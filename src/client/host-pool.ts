@@ -6,9 +6,9 @@
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { BzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
-import { CallQueue, type Patience, STALL_MS } from './call-queue.ts';
+import { CallQueue, type Patience, STALL_MS, type Turn } from './call-queue.ts';
 import type { Host } from './host.ts';
-import { isUniform, KEY_LIMIT, LANE_LIMITS, type Lane } from './lanes.ts';
+import { isUniform, LANE_LIMITS, type Lane } from './lanes.ts';
 import {
   callFinished,
   callStarted,
@@ -31,13 +31,15 @@ export interface Flow {
 /** The permission to have one call in flight on a host. */
 export interface Slot {
   readonly waitedMs: number;
+  /** Records that a transfer has advanced. */
+  progress(): void;
   /** Records how the call ended. Without an outcome, it never started. Call it once. */
   release(outcome?: Outcome, error?: BzzzError): void;
 }
 
 /** How long a host that has refused a key is tried last for it. */
 const REFUSAL_MS = 300_000;
-const MAX_REFUSALS = 10_000;
+const MAX_KEYS = 10_000;
 /**
  * A slot stays empty for a while after `BUSY`, and after a call that the host may still be working on.
  * The host can ask for a time within these limits.
@@ -54,7 +56,9 @@ export class HostPool {
   /** Only those that are in use. */
   readonly #queues = new Map<string, CallQueue>();
   /** When a host refused a key, by host index and key. */
-  readonly #refusals = new BoundedMap<string, number>(MAX_REFUSALS);
+  readonly #refusals = new BoundedMap<string, number>(MAX_KEYS);
+  /** The average duration of each key's calls on all hosts, and under `undefined` that of all keys. */
+  readonly #keyMs = new BoundedMap<string | undefined, number>(MAX_KEYS);
 
   /** @param hosts may grow. */
   constructor(hosts: readonly Host[], clock: Clock, warn: (text: string) => void) {
@@ -91,9 +95,12 @@ export class HostPool {
   }
 
   /** Whether a call that has waited for one host should go to another. */
-  shouldMove({ lane }: Flow, from: number, to: number): boolean {
+  shouldMove({ lane }: Flow, from: number, to: number, isStuck: boolean): boolean {
     const [source, target] = [this.#loadOf(lane, from), this.#loadOf(lane, to)];
-    return this.#hosts[to]?.isConnected !== false && shouldMove(source, target, this.#clock.now());
+    return (
+      this.#hosts[to]?.isConnected !== false &&
+      shouldMove(source, target, isStuck, this.#clock.now())
+    );
   }
 
   /** Counts a connection attempt as a call in flight on its host. */
@@ -110,43 +117,55 @@ export class HostPool {
 
   /**
    * Waits until a call may start on a host. The call counts toward the host's load at once.
-   * @returns undefined if its patience has run out.
+   * @param patience undefined for a call that never waits.
    */
-  async enter({ lane, key }: Flow, index: number, patience: Patience): Promise<Slot | undefined> {
+  async enter(
+    { lane, key }: Flow,
+    index: number,
+    patience: Patience | undefined,
+  ): Promise<Slot | Exclude<Turn, 'started'>> {
     const clock = this.#clock;
     const since = clock.now();
     const held: { readonly id: string; readonly queue: CallQueue }[] = [];
     const leave = ({ id, queue }: (typeof held)[number]): void => {
       queue.leave();
-      if (queue.isIdle) this.#queues.delete(id);
+      if (queue.running === 0) this.#queues.delete(id);
     };
     this.#started(lane, index);
     let waitedMs = 0;
     // A key's own queue comes first, so that its burst does not wait in front of other keys.
     for (const name of lane === 'key' ? [key ?? '', undefined] : [undefined]) {
-      const id = JSON.stringify([index, lane, name]);
+      if (patience === undefined) break;
+      const id = queueId(index, lane, name);
       const queue = this.#queues.get(id) ?? this.#newQueue(index, lane, name);
       this.#queues.set(id, queue);
       if (!queue.tryEnter()) {
         const ms = patience.ms - (patience.isExtensible ? 0 : waitedMs);
-        if (!(await queue.wait({ ...patience, ms }))) {
-          held.forEach(leave);
-          this.#finished(lane, index, 'cancelled', 0);
-          return undefined;
+        let turn: Turn = 'expired';
+        try {
+          turn = await queue.wait({ ...patience, ms });
+        } finally {
+          if (turn !== 'started') {
+            held.forEach(leave);
+            this.#finished(lane, index, 'cancelled', 0);
+          }
         }
+        if (turn !== 'started') return turn;
         waitedMs = clock.now() - since;
       }
       held.push({ id, queue });
     }
     const startedAt = clock.now();
     const release = (outcome?: Outcome, error?: BzzzError): void => {
-      this.#finished(lane, index, outcome ?? 'cancelled', outcome ? clock.now() - startedAt : 0);
+      const ms = outcome ? clock.now() - startedAt : 0;
+      const sampleMs = key !== undefined && outcome === 'responded' ? this.#scaled(key, ms) : ms;
+      this.#finished(lane, index, outcome ?? 'cancelled', sampleMs);
       if (key !== undefined && error && lacksKey(error))
         this.#refusals.set(`${index} ${key}`, clock.now());
       const isAbandoned = outcome === 'cancelled' || error?.details.silent === true;
       const isOverload = isAbandoned || (error !== undefined && isOverloaded(error));
       for (const [i, one] of held.entries()) {
-        if (outcome === 'responded') one.queue.completed();
+        if (outcome === 'responded') one.queue.progressed();
         if (isAbandoned) one.queue.expired(since);
         if (isOverload) one.queue.overloaded(startedAt);
         // Only a backlog needs slowing down. A single call backs off by itself.
@@ -155,18 +174,30 @@ export class HostPool {
         else leave(one);
       }
     };
-    return { waitedMs, release };
+    return { waitedMs, release, progress: () => held[0]?.queue.progressed() };
+  }
+
+  /** Scales a duration down if its key is slower than others, which is not the host's fault. */
+  #scaled(key: string, ms: number): number {
+    const factor = (this.#keyMs.get(key) ?? 0) / (this.#keyMs.get(undefined) || 1);
+    for (const name of [key, undefined])
+      this.#keyMs.set(name, (3 * (this.#keyMs.get(name) ?? ms) + ms) / 4);
+    return ms / Math.max(1, factor);
   }
 
   #newQueue(index: number, lane: Lane, key: string | undefined): CallQueue {
-    const maxLimit = key === undefined ? LANE_LIMITS[lane] : KEY_LIMIT;
+    const maxLimit = LANE_LIMITS[lane];
+    // Fair share: a key's requests may wait for approval for hours, so it leaves as many slots as it takes.
+    const isFair = (running: number): boolean =>
+      running < maxLimit - (this.#queues.get(queueId(index, lane, undefined))?.running ?? 0);
+    const hasRoom = key === undefined ? undefined : isFair;
     const isAdaptive = lane === 'key' ? key !== undefined : isUniform(lane);
     const onStall = (): void =>
       this.#warn(
         `calls${key ? ` with key ${key}` : ''} have been queued for over ${STALL_MS / 1_000} s, ` +
           `because earlier ones on ${this.#hosts[index]?.name} have not finished`,
       );
-    return new CallQueue({ maxLimit, isAdaptive, onStall }, this.#clock);
+    return new CallQueue({ maxLimit, isAdaptive, hasRoom, onStall }, this.#clock);
   }
 
   #loadsOf(lane: Lane): HostLoad[] {
@@ -193,6 +224,9 @@ export class HostPool {
     if (outcome !== 'cancelled') this.#lastLanes[index] = lane;
   }
 }
+
+const queueId = (...parts: readonly [index: number, lane: Lane, key: string | undefined]): string =>
+  JSON.stringify(parts);
 
 const pauseMs = (error: BzzzError | undefined): number =>
   Math.min(PAUSE_MS.max, Math.max(PAUSE_MS.min, Number(error?.details.waitMs) || 0));

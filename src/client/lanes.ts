@@ -6,7 +6,15 @@
 import type { HostRequest } from './host.ts';
 import { type CallKind, isKeyOperation } from './retry-policy.ts';
 
-export type Lane = 'key' | 'write' | 'read' | 'consistent' | 'other' | 'transfer' | 'stream';
+export type Lane =
+  | 'key'
+  | 'write'
+  | 'read'
+  | 'consistent'
+  | 'other'
+  | 'upload'
+  | 'download'
+  | 'stream';
 
 /**
  * The most calls in flight on one host, each of which needs a connection. Their sum is below the 256
@@ -18,12 +26,10 @@ export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
   read: 24,
   consistent: 16,
   other: 16,
-  transfer: 24,
+  upload: 16,
+  download: 16,
   stream: 64,
 };
-
-/** One key gets half of its lane, because its requests may wait for approval for hours. */
-export const KEY_LIMIT = LANE_LIMITS.key / 2;
 
 /** The most calls of one lane, running or queued, on all hosts together. */
 export const MAX_CALLS = 32_768;
@@ -33,7 +39,7 @@ export const INLINE_BYTES = 32_768;
 
 /** Whether the calls of a lane are so alike that their duration says something about the host. */
 export const isUniform = (lane: Lane): boolean =>
-  lane !== 'other' && lane !== 'transfer' && lane !== 'stream';
+  lane === 'key' || lane === 'write' || lane === 'read' || lane === 'consistent';
 
 export interface LaneCall extends Pick<HostRequest, 'method' | 'path' | 'body'> {
   readonly kind: CallKind;
@@ -42,9 +48,9 @@ export interface LaneCall extends Pick<HostRequest, 'method' | 'path' | 'body'> 
 
 export function laneOf({ kind, method, path, body, isStream }: LaneCall): Lane {
   if (isStream) return 'stream';
-  if (path.startsWith('/v1/records/content?')) return 'transfer';
+  if (path.startsWith('/v1/records/content?')) return 'download';
   if (kind === 'read') return /[?&]consistent=/.test(path) ? 'consistent' : 'read';
   if (kind === 'write')
-    return body && ('size' in body ? body.size : body.length) > INLINE_BYTES ? 'transfer' : 'write';
+    return body && ('size' in body ? body.size : body.length) > INLINE_BYTES ? 'upload' : 'write';
   return kind === 'sign' || isKeyOperation(method, path) ? 'key' : 'other';
 }

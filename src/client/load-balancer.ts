@@ -9,8 +9,9 @@
  * Two kinds of host are tried only if no other is left:
  *
  * - After three consecutive failures a host cools down for 250 ms, doubling up to 5 s.
- * - Outlier detection, as in gRPC: a host whose latency is far above the best is *ejected*. Afterwards it
- *   gets a single trial call, and a longer ejection if it is still slow.
+ * - Outlier detection, as in gRPC: a host whose latency is far above the best for three calls in a row is
+ *   *ejected*. Afterwards it gets a single trial call, and a longer ejection if it is still slow. Most
+ *   hosts are never ejected at the same time.
  * @module
  */
 import { backoff } from '../base/backoff.ts';
@@ -27,6 +28,8 @@ export interface HostLoad {
   /** Number of consecutive failures. */
   readonly failures: number;
   readonly cooldownUntil: number;
+  /** Number of consecutive calls that were far slower than on another host. */
+  readonly slowCalls: number;
   /** Number of consecutive ejections. */
   readonly ejections: number;
   readonly ejectedUntil: number;
@@ -39,6 +42,7 @@ export const UNKNOWN_LOAD: HostLoad = {
   measuredAt: 0,
   failures: 0,
   cooldownUntil: 0,
+  slowCalls: 0,
   ejections: 0,
   ejectedUntil: 0,
 };
@@ -59,8 +63,8 @@ const WEIGHT = 0.25;
 const MAX_SAMPLE_MS = 10_000;
 /** A call that has no result after this time is a sample, even if there is no host to compare with. */
 const OVERDUE_MS = 1_000;
-/** An outlier's latency exceeds the best one by this factor, plus this time. */
-const OUTLIER = { factor: 2, marginMs: 25 } as const;
+/** An outlier's latency exceeds the best one by this factor, plus this time, in this many calls. */
+const OUTLIER = { factor: 2, marginMs: 25, calls: 3 } as const;
 /** The first ejection is short, because one pause of a healthy host can cause it. */
 const EJECTION_MS = [3_000, 30_000, 120_000] as const;
 /** A host's ejections are forgotten if it is still fast this long after the last one. */
@@ -87,9 +91,14 @@ const isEjected = (load: HostLoad, now: number): boolean =>
 export const isAvoided = (load: HostLoad, now: number): boolean =>
   isCoolingDown(load, now) || isEjected(load, now);
 
-/** Whether a call that was queued for one host should rather go to another. */
-export const shouldMove = (from: HostLoad, to: HostLoad, now: number): boolean =>
-  !isAvoided(to, now) && (isAvoided(from, now) || (backlogOf(from) > 1 && backlogOf(to) === 0));
+/**
+ * Whether a call that was queued for one host should rather go to another.
+ * @param isStuck whether its queue stands still. Otherwise the call could start now.
+ */
+export function shouldMove(from: HostLoad, to: HostLoad, isStuck: boolean, now: number): boolean {
+  const isLonger = isStuck ? from.running > to.running + 1 : backlogOf(from) > 1;
+  return !isAvoided(to, now) && (isAvoided(from, now) || (isLonger && backlogOf(to) === 0));
+}
 
 /** Returns the index of the next host to try, or undefined if none is eligible. */
 export function pickHost(
@@ -133,8 +142,10 @@ export function callFinished(
   const usualMs = Math.min(OVERDUE_MS, ...peers.map(({ latencyMs }) => latencyMs));
   const isSample =
     outcome === 'responded' || ms > Math.max(usualMs, load.latencyMs * decay(load, now));
+  const ejected = others.filter(({ ejectedUntil }) => ejectedUntil > now).length;
+  const mayEject = ejected === 0 || 2 * (ejected + 1) <= others.length;
   const rest = {
-    ...(isSample ? measured(load, Math.min(ms, MAX_SAMPLE_MS), now, peers) : load),
+    ...(isSample ? measured(load, Math.min(ms, MAX_SAMPLE_MS), now, peers, mayEject) : load),
     running: Math.max(0, load.running - 1),
   };
   if (outcome === 'cancelled') return rest;
@@ -147,23 +158,27 @@ export function callFinished(
   return { ...rest, failures, cooldownUntil: now + cooldownMs };
 }
 
-function measured(load: HostLoad, ms: number, now: number, peers: readonly HostLoad[]): HostLoad {
+function measured(
+  load: HostLoad,
+  ms: number,
+  now: number,
+  peers: readonly HostLoad[],
+  mayEject: boolean,
+): HostLoad {
   const isHeld = load.ejectedUntil > now;
-  const isFirst = load.measuredAt === 0 || (needsTrial(load) && !isHeld);
-  const weight = isFirst ? 1 : Math.max(WEIGHT, 1 - decay(load, now));
+  const isTrial = needsTrial(load) && !isHeld;
+  const weight = isTrial || load.measuredAt === 0 ? 1 : Math.max(WEIGHT, 1 - decay(load, now));
   const average = (old: number, sample: number): number => old * (1 - weight) + sample * weight;
   const latencyMs = average(load.latencyMs, ms);
   const concurrency = average(load.concurrency, Math.min(load.running, 2 * BACKLOG));
-  const next = { ...load, latencyMs, concurrency, measuredAt: now };
-  if (isHeld) return next;
   // A host that has more calls than another may be slower in proportion.
-  const isOutlier = peers.some(
-    (one) =>
-      latencyMs >
-      OUTLIER.factor * one.latencyMs * Math.max(1, concurrency / one.concurrency) +
-        OUTLIER.marginMs,
-  );
-  if (!isOutlier) return now > load.ejectedUntil + PROBATION_MS ? { ...next, ejections: 0 } : next;
+  const limitOf = (one: HostLoad): number =>
+    OUTLIER.factor * one.latencyMs * Math.max(1, concurrency / one.concurrency) + OUTLIER.marginMs;
+  const slowCalls = peers.some((one) => ms > limitOf(one)) ? load.slowCalls + 1 : 0;
+  const next = { ...load, latencyMs, concurrency, measuredAt: now, slowCalls };
+  if (isHeld) return next;
+  if (slowCalls === 0 && now > load.ejectedUntil + PROBATION_MS) return { ...next, ejections: 0 };
+  if (slowCalls < (isTrial ? 1 : OUTLIER.calls) || !mayEject) return next;
   const ejectedUntil = now + (EJECTION_MS[load.ejections] ?? EJECTION_MS[2]);
   return { ...next, ejections: load.ejections + 1, ejectedUntil };
 }

@@ -85,10 +85,12 @@ export class EventStream {
   async *events(): AsyncGenerator<StreamEvent, void, undefined> {
     const { after, isEndless, isPortable, reconnectMs, signal } = this.#options;
     let lostAt: number | undefined;
+    let busySince: number | undefined;
     for (;;) {
       try {
         const opened = await this.#dispatcher.run(this.#call());
         lostAt = undefined;
+        busySince = undefined;
         if (isPortable && after === undefined) this.#recordOtherPositions(opened.host);
         yield* this.#read(opened);
         if (!isEndless) return;
@@ -96,7 +98,8 @@ export class EventStream {
         if (this.#dispatcher.closed.aborted) return;
         const error = toBzzzError(thrown);
         const now = this.#clock.now();
-        if (isOverloaded(error) && now - (lostAt ?? now) >= BUSY_MS) throw noRoomError(error);
+        busySince = isOverloaded(error) ? (busySince ?? now) : undefined;
+        if (now - (busySince ?? now) >= BUSY_MS) throw noRoomError(error);
         if (!isTransient(error) || now - (lostAt ?? now) >= reconnectMs) throw error;
       }
       lostAt ??= this.#clock.now();

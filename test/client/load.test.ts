@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Client } from '../../src/client/client.ts';
 import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
-import { KEY_LIMIT, LANE_LIMITS, MAX_CALLS } from '../../src/client/lanes.ts';
+import { LANE_LIMITS, MAX_CALLS } from '../../src/client/lanes.ts';
 import type { ConnectorOptions } from '../../src/client/types.ts';
 import { memoryWrites } from '../../src/client/write-store.ts';
 import { type TestClock, testClock, testRandom } from '../support/world.ts';
@@ -74,6 +74,7 @@ function cluster(options: ConnectorOptions = { backend: 'real' }, size = 3) {
   const clock = testClock(0);
   const hosts = Array.from({ length: size }, (_, i) => new ModelHost(`h${i}`, clock));
   const warnings: string[] = [];
+  const handlers = { warn: (text: string): void => void warnings.push(text) };
   const random = testRandom('load');
   const client = new Client(options, {
     hosts,
@@ -81,7 +82,7 @@ function cluster(options: ConnectorOptions = { backend: 'real' }, size = 3) {
     idleClock: clock,
     store: memoryWrites(),
     random: (length) => random.bytes(length),
-    warn: (text) => warnings.push(text),
+    warn: (text) => handlers.warn(text),
   });
   let count = 0;
   const address = () => `ucxl://shared:n@lab:t/${count++}`;
@@ -119,7 +120,21 @@ function cluster(options: ConnectorOptions = { backend: 'real' }, size = 3) {
     get: (more = {}) => client.get(address(), { consistent: true, ...more }),
   };
   const first = hosts[0] as ModelHost;
-  return { client, hosts, first, warnings, ended, calls, address, start, pass, tally, deadline };
+  return {
+    client,
+    clock,
+    handlers,
+    hosts,
+    first,
+    warnings,
+    ended,
+    calls,
+    address,
+    start,
+    pass,
+    tally,
+    deadline,
+  };
 }
 
 const times = (count: number, each: () => void): void => {
@@ -147,7 +162,9 @@ describe('a burst', () => {
   );
 
   it.each(['sign', 'put'] as const)('of %s ends at its deadline with BUSY', async (kind) => {
-    const { calls, start, pass, tally, ended } = cluster();
+    const { calls, start, pass, tally, ended } = cluster({
+      backend: kind === 'put' ? 'hybrid' : 'real',
+    });
     times(2_000, () => start(calls[kind]({ timeoutMs: 3_000 })));
     await pass(5_100);
     expect(ended).toHaveLength(2_000);
@@ -195,11 +212,65 @@ it('signatures that wait for approval delay no other key, and their queue warns'
   first.delayMs = ({ path }) => (path.includes('key=guarded') ? NEVER : 0);
   times(100, () => start(client.sign('guarded', 'message')));
   await pass(40_000);
-  expect(first.open).toBe(KEY_LIMIT);
+  expect(first.open).toBe(LANE_LIMITS.key / 2);
   expect(warnings).toEqual([expect.stringMatching(/calls with key guarded have been queued/)]);
+  times(100, () => start(client.sign('guarded-too', 'message')));
+  await pass(40_000);
   start(calls.sign());
   await pass(100);
   expect(tally()).toEqual({ ok: 1 });
+  await client.close();
+});
+
+it('a handler that throws on the warning about a queue fails one call', async () => {
+  const { client, handlers, first, calls, start, pass, tally } = cluster(undefined, 1);
+  handlers.warn = (text) => {
+    throw new BzzzError('BAD_REQUEST', text);
+  };
+  first.delayMs = () => NEVER;
+  times(40, () => start(calls.sign()));
+  await pass(40_000);
+  expect(tally()).toEqual({ BAD_REQUEST: 1 });
+  await client.close();
+});
+
+it('downloads that advance delay no put, and further ones wait for them', async () => {
+  const { client, first, clock, address, start, pass, tally } = cluster(undefined, 1);
+  const send = first.send.bind(first);
+  async function* trickle(): AsyncGenerator<Uint8Array> {
+    for (let second = 0; second < 40; second++) {
+      await new Promise<void>((done) => clock.after(1_000, done));
+      yield new Uint8Array(65_536);
+    }
+  }
+  first.send = async (request) =>
+    request.path.includes('/content?')
+      ? { status: 200, type: '', chunks: trickle() }
+      : send(request);
+  const read = async (): Promise<void> => {
+    for await (const _ of (await client.download(address())).chunks);
+  };
+  times(LANE_LIMITS.download + 1, () => start(read()));
+  await pass(2_000);
+  start(client.put(address(), new Uint8Array(40_000)));
+  await pass(100);
+  expect(tally()).toEqual({ ok: 1 });
+  await pass(85_000);
+  expect(tally()).toEqual({ ok: LANE_LIMITS.download + 2 });
+});
+
+it.each([
+  ['a key that takes 400 ms longer', 400, 10],
+  ['approvals', 8_000, 500],
+])('healthy hosts are not avoided because of %s', async (_, delayMs, everySteps) => {
+  const { client, hosts, calls, start, pass, ended } = cluster();
+  for (const host of hosts) host.delayMs = ({ path }) => (path.includes('key=slow') ? delayMs : 0);
+  await pass(60_000, (step) => {
+    if (step % everySteps === 1) void client.sign('slow', 'message').catch(() => undefined);
+    if (step % 5 < 3) start(calls.sign());
+  });
+  expect(ended.length).toBeGreaterThan(3_550);
+  expect(ended.filter(({ ms }) => ms > 300).length).toBeLessThan(36);
   await client.close();
 });
 
@@ -245,6 +316,19 @@ describe('hosts that refuse calls as BUSY', () => {
     start(calls.get());
     await pass(50);
     expect(tally().ok).toBe(1);
+    await client.close();
+  });
+
+  it('do not end a watch that reconnects after an outage', async () => {
+    const { client, first, address, start, pass, ended } = cluster(undefined, 1);
+    first.refuse = () => new BzzzError('DRAINING', 'this host is shutting down');
+    start(client.watch(address(), { patienceMs: 600_000 }).next());
+    await pass(10_000);
+    first.refuse = () => BUSY;
+    await pass(2_000);
+    first.refuse = () => undefined;
+    await pass(10_000);
+    expect([ended, first.open]).toEqual([[], 1]);
     await client.close();
   });
 
@@ -323,6 +407,16 @@ describe('one slow host of three', () => {
       start(calls.sign({ signal: deadline(5_000) }));
     });
     expect(tally().INTERRUPTED).toBe(1);
+  });
+
+  it('that stops in the middle of a burst keeps only the calls that it has received', async () => {
+    const { client, first, calls, start, pass, tally } = cluster();
+    times(3_000, () => start(calls.sign()));
+    await pass(18_000);
+    first.delayMs = () => NEVER;
+    await pass(30_000);
+    expect(tally()).toEqual({ ok: 3_000 - first.open });
+    await client.close();
   });
 
   it('gives up its share of a burst', async () => {

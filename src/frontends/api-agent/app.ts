@@ -23,6 +23,7 @@ import { isLoopback } from '../../config/http-listen.ts';
 import { SIZE_HEADER } from '../http/body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from '../http/envelopes.ts';
 import { type HttpContext, type HttpEnv, responseMeta } from '../http/request.ts';
+import { weightOf } from '../transit-agent/listener.ts';
 import { checkedResult } from './checked.ts';
 import { relayEvents } from './events.ts';
 import { type Reply, relay, replyBehind, type Upstream } from './relay.ts';
@@ -125,9 +126,10 @@ export function apiAgentApp(deps: AppDeps): RequestListener {
     try {
       admit(deps, incoming);
       isAdmitted = true;
-      if (++running > MAX_REQUESTS) {
+      running += weightOf(incoming);
+      if (running > MAX_REQUESTS) {
         throw new BzzzError('BUSY', 'the agent is busy', {
-          why: `it serves at most ${MAX_REQUESTS} requests at once`,
+          why: `it serves at most ${MAX_REQUESTS} requests at once, and fewer large ones`,
         });
       }
       if (route === undefined) throw unknownRoute(c);
@@ -141,7 +143,7 @@ export function apiAgentApp(deps: AppDeps): RequestListener {
       if (outgoing.headersSent) outgoing.destroy();
       else await send(c, replyBehind(error) ?? errorReply(deps, c, error, ucxi));
     } finally {
-      if (isAdmitted) running--;
+      if (isAdmitted) running -= weightOf(incoming);
       if (file !== undefined) await rm(file, { force: true });
     }
     return RESPONSE_ALREADY_SENT;

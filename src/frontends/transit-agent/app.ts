@@ -19,6 +19,7 @@ import type { Backend } from '../transit/backend.ts';
 import { transitError, transitStatus } from '../transit/protocol.ts';
 import { transitRoute, unknownTransitRoute } from '../transit/routes.ts';
 import type { ClusterCalls } from './cluster-calls.ts';
+import { weightOf } from './listener.ts';
 
 interface AppDeps {
   readonly clock: Clock;
@@ -78,10 +79,12 @@ export function agentApp(deps: AppDeps): RequestListener {
     const isAuthenticated = deps.hasToken(incoming);
     const kind = isAuthenticated ? 'authenticated' : 'anonymous';
     c.header('cache-control', 'no-store');
+    const weight = isAuthenticated ? weightOf(incoming) : 1;
+    running[kind] += weight;
     try {
-      if (++running[kind] > MAX_REQUESTS[kind]) {
+      if (running[kind] > MAX_REQUESTS[kind]) {
         throw new BzzzError('BUSY', 'the transit agent is busy', {
-          why: `it serves at most ${MAX_REQUESTS[kind]} requests at once`,
+          why: `it serves at most ${MAX_REQUESTS[kind]} requests at once, and fewer large ones`,
         });
       }
       return await serve(deps, c, isAuthenticated);
@@ -92,7 +95,7 @@ export function agentApp(deps: AppDeps): RequestListener {
       const status = isUnavailable(error) ? 503 : transitStatus(error);
       return c.json({ errors: [text] }, status as 503, errorHeaders(error, undefined));
     } finally {
-      running[kind]--;
+      running[kind] -= weight;
       closeIfUnread(incoming, outgoing);
     }
   });

@@ -56,6 +56,18 @@ export const tokenCheck =
     return timingSafeEqual(sha256(String(given ?? '')), sha256(token));
   };
 
+/**
+ * How much a request counts toward `LIMITS.agentRequests`. Queued requests keep their bodies in memory, so
+ * only 256 of the largest fit, or of those whose size is unknown.
+ */
+export function weightOf({ headers }: IncomingMessage): number {
+  const bytes = headers['transfer-encoding']
+    ? Number.POSITIVE_INFINITY
+    : Number(headers['content-length'] ?? 0);
+  const share = Math.min(1, bytes / LIMITS.controlBodyBytes);
+  return Math.max(1, Math.ceil((share * LIMITS.agentRequests) / 256));
+}
+
 function namesOf(host: string): readonly string[] {
   if (host !== '') return [host, 'localhost'];
   const interfaces = Object.values(os.networkInterfaces()).flatMap((one) => one ?? []);
