@@ -209,8 +209,11 @@ export class Api {
     };
     const handover = isReplicated(operation) ? daemon?.node?.departures.handover : undefined;
     const guarded = handover ? () => handover.guardWrite(run) : run;
+    const onLate = (result: Result): void => this.#audit(operation, request, { call, result });
     const bounded = () =>
-      stall === undefined ? guarded() : unlessStalled(stall, operation, grant, guarded, abandoned);
+      stall === undefined
+        ? guarded()
+        : unlessStalled(stall, operation, grant, guarded, { abandoned, onLate });
     return operation.isExpensive ? this.#shedder.run(signal, bounded) : bounded();
   }
 
@@ -253,6 +256,7 @@ const STALL_GRACE_SECONDS = 10;
  * Refuses a request that would wait for a stalled disk, and fails one that is already waiting. Only
  * clients on the network can fail over, so the others are served until the disk is hung.
  * @param abandoned is aborted if the request fails.
+ * @param onLate receives the result of an operation that completes after its request has failed.
  * @throws DISK_FAILED, with `details.sent: false` if nothing was started.
  */
 async function unlessStalled<Result>(
@@ -260,7 +264,10 @@ async function unlessStalled<Result>(
   operation: Operation,
   grant: Grant,
   run: () => Promise<Result>,
-  abandoned: AbortController | undefined,
+  {
+    abandoned,
+    onLate,
+  }: { readonly abandoned: AbortController | undefined; readonly onLate: (result: Result) => void },
 ): Promise<Result> {
   const { audit, scope, retry, isExpensive, whileStalled } = operation;
   const isSubstantial = audit !== undefined || isExpensive;
@@ -270,10 +277,13 @@ async function unlessStalled<Result>(
   const canFailOver = isExpensive && typeof grant !== 'string';
   if ((needsDisk && stall.isHung) || (canFailOver && stall.isAside))
     throw stall.error().withDetails({ sent: false });
+  const work = run();
   try {
-    return await stall.bound(run(), needsDisk ? 0 : STALL_GRACE_SECONDS);
+    return await stall.bound(work, needsDisk ? 0 : STALL_GRACE_SECONDS);
   } catch (thrown) {
     abandoned?.abort(thrown);
+    // The request is audited as failed, which also covers a later error.
+    work.then(onLate, () => undefined);
     throw thrown;
   }
 }

@@ -325,13 +325,20 @@ export class TokenStore {
    * @throws NOT_FOUND; DISK_FAILED, in which case a restart before the disk works again undoes the
    * revocation. The token stays in the list so that the revocation can be repeated.
    */
-  revoke(idOrName: string): Promise<TokenInfo> {
+  async revoke(idOrName: string): Promise<TokenInfo> {
+    const secretsOf = ({ info }: TokenEntry): readonly TokenEntry[] =>
+      this.#named(info.name).filter(
+        (one) => info.successor === undefined || info.id !== idOrName || one.info.id === info.id,
+      );
+    // Earlier changes may be waiting for a stalled disk, or may be creating this token.
+    const isKnown = [...this.#entries.values()].some(({ info }) =>
+      [info.id, info.name].includes(idOrName),
+    );
+    if (isKnown) this.#disable(secretsOf(this.#find(idOrName)));
     return this.#change(async () => {
       const entry = this.#find(idOrName);
-      const { id, name, successor } = entry.info;
-      const named = this.#named(name);
-      for (const one of named) one.undo = undefined;
-      await this.#remove(successor !== undefined && id === idOrName ? [entry] : named);
+      for (const one of this.#named(entry.info.name)) one.undo = undefined;
+      await this.#remove(secretsOf(entry));
       return entry.info;
     });
   }
@@ -344,6 +351,7 @@ export class TokenStore {
     const named = (): readonly TokenEntry[] =>
       [...this.#entries.values()].filter(({ info }) => names.includes(info.name.toLowerCase()));
     if (named().length === 0) return [];
+    this.#disable(named());
     return this.#change(async () => {
       const entries = named();
       for (const entry of entries) entry.undo = undefined;
@@ -461,12 +469,16 @@ export class TokenStore {
       .sort(({ info: a }, { info: b }) => rank(a) - rank(b) || b.createdMs - a.createdMs);
   }
 
-  /** Disables tokens at once, and then deletes them. */
-  async #remove(entries: readonly TokenEntry[]): Promise<void> {
+  #disable(entries: readonly TokenEntry[]): void {
     for (const entry of entries) {
       entry.isRevoked = true;
       this.#end(entry);
     }
+  }
+
+  /** Disables tokens at once, and then deletes them. */
+  async #remove(entries: readonly TokenEntry[]): Promise<void> {
+    this.#disable(entries);
     // Start all writes at once, so that the store retries every one if the disk is failing.
     await Promise.all(entries.map(({ info }) => this.#delete(info)));
     for (const { info } of entries) this.#entries.delete(info.id);

@@ -1,7 +1,7 @@
 /**
  * Outlier detection for peers, as in Envoy and gRPC. A peer is judged by the requests that this host
  * sends it, because a host with a stalled disk still answers pings. Callers use the verdict only to
- * order peers, never to exclude one, so neither safety nor liveness depends on it.
+ * order peers, and to stop waiting for one when the others are a quorum, so safety never depends on it.
  *
  * A peer's latency on a topic is the median, over its last five active seconds, of the longest
  * request in each second. One pause does not move that median. A median of all requests would miss

@@ -20,6 +20,7 @@ import {
   chooseWriteError,
   isHostError,
   isLagging,
+  isOutcomeUnknown,
   isOverloaded,
   isUnavailable,
   lastResponse,
@@ -263,8 +264,11 @@ export class Dispatcher {
     if (updating) await this.#waitFor(updating, call);
     let error: BzzzError;
     const failures: BzzzError[] = [];
-    const reported = (last: BzzzError): BzzzError =>
-      call.kind === 'write' ? chooseWriteError(last, failures) : last;
+    const reported = (last: BzzzError): BzzzError => {
+      if (call.kind === 'write') return chooseWriteError(last, failures);
+      const wasSent = call.kind === 'sign' && failures.some(isOutcomeUnknown);
+      return wasSent && last.details.sent === false ? last.withDetails({ sent: true }) : last;
+    };
     for (let round = 0, retries = 0; ; round++) {
       const errors: BzzzError[] = [];
       const attempt = await this.#round(call, flow, deadlines, errors);
@@ -533,6 +537,10 @@ export class Dispatcher {
     // A streamed response keeps its connection, and so its slot, after this method has returned.
     const isStreamed = call.isStream === true || laneOf(call) === 'download';
     const body = isStreamed ? new AbortController() : undefined;
+    let isResent = false;
+    const onResend = (): void => {
+      isResent = true;
+    };
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
     });
@@ -543,7 +551,7 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, abort, timeout, slot, body);
+          : this.#send(call, host, abort, timeout, slot, body, onResend);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       liveness.completedAt = clock.now();
@@ -554,6 +562,9 @@ export class Dispatcher {
       let error = abortError ?? toBzzzError(thrown);
       const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
       if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);
+      // The host has refused only the second copy of the request.
+      if (isResent && call.kind !== 'read' && isHostError(error))
+        error = error.withDetails({ sent: true });
       this.#errors[index] = error;
       const outcome = this.#outcomeOf(call, error);
       if (outcome === 'responded' || outcome === 'refused') liveness.completedAt = clock.now();
@@ -580,6 +591,7 @@ export class Dispatcher {
     timeout: AttemptTimeout,
     slot: Slot,
     body: AbortController | undefined,
+    onResend: () => void,
   ): Promise<T> {
     const { method, path, headers, kind, read } = call;
     const response = await host.send({
@@ -588,6 +600,7 @@ export class Dispatcher {
       call,
       signal: abort.signal,
       isRepeatable: kind !== 'other',
+      onResend,
       onSent: (bytes) => {
         timeout.onSent(bytes);
         slot.progress();

@@ -89,7 +89,7 @@ export class HostPool {
       now - (this.#refusals.get(`${index} ${key}`) ?? Number.NEGATIVE_INFINITY) > REFUSAL_MS;
     return (
       best((index) => this.#hosts[index]?.id === preferred && isHealthy(index)) ??
-      best(mayHaveKey) ??
+      best((index) => mayHaveKey(index) && isHealthy(index)) ??
       best(() => true)
     );
   }
@@ -158,10 +158,14 @@ export class HostPool {
     const startedAt = clock.now();
     const release = (outcome?: Outcome, error?: BzzzError): void => {
       const ms = outcome ? clock.now() - startedAt : 0;
-      const sampleMs = key !== undefined && outcome === 'responded' ? this.#scaled(key, ms) : ms;
+      const sampleMs =
+        key !== undefined && outcome === 'responded' && !error ? this.#scaled(key, ms) : ms;
       this.#finished(lane, index, outcome ?? 'cancelled', sampleMs);
-      if (key !== undefined && error && lacksKey(error))
+      // Until some host has used the key, it may not exist yet, so a refusal says nothing about this host.
+      if (key !== undefined && error && lacksKey(error) && this.#keyMs.get(key) !== undefined)
         this.#refusals.set(`${index} ${key}`, clock.now());
+      else if (outcome === 'responded' && key !== undefined)
+        this.#refusals.delete(`${index} ${key}`);
       const isAbandoned = outcome === 'cancelled' || error?.details.silent === true;
       const isOverload = isAbandoned || (error !== undefined && isOverloaded(error));
       for (const [i, one] of held.entries()) {

@@ -19,6 +19,8 @@ export interface HostRequest {
    * kept-alive connection closes there is no way to tell whether the daemon received the request.
    */
   readonly isRepeatable: boolean;
+  /** Called if the transport sends the request again, after the host may have received it. */
+  readonly onResend?: () => void;
   /** The same object for all attempts of one call. */
   readonly call?: object;
 }

@@ -8,6 +8,7 @@
  */
 import type { PeerId, Term } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Direct, Env } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import { LEADER_TOPICS, leaderWire } from './leader-wire.ts';
@@ -98,8 +99,8 @@ export class TermProofs {
       if (!isAboveCeiling(term, chain().view.term, clock.wallMs())) this.#claims.delete(peer);
       proven(term);
     };
-    // Going back to a lower term always needs proof.
-    if (now - since > UNPROVEN_MS && term > this.#deps.term()) {
+    // A lower term always needs proof, and so does one that a host with a slow clock would ignore.
+    if (now - since > UNPROVEN_MS && term > this.#deps.term() && term < LIMITS.termCeiling) {
       accept();
       return;
     }

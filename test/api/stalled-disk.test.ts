@@ -137,3 +137,14 @@ it('does not let the handler of a failed upload take the remains for the whole',
   disk.resolve();
   await expect(stored).rejects.toMatchObject({ code: 'DISK_FAILED' });
 });
+
+it('audits an operation that completes after its request has failed', async () => {
+  const { call, pass, audited } = host();
+  const work = Promise.withResolvers<string>();
+  const waiting = call('POST /v1/tokens', 'owner', () => work.promise);
+  await pass(10);
+  await waiting;
+  work.resolve('created');
+  await pass(1);
+  expect(audited.map(({ outcome }) => outcome)).toEqual(['failed', 'ok']);
+});

@@ -216,3 +216,29 @@ describe('a malformed token', () => {
     expect(() => parseToken(text)).not.toThrow(/sss/);
   });
 });
+
+it('a revocation takes effect while an earlier change waits for the disk', async () => {
+  const kv = memoryKeyValue();
+  const disk = { ready: Promise.resolve() };
+  const store = await TokenStore.open({
+    kv: {
+      ...kv,
+      put: (...args) => disk.ready.then(() => kv.put(...args)),
+      batch: (...args) => disk.ready.then(() => kv.batch(...args)),
+    },
+    decryptKv: memoryKeyValue(),
+    suspendedKv: memoryKeyValue(),
+    rotatedKv: memoryKeyValue(),
+    clock: testClock(),
+    random: testRandom('stalled'),
+    log: quietLogger,
+  });
+  const bearer = bearerOf(await store.create({ name: 'ci', may: READ, ttlMs: DAY }));
+  const recovered = Promise.withResolvers<void>();
+  disk.ready = recovered.promise;
+  const changes = [store.create({ name: 'other', may: READ, ttlMs: DAY }), store.revoke('ci')];
+  expect(store.check(bearer)).toBeUndefined();
+  recovered.resolve();
+  await Promise.all(changes);
+  expect(store.list().map(({ name }) => name)).toEqual(['other']);
+});

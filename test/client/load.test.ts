@@ -433,8 +433,37 @@ it('a host that refuses a key is tried last for that key', async () => {
   const refusal = new BzzzError('REFUSED_BY_POLICY', 'no', { details: { rule: 'requester' } });
   first.refuse = ({ path }) => (path.includes('key=release') ? refusal : undefined);
   await pass(5_000, (step) => step % 5 === 0 && start(calls.sign()));
-  expect([tally(), first.requests]).toEqual([{ ok: 100 }, 1]);
+  expect([tally(), first.requests]).toEqual([{ ok: 100 }, 2]);
   start(client.sign('other', 'message'));
   await pass(50);
-  expect(first.requests).toBe(2);
+  expect(first.requests).toBe(3);
 });
+
+it('hosts that lacked a key before its creation are not avoided', async () => {
+  const { hosts, first, calls, start, pass, ended, deadline } = cluster();
+  for (const host of hosts) host.refuse = () => new BzzzError('NOT_FOUND', 'no such key');
+  first.refuse = () => undefined;
+  first.delayMs = () => NEVER;
+  times(3, () => start(calls.sign({ signal: deadline(2_000) })));
+  await pass(2_100);
+  for (const host of hosts) host.refuse = () => undefined;
+  start(calls.sign());
+  await pass(100);
+  expect(ended.map(({ code }) => code)).toEqual(['NOT_FOUND', 'NOT_FOUND', 'INTERRUPTED', 'ok']);
+});
+
+it.each(['put', 'sign'] as const)(
+  'the outcome of %s is unknown if a host refuses only the second copy of the request',
+  async (kind) => {
+    const { hosts, first, calls, pass } = cluster();
+    const refusal = new BzzzError('DISK_FAILED', 'stalled', { details: { sent: false } });
+    for (const host of hosts) host.refuse = () => refusal;
+    first.delayMs = ({ onResend }) => {
+      if (first.requests === 1) onResend?.();
+      return 0;
+    };
+    const failed = calls[kind]().catch((error) => error);
+    await pass(2_000);
+    expect(await failed).toMatchObject({ code: 'DISK_FAILED', details: { sent: true } });
+  },
+);

@@ -238,6 +238,7 @@ export class HttpHost implements Host {
         // The daemon closed a kept-alive connection. Retry, because only a new connection shows
         // whether the daemon is still running.
         if (outgoing.reusedSocket && !isRetry && !signal.aborted) {
+          outgoingRequest.onResend?.();
           this.#exchange(outgoingRequest, pool, true).then(done, fail);
         } else if (error instanceof BzzzError) fail(error);
         else if (signal.aborted) fail(brokenConnectionError(this.name, error));

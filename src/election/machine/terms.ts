@@ -14,7 +14,7 @@
  * | a voter, slightly higher                | accepted                                         |
  * | a voter, much higher                    | ignored until a leader certificate proves it     |
  * | the same, while our elections fail      | accepted                                         |
- * | the same, for ten seconds               | accepted (term-proofs.ts)                        |
+ * | the same, for ten seconds, below 2^47   | accepted (term-proofs.ts)                        |
  *
  * If one voter sends a forged or corrupted term, the other voters therefore elect a leader without
  * that voter. If they cannot, they accept its term without proof. The term may be genuine, since
@@ -29,7 +29,7 @@
  * | what operators see                            | when                                       |
  * | --------------------------------------------- | ------------------------------------------ |
  * | the event `election.refused`, a debug log     | a message was rejected                     |
- * | a warning in `bzzz status`                    | a voter stays above the ceiling            |
+ * | a warning in `bzzz status`                    | a voter's term is ignored for ten seconds  |
  * | a warning in the log at startup               | this node discarded an impossible term     |
  * @module
  */

@@ -22,6 +22,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
+import { connectionPoolSize } from '../../system/open-files.ts';
 
 interface ListenerOptions {
   /** Empty means all interfaces. */
@@ -111,6 +112,8 @@ export async function listen(
   const open = new Set<Socket>();
   /** The connections that have not sent the token. At the limit, the oldest one is closed. */
   const anonymous = new Map<string, Socket>();
+  // Half of the descriptors stay free. A burst of real clients is anonymous too, until its first requests.
+  const maxAnonymous = 4 * connectionPoolSize();
   const drop = (peer: string, socket: Socket): void => {
     if (open.delete(socket)) anonymous.delete(peer);
     socket.destroy();
@@ -121,7 +124,8 @@ export async function listen(
     anonymous.set(peer, socket);
     socket.once('close', () => drop(peer, socket));
     const [oldest] = anonymous;
-    if (open.size > maxConnections && oldest !== undefined) drop(...oldest);
+    if ((open.size > maxConnections || anonymous.size > maxAnonymous) && oldest !== undefined)
+      drop(...oldest);
   });
   server.on('request', (incoming, outgoing) => {
     if (isLingering(incoming.socket)) return;
