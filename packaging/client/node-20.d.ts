@@ -20,7 +20,7 @@ type ReadableStream<T = unknown> = import('stream/web').ReadableStream<T>;
 declare var ReadableStream: typeof import('stream/web').ReadableStream;
 
 declare namespace NodeJS {
-  type GCFunction = (options: { type: 'minor' | 'major' }) => void;
+  type GCFunction = (options?: { type: 'minor' | 'major' }) => void;
 }
 
 declare module 'crypto' {
