@@ -4,7 +4,7 @@
  *
  * `burst` starts 2,000 calls at once. Its `ratio` is their throughput over that with 16 in flight,
  * measured before and after, whichever is higher. The target is at least 0.8 without a failure.
- * Signatures have the default timeout, and puts a long one. Vault (transit sign) and etcd (put) get the
+ * Calls have the default timeout. Vault (transit sign) and etcd (put) get the
  * same load from a keep-alive HTTP client, if they are on the PATH.
  *
  * `overload` starts calls with a short deadline at three times the throughput with 16 in flight. Its
@@ -40,8 +40,6 @@ import { startVault } from './vault.ts';
 const TARGET = { burst: 0.8, overload: 0.5 };
 const IN_FLIGHT = 16;
 const OVERLOAD_FACTOR = 3;
-/** The default of 5 seconds would end a burst of puts at any throughput below 400 a second. */
-const PUT_TIMEOUT_MS = 240_000;
 /** Lets the work that a run has deferred or abandoned end before the next run. */
 const PAUSE_MS = 2_000;
 
@@ -122,8 +120,7 @@ async function measureBzzz(): Promise<void> {
   const application = await cluster.startApplication();
   const normal = new Map<Call, number>();
   for (const call of calls) {
-    const options = call === 'put' && { timeoutMs: PUT_TIMEOUT_MS };
-    const run: Run = (pace) => application.run({ calls: [call], pace, ...options });
+    const run: Run = (pace) => application.run({ calls: [call], pace });
     normal.set(
       call,
       parts.includes('burst') ? await burst('bzzz', call, run) : (await measureNormal(run)).per_s,

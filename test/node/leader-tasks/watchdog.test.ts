@@ -22,7 +22,7 @@ const [A, B, C] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId];
 const never = (): Promise<never> => new Promise(() => {});
 
 async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'): Promise<never> {
-  await pause(clock, ms);
+  if (ms > 0) await pause(clock, ms);
   throw new BzzzError(code, 'refused');
 }
 
@@ -226,11 +226,11 @@ describe('the job scheduler', async () => {
     const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
-    expect(await faultsOf(task([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
+    expect(await faultsOf(task([C], 0, 'STALE_TERM'), testClock(), demote)).toEqual([]);
   });
 
   it('is reported when a voter keeps reporting a newer term and no demotion follows', async () => {
-    expect(await faultsOf(task([C], 100, 'STALE_TERM'))).toEqual([
+    expect(await faultsOf(task([C], 0, 'STALE_TERM'))).toEqual([
       'leader task "jobs" exited unexpectedly: refused',
     ]);
   });
