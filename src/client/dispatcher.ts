@@ -346,6 +346,8 @@ export class Dispatcher {
     const isEveryHost = hosts.every(({ isRemoved }, index) => isRemoved || left.has(index));
     const pick = (): number | undefined => this.#pick(call, flow, left);
     const first = pick();
+    /** Set while the call has left a queue without starting. */
+    let queueError: BzzzError | undefined;
     const allRefused = (): boolean =>
       isEveryHost &&
       errors.every(({ code, details }) => code === 'DAEMON_UNREACHABLE' && details.sent === false);
@@ -372,15 +374,15 @@ export class Dispatcher {
         return to !== index && (isSticky || this.#pool.shouldMove(flow, index, to, isStuck));
       };
       const slot = await this.#enter(call, flow, index, deadlines, () => shouldMove(true));
-      if (slot === 'moved') continue;
-      if (slot === 'expired') {
-        errors.push(this.#queueError(call, flow, index, since));
-        break;
-      }
-      if (slot.waitedMs > 0 && shouldMove(false)) {
-        slot.release();
+      const hasWaited = typeof slot === 'string' || slot.waitedMs > 0;
+      const isLate = slot === 'expired' || (hasWaited && clock.now() >= deadlines.end);
+      if (typeof slot === 'string' || isLate || (hasWaited && shouldMove(false))) {
+        if (typeof slot !== 'string') slot.release();
+        queueError = this.#queueError(call, flow, index, since);
+        if (isLate) break;
         continue;
       }
+      queueError = undefined;
       const leftMs = deadlines.end - clock.now();
       const raced = [...left].filter((one) => hosts[one]?.isConnected === false).length;
       const shares = left.size - Math.max(0, raced - MAX_RACED_SHARES);
@@ -403,6 +405,7 @@ export class Dispatcher {
         return { error, allRefused: allRefused() };
       }
     }
+    if (queueError) errors.push(queueError);
     return { error: this.#errorOf(errors), allRefused: allRefused() };
   }
 

@@ -8,12 +8,15 @@ import type { Clock } from '../base/ports.ts';
 /** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
+/** Node warns of a negative delay. */
+const delayOf = (ms: number): number => Math.max(0, Math.min(ms, MAX_DELAY_MS));
+
 /** A clock for foreground work. In Node, its timers keep the process alive. */
 export const hostClock: Clock = {
   wallMs: () => Date.now(),
   now: () => millis(performance.now()),
   after(ms, fn) {
-    const timer = setTimeout(fn, Math.min(ms, MAX_DELAY_MS));
+    const timer = setTimeout(fn, delayOf(ms));
     return () => clearTimeout(timer);
   },
 };
@@ -22,7 +25,7 @@ export const hostClock: Clock = {
 export const idleClock: Clock = {
   ...hostClock,
   after(ms, fn) {
-    const timer: unknown = setTimeout(fn, Math.min(ms, MAX_DELAY_MS));
+    const timer: unknown = setTimeout(fn, delayOf(ms));
     // In browsers the timer is a number.
     if (typeof timer === 'object') (timer as NodeJS.Timeout).unref();
     return () => clearTimeout(timer as NodeJS.Timeout);

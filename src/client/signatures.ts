@@ -65,7 +65,9 @@ function signCall(
   message: Uint8Array,
   options: SignOptions & HostChoice,
 ): Call<Signature> {
-  const { fresh = false, share, shown, meta, hash, path, publicKey, signal, timeoutMs } = options;
+  const { fresh = false, share, shown, meta, hash, path, publicKey, signal } = options;
+  // The daemon accepts only whole numbers.
+  const timeoutMs = options.timeoutMs && Math.ceil(options.timeoutMs);
   const isJson = (share ?? shown) !== undefined;
   const json = {
     key,

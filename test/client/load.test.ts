@@ -173,6 +173,20 @@ describe('a burst', () => {
     expect(ended.filter(({ code, ms }) => code === 'BUSY' && ms > 3_010)).toEqual([]);
   });
 
+  it('is not called unreachable if its deadline passes as it changes hosts', async () => {
+    const { client, first, clock, calls, start, pass, tally } = cluster();
+    first.delayMs = () => NEVER;
+    times(120, () => start(calls.sign({ timeoutMs: 3_000 })));
+    times(120, () => start(calls.put({ timeoutMs: 1_001 })));
+    await pass(990);
+    // A busy event loop runs the queue's tick and the deadlines together.
+    clock.advance(20);
+    await pass(100);
+    expect(tally().BUSY).toBeGreaterThan(0);
+    expect(tally().DAEMON_UNREACHABLE).toBeUndefined();
+    await client.close();
+  });
+
   it('ends at once when its signal aborts, which has a single listener', async () => {
     const { hosts, calls, start, pass, tally } = cluster();
     const abort = new AbortController();
@@ -287,6 +301,7 @@ describe('at three times the capacity', () => {
       const limit = () => (how === 'signal' ? { signal: deadline(ms) } : { timeoutMs: ms });
       await pass(20_000, () => times(3, () => start(calls[kind](limit()))));
       expect(tally().ok).toBeGreaterThan(0.6 * 2_000);
+      expect(tally().DAEMON_UNREACHABLE).toBeUndefined();
     },
   );
 
