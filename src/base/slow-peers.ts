@@ -124,7 +124,19 @@ export class SlowPeers implements PeerSpeed {
     };
   }
 
-  /** Forgets a peer that was offline. Its pending requests no longer count. */
+  /**
+   * Discards the measurements of a peer that was offline. If it was slow before, it starts another hold,
+   * because a congested link keeps breaking.
+   */
+  reconnected(peer: PeerId): void {
+    const now = this.#advance();
+    const last = this.#verdicts.get(peer);
+    this.#series.delete(peer);
+    if (last !== undefined && now - last.lastAt < RELAPSE_MS)
+      this.#verdicts.set(peer, { ...last, excess: undefined, lastAt: now });
+  }
+
+  /** Forgets a peer that is no longer a member. */
   forget(peer: PeerId): void {
     this.#series.delete(peer);
     this.#verdicts.delete(peer);

@@ -393,7 +393,17 @@ export class Dispatcher {
       // Progress reports must come from the host that has the session.
       if (isSticky && kind === 'sign') this.#current = index;
       const isWatched = call.isLong && (!isSticky || left.size > 0);
-      const attempt = await this.#attempt(call, index, slot, Math.min(leftMs, share), isWatched);
+      const startedAt = clock.now();
+      const isHeldUp = (): boolean =>
+        kind === 'sign' && left.size > 0 && this.#pool.isHeldUp(flow, index, startedAt);
+      const attempt = await this.#attempt(
+        call,
+        index,
+        slot,
+        Math.min(leftMs, share),
+        isWatched,
+        isHeldUp,
+      );
       if ('value' in attempt) {
         this.#stayWith(index, first);
         return { ...attempt, allRefused: false };
@@ -510,6 +520,7 @@ export class Dispatcher {
     slot: Slot,
     limitMs: number,
     isWatched = call.isLong,
+    isHeldUp?: () => boolean,
   ): Promise<Attempt<T>> {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
@@ -535,7 +546,7 @@ export class Dispatcher {
       end,
     );
     const onPoll = (isAlive: boolean): void =>
-      isAlive ? timeout.onAlive() : end(silentHostError(host.name));
+      isAlive && !isHeldUp?.() ? timeout.onAlive() : end(silentHostError(host.name));
     const stopWatching = isWatched ? liveness.watch(onPoll, timeout.firstCheckMs) : undefined;
     // A streamed response keeps its connection, and so its slot, after this method has returned.
     const isStreamed = call.isStream === true || laneOf(call) === 'download';

@@ -19,7 +19,7 @@ import {
   shouldMove,
   UNKNOWN_LOAD,
 } from './load-balancer.ts';
-import { isOverloaded, lacksKey } from './retry-policy.ts';
+import { isInTrouble, isOverloaded, lacksKey } from './retry-policy.ts';
 
 /** The calls that share a queue. */
 export interface Flow {
@@ -39,6 +39,8 @@ export interface Slot {
 
 /** How long a host that has refused a key is tried last for it. */
 const REFUSAL_MS = 300_000;
+/** A call that has run for longer without a sign of trouble is waiting for approval. */
+const HELD_UP_MS = { min: 3_000, max: 15_000 } as const;
 const MAX_KEYS = 10_000;
 /**
  * A slot stays empty for a while after `BUSY`, and after a call that the host may still be working on.
@@ -59,6 +61,11 @@ export class HostPool {
   readonly #refusals = new BoundedMap<string, number>(MAX_KEYS);
   /** The average duration of each key's calls on all hosts, and under `undefined` that of all keys. */
   readonly #keyMs = new BoundedMap<string | undefined, number>(MAX_KEYS);
+
+  /** When a call last succeeded, by key. */
+  readonly #keyUsedAt = new BoundedMap<string, number>(MAX_KEYS);
+  /** When each host last failed a call for a reason of its own, or was ejected. */
+  readonly #troubledAt: number[] = [];
 
   /** @param hosts may grow. */
   constructor(hosts: readonly Host[], clock: Clock, warn: (text: string) => void) {
@@ -100,6 +107,18 @@ export class HostPool {
     return (
       this.#hosts[to]?.isConnected !== false &&
       shouldMove(source, target, isStuck, this.#clock.now())
+    );
+  }
+
+  /**
+   * Whether a key operation that started at `since` is probably held up by its host, and not by
+   * approvers: the key has worked for other calls since, while this host has been in trouble.
+   */
+  isHeldUp({ key }: Flow, index: number, since: number): boolean {
+    const ms = this.#clock.now() - since;
+    if (key === undefined || ms < HELD_UP_MS.min || ms > HELD_UP_MS.max) return false;
+    return (
+      (this.#keyUsedAt.get(key) ?? since) > since && (this.#troubledAt[index] ?? since) > since
     );
   }
 
@@ -162,10 +181,13 @@ export class HostPool {
         key !== undefined && outcome === 'responded' && !error ? this.#scaled(key, ms) : ms;
       this.#finished(lane, index, outcome ?? 'cancelled', sampleMs);
       // Until some host has used the key, it may not exist yet, so a refusal says nothing about this host.
-      if (key !== undefined && error && lacksKey(error) && this.#keyMs.get(key) !== undefined)
+      if (key !== undefined && error && lacksKey(error) && this.#keyUsedAt.get(key) !== undefined)
         this.#refusals.set(`${index} ${key}`, clock.now());
       else if (outcome === 'responded' && key !== undefined)
         this.#refusals.delete(`${index} ${key}`);
+      if (key !== undefined && outcome === 'responded' && !error)
+        this.#keyUsedAt.set(key, clock.now());
+      if (error && isInTrouble(error)) this.#troubledAt[index] = clock.now();
       const isAbandoned = outcome === 'cancelled' || error?.details.silent === true;
       const isOverload = isAbandoned || (error !== undefined && isOverloaded(error));
       for (const [i, one] of held.entries()) {
@@ -224,7 +246,9 @@ export class HostPool {
     const others = loads.filter((_, other) => other !== index);
     const sampleMs = isUniform(lane) ? ms : 0;
     const load = this.#loadOf(lane, index);
-    loads[index] = callFinished(load, outcome, sampleMs, this.#clock.now(), others);
+    const next = callFinished(load, outcome, sampleMs, this.#clock.now(), others);
+    loads[index] = next;
+    if (next.ejections > load.ejections) this.#troubledAt[index] = this.#clock.now();
     if (outcome !== 'cancelled') this.#lastLanes[index] = lane;
   }
 }

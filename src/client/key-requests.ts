@@ -58,7 +58,11 @@ export function decryptInput(
 ): RouteInput<'POST /v1/decrypt'> {
   const { signal, timeoutMs } = options;
   const ciphertext = typeof data === 'string' ? data.trim() : base64(bytesOf('ciphertext', data));
-  const body = { ciphertext, ...contextOf(options), ...(timeoutMs !== undefined && { timeoutMs }) };
+  const body = {
+    ciphertext,
+    ...contextOf(options),
+    ...(timeoutMs !== undefined && { timeoutMs: Math.ceil(timeoutMs) }),
+  };
   return { body, signal, timeoutMs: timeoutMs && timeoutMs + GRACE_MS };
 }
 

@@ -129,6 +129,10 @@ const isCutOff = (error: BzzzError): boolean =>
   (error.code === 'NOT_FOUND' && error.details.certain === false) ||
   isShortage(error);
 
+/** Whether a host that may still answer pings has timed out, cannot write or is cut off. */
+export const isInTrouble = (error: BzzzError): boolean =>
+  error.details.silent === true || error.code === 'DISK_FAILED' || isCutOff(error);
+
 /** Whether the host, or one that the request names, was removed or has not been admitted yet. */
 const isNotMember = ({ code }: BzzzError): boolean =>
   code === 'NOT_A_MEMBER' || code === 'REMOVED_FROM_ROSTER';

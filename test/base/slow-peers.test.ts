@@ -111,6 +111,17 @@ describe('outlier detection', () => {
     expect(slow()).toEqual([]);
   });
 
+  it('holds a slow peer again when it reconnects, but no other', () => {
+    const { peers, run, slow } = setUp();
+    run(5, { b: 400, c: 5 });
+    run(30, { c: 5 });
+    peers.reconnected(B);
+    peers.reconnected(C);
+    expect([slow(), peers.outliers()]).toEqual([[B], []]);
+    run(6, { b: 5, c: 5 });
+    expect(slow()).toEqual([]);
+  });
+
   it('asks for a probe of an idle peer only if the peer in use may be slow', () => {
     const { peers, run, slow } = setUp();
     run(5, { b: 5 });

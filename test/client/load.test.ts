@@ -174,13 +174,13 @@ describe('a burst', () => {
   });
 
   it('is not called unreachable if its deadline passes as it changes hosts', async () => {
-    const { client, first, clock, calls, start, pass, tally } = cluster();
+    const { client, hosts, first, clock, calls, start, pass, tally } = cluster();
+    for (const host of hosts) host.workMs = 1;
     first.delayMs = () => NEVER;
-    times(120, () => start(calls.sign({ timeoutMs: 3_000 })));
     times(120, () => start(calls.put({ timeoutMs: 1_001 })));
-    await pass(990);
+    await pass(200);
     // A busy event loop runs the queue's tick and the deadlines together.
-    clock.advance(20);
+    clock.advance(810);
     await pass(100);
     expect(tally().BUSY).toBeGreaterThan(0);
     expect(tally().DAEMON_UNREACHABLE).toBeUndefined();
@@ -431,6 +431,24 @@ describe('one slow host of three', () => {
     first.delayMs = () => NEVER;
     await pass(30_000);
     expect(tally()).toEqual({ ok: 3_000 - first.open });
+    await client.close();
+  });
+
+  it.each([
+    ['is cut off gives up a signature', true, 1],
+    ['is healthy keeps a signature that waits for approval', false, 0],
+  ])('that %s', async (_, isCutOff, moved) => {
+    const { client, first, calls, start, pass } = cluster();
+    first.delayMs = () => (first.requests === 1 ? NEVER : 0);
+    let signed = 0;
+    calls.sign().then(
+      () => signed++,
+      () => undefined,
+    );
+    await pass(10);
+    if (isCutOff) first.refuse = () => new BzzzError('INSUFFICIENT_PARTIES', 'too few holders');
+    await pass(6_000, (step) => step % 2 === 0 && start(calls.sign()));
+    expect(signed).toBe(moved);
     await client.close();
   });
 

@@ -37,6 +37,7 @@ it.each([
   [{ backend: 'mock', tokens: [TOKEN] }, /the mock backend ignores "tokens"$/],
   [{ tokens: [TOKEN], requireQuorum: true }, /"requireQuorum" has no effect without a login$/],
   [{ tokens: [] }, /"tokens" is empty, so the client uses the local daemon$/],
+  [{ tokens: undefined }, /"tokens" is undefined, so the client uses the local daemon$/],
   [{}, /^$/],
   [{ tokens: [TOKEN], anyHost: false, outbox: undefined, backend: 'real' }, /^$/],
   [{ tokens: [], login: false }, /^$/],

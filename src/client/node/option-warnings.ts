@@ -65,6 +65,8 @@ export function* overriddenOptions(
   const fallback = `so the client uses ${isSaved ? 'the saved login' : 'the local daemon'}`;
   const remedy = 'call connect(await fromSettings())';
   if (tokens !== NO_TOKENS) yield `"tokens" is empty, ${fallback}`;
+  else if ('tokens' in options && options.tokens === undefined)
+    yield `"tokens" is undefined, ${fallback}`;
   else if (hasTokens(env))
     yield `BZZZ_TOKEN and BZZZ_TOKEN_FILE are not read, ${fallback}; ${remedy}`;
   else if (!isSaved && endpointsFromEnv(env).length > 0)

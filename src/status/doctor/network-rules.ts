@@ -325,9 +325,14 @@ export const NETWORK_RULES: readonly Rule[] = [
           ? `${name} can connect to this host, but this host cannot connect to ${name}: ${reasonOf(there)}`
           : `this host can connect to ${name}, but ${name} cannot connect to this host: ${reasonOf(back)}`;
         const where = outboundFailed ? name : 'this host';
+        const dialled = outboundFailed ? there : back;
         return {
           text,
-          remedy: `allow ${portOf(outboundFailed ? there : back)}/tcp in the firewall on ${where}`,
+          // A port that accepts connections is not behind a firewall.
+          remedy:
+            dialled?.reach === 'mute'
+              ? `check the load and the daemon log on ${where}`
+              : `allow ${portOf(dialled)}/tcp in the firewall on ${where}`,
         };
       });
     }),

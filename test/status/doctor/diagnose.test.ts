@@ -123,6 +123,11 @@ describe('a diagnosis', () => {
     );
   });
 
+  it('does not blame the firewall of a host that accepts connections but is slow', () => {
+    const members = [member(2), member(3, { there: at('mute') })];
+    expect(diagnose(running({ members }))[0]?.remedy).toMatch(/^check the load/);
+  });
+
   it('suggests another port only if one is free', () => {
     const remedyOf = (one: object) => diagnose(stopped({}, { listen: [{ ...taken, ...one }] }))[0];
     expect(remedyOf({ freePort: 4_753 })?.remedy).toContain('/tcp/4753');
