@@ -12,7 +12,7 @@ import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import { type Flow, HostPool, type Slot } from './host-pool.ts';
 import { LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
-import { Liveness } from './liveness.ts';
+import { Liveness, type PollListener } from './liveness.ts';
 import type { HostLoad, Outcome } from './load-balancer.ts';
 import type { ReachabilityEvent } from './reachability.ts';
 import {
@@ -394,8 +394,8 @@ export class Dispatcher {
       if (isSticky && kind === 'sign') this.#current = index;
       const isWatched = call.isLong && (!isSticky || left.size > 0);
       const startedAt = clock.now();
-      const isHeldUp = (): boolean =>
-        kind === 'sign' && left.size > 0 && this.#pool.isHeldUp(flow, index, startedAt);
+      const isHeldUp = (pollMs: number): boolean =>
+        kind === 'sign' && left.size > 0 && this.#pool.isHeldUp(flow, index, startedAt, pollMs);
       const attempt = await this.#attempt(
         call,
         index,
@@ -520,7 +520,7 @@ export class Dispatcher {
     slot: Slot,
     limitMs: number,
     isWatched = call.isLong,
-    isHeldUp?: () => boolean,
+    isHeldUp?: (pollMs: number) => boolean,
   ): Promise<Attempt<T>> {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
@@ -545,8 +545,12 @@ export class Dispatcher {
       'attempt' in call ? undefined : limitMs,
       end,
     );
-    const onPoll = (isAlive: boolean): void =>
-      isAlive && !isHeldUp?.() ? timeout.onAlive() : end(silentHostError(host.name));
+    let pollMs = 0;
+    const onPoll: PollListener = (isAlive, tookMs) => {
+      pollMs = Math.max(pollMs, tookMs);
+      if (isAlive && !isHeldUp?.(pollMs)) timeout.onAlive();
+      else end(silentHostError(host.name));
+    };
     const stopWatching = isWatched ? liveness.watch(onPoll, timeout.firstCheckMs) : undefined;
     // A streamed response keeps its connection, and so its slot, after this method has returned.
     const isStreamed = call.isStream === true || laneOf(call) === 'download';

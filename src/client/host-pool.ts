@@ -41,6 +41,8 @@ export interface Slot {
 const REFUSAL_MS = 300_000;
 /** A call that has run for longer without a sign of trouble is waiting for approval. */
 const HELD_UP_MS = { min: 3_000, max: 15_000 } as const;
+/** A liveness check is slow if it takes this much longer than a whole signature. */
+const SLOW_POLL_MS = 250;
 const MAX_KEYS = 10_000;
 /**
  * A slot stays empty for a while after `BUSY`, and after a call that the host may still be working on.
@@ -113,13 +115,14 @@ export class HostPool {
   /**
    * Whether a key operation that started at `since` is probably held up by its host, and not by
    * approvers: the key has worked for other calls since, while this host has been in trouble.
+   * @param pollMs the longest liveness check since then.
    */
-  isHeldUp({ key }: Flow, index: number, since: number): boolean {
+  isHeldUp({ key }: Flow, index: number, since: number, pollMs: number): boolean {
     const ms = this.#clock.now() - since;
     if (key === undefined || ms < HELD_UP_MS.min || ms > HELD_UP_MS.max) return false;
-    return (
-      (this.#keyUsedAt.get(key) ?? since) > since && (this.#troubledAt[index] ?? since) > since
-    );
+    const isSlow = pollMs > SLOW_POLL_MS + (this.#keyMs.get(key) ?? 0);
+    const isTroubled = isSlow || (this.#troubledAt[index] ?? since) > since;
+    return isTroubled && (this.#keyUsedAt.get(key) ?? since) > since;
   }
 
   /** Counts a connection attempt as a call in flight on its host. */

@@ -9,12 +9,14 @@ import type { Host } from './host.ts';
 const INTERVAL_MS = 2_000;
 const TIMEOUT_MS = 5_000;
 
+export type PollListener = (isAlive: boolean, tookMs: number) => void;
+
 export class Liveness {
   /** When the host last completed a call. That outweighs a poll that fails. */
   completedAt = Number.NEGATIVE_INFINITY;
   readonly #host: Host;
   readonly #clock: Clock;
-  readonly #listeners = new Set<(isAlive: boolean) => void>();
+  readonly #listeners = new Set<PollListener>();
   /** The poll that is scheduled or running. */
   #poll: { readonly at: number; readonly cancel: Cancel } | undefined;
 
@@ -27,7 +29,7 @@ export class Liveness {
    * Reports the result of each poll, until the returned function is called.
    * @param firstMs the first poll starts within this time.
    */
-  watch(listener: (isAlive: boolean) => void, firstMs: number): Cancel {
+  watch(listener: PollListener, firstMs: number): Cancel {
     this.#listeners.add(listener);
     this.#schedule(Math.min(INTERVAL_MS, firstMs));
     return () => {
@@ -63,6 +65,6 @@ export class Liveness {
     if (this.#poll !== poll) return;
     this.#poll = undefined;
     this.#schedule(INTERVAL_MS);
-    for (const listener of [...this.#listeners]) listener(isAlive);
+    for (const listener of [...this.#listeners]) listener(isAlive, this.#clock.now() - poll.at);
   }
 }

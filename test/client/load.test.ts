@@ -34,6 +34,7 @@ class ModelHost implements Host {
   peak = 0;
   requests = 0;
   polls = 0;
+  pollMs = 0;
 
   constructor(id: string, clock: TestClock) {
     this.id = id;
@@ -43,7 +44,10 @@ class ModelHost implements Host {
 
   async send(request: HostRequest): Promise<HostResponse> {
     const { path, signal } = request;
-    if (path === '/livez') return responseOf(200, { polls: ++this.polls });
+    if (path === '/livez') {
+      if (this.pollMs > 0) await new Promise<void>((done) => this.#clock.after(this.pollMs, done));
+      return responseOf(200, { polls: ++this.polls });
+    }
     this.requests++;
     this.peak = Math.max(this.peak, ++this.open);
     const error = this.refuse(request);
@@ -435,11 +439,13 @@ describe('one slow host of three', () => {
   });
 
   it.each([
-    ['is cut off gives up a signature', true, 1],
-    ['is healthy keeps a signature that waits for approval', false, 0],
-  ])('that %s', async (_, isCutOff, moved) => {
+    ['is cut off gives up a signature', true, 0, 1],
+    ['has a congested link gives up a signature', false, 1_500, 1],
+    ['is healthy keeps a signature that waits for approval', false, 0, 0],
+  ])('that %s', async (_, isCutOff, pollMs, moved) => {
     const { client, first, calls, start, pass } = cluster();
     first.delayMs = () => (first.requests === 1 ? NEVER : 0);
+    first.pollMs = pollMs;
     let signed = 0;
     calls.sign().then(
       () => signed++,
