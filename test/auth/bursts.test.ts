@@ -37,9 +37,9 @@ describe('a burst with a valid token from an unknown address', () => {
   it('gets 503 with Retry-After for streams above the limit', async () => {
     h = await NetworkHarness.start(CONNECTION_RATE_LIMITS);
     const headers = { authorization: `Bearer ${await h.token('streams', READ)}` };
-    const responses = await times(40, () => fetch(`${h.url}/v1/events`, { headers }));
+    const responses = await times(88, () => fetch(`${h.url}/v1/events`, { headers }));
     const seen = responses.map((one) => `${one.status} ${one.headers.get('retry-after')}`).sort();
-    expect(seen).toEqual([...Array(16).fill('200 null'), ...Array(24).fill('503 1')]);
+    expect(seen).toEqual([...Array(64).fill('200 null'), ...Array(24).fill('503 1')]);
     await Promise.all(responses.map(({ body }) => body?.cancel()));
   });
 });
