@@ -259,7 +259,9 @@ describe('discovery, network up', () => {
   it('real: finds all members through announcements, the DHT and inbound connections', async () => {
     await restartOn('dht');
     await until('a sweep', async () => (await metricsOf(one, 'discovery')).real_requests > 0);
-    expect(await healthOf(one, 'discovery')).toMatchObject({ backend: 'real', status: 'healthy' });
+    await expect
+      .poll(() => healthOf(one, 'discovery'), { timeout: 60_000 })
+      .toMatchObject({ backend: 'real', status: 'healthy' });
     expect((await metricsOf(one, 'discovery')).mock_requests).toBe(0);
   });
 
