@@ -31,6 +31,11 @@ export const ALLOWED_SKIPS: readonly AllowedSkips[] = [
     },
   },
   {
+    reason: 'this machine has no loop devices',
+    applies: () => spawnSync('losetup', ['-f']).status !== 0,
+    tests: { 'test/cluster/stalled-disk.test.ts': 'a leader with a frozen disk' },
+  },
+  {
     reason: 'other users cannot run programs from this checkout',
     applies: isCheckoutPrivate,
     tests: {
