@@ -215,6 +215,9 @@ describe('a malicious member', () => {
   });
 
   it('P3: cannot leak memory with messages for nonexistent sessions', async () => {
+    const node = cluster.node(2);
+    // The previous test's signature may still have timers here.
+    await until('idle', () => node.party.timers === 0);
     await Promise.all(
       Array.from({ length: 300 }, (_, i) =>
         direct.send(
@@ -224,7 +227,6 @@ describe('a malicious member', () => {
         ),
       ),
     );
-    const node = cluster.node(2);
     expect(node.party.timers).toBeLessThanOrEqual(131);
     await until('forgotten', () => node.party.timers === 0);
   });
