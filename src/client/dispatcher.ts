@@ -348,9 +348,7 @@ export class Dispatcher {
     const first = pick();
     /** Set while the call has left a queue without starting. */
     let queueError: BzzzError | undefined;
-    const allRefused = (): boolean =>
-      isEveryHost &&
-      errors.every(({ code, details }) => code === 'DAEMON_UNREACHABLE' && details.sent === false);
+    const allRefused = (): boolean => isEveryHost && errors.every(isDialFailure);
     for (let best = first; best !== undefined; best = pick()) {
       const { end } = deadlines;
       const expiry = this.#expiryOf(deadlines);
