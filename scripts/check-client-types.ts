@@ -44,7 +44,7 @@ const errors = new Set([
 if (errors.size > 0) {
   process.stderr.write(
     `${[...errors].join('')}\nThe client package must run on Node 20.11. ` +
-      'See "The client package" in docs/internals/releasing.md.\n',
+      'See "The client package" in scripts/release/README.md.\n',
   );
   process.exitCode = 1;
 }

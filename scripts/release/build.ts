@@ -40,7 +40,7 @@ function requireCurrentPackages(reason: string | undefined): string | undefined 
   const list = `outdated or unchecked dependencies:\n\n${bulletList(blocking)}\n`;
   if (reason === undefined) {
     throw new Error(
-      `refusing to release with ${list}Resolve this as docs/internals/releasing.md describes, ` +
+      `refusing to release with ${list}Resolve this as scripts/release/README.md describes, ` +
         'or use --allow-outdated REASON.',
     );
   }

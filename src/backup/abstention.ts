@@ -6,7 +6,7 @@
  *   confuse new messages, such as nonce commitments, with messages sent between backup and restore.
  * - A restored voter abstains. Voters elect the leader, and accept changes to the roster (the
  *   member list) by Paxos. A restored voter has forgotten its votes and acceptances, and could
- *   contradict them (invariants E3 and E8 in docs/internals/invariants.md). No other host can
+ *   contradict them (invariants E3 and E8 in src/INVARIANTS.md). No other host can
  *   reconstruct them. Once the node has been demoted and restarted, it can safely be promoted
  *   again.
  * - The node is a learner until it has copied the stored files from the other members.

@@ -52,7 +52,7 @@ export class MachineRunner<S, I extends object, E> {
 
   /**
    * The number of inputs that were dropped because the queue was full (invariant P3 in
-   * docs/internals/invariants.md).
+   * src/INVARIANTS.md).
    */
   get dropped(): number {
     return this.#dropped;

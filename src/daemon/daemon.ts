@@ -372,7 +372,7 @@ class HangupHandler {
 
 /**
  * Exits on an unhandled error, because the node's state is then unknown (invariant P4 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  */
 function dieOnUnhandled(log: Logger): void {
   const die = (thrown: unknown): void => {

@@ -1,7 +1,7 @@
 /**
  * Persists the election machine's hard state: its term, its vote, and the last proposed entry of
  * the roster (the cluster's membership log) that it accepted. A voter must never forget these
- * (invariants E2, E3 and E8 in docs/internals/invariants.md), so they form one record that is replaced
+ * (invariants E2, E3 and E8 in src/INVARIANTS.md), so they form one record that is replaced
  * atomically and synced to disk.
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Uses the Raft term as a fencing token for a leader's messages outside the election, such as job
- * assignments (invariant E5 in docs/internals/invariants.md). The fence remembers the highest term that such
+ * assignments (invariant E5 in src/INVARIANTS.md). The fence remembers the highest term that such
  * a message has carried or that the election state machine has reached. It rejects lower terms even
  * after a restart.
  * @module

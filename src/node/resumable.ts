@@ -1,7 +1,7 @@
 /**
  * The kinds of state that a restore brings back inactive, because they may have been revoked after
  * the snapshot or backup. To add a kind to `bzzz resume`, add it to {@link resumablesOf}.
- * docs/internals/extending.md explains how to save and restore its rows.
+ * src/backup/snapshot/README.md explains how to save and restore its rows.
  * @module
  */
 

@@ -169,7 +169,7 @@ export const hashBody = (clusterId: ClusterId, body: EntryBody): Uint8Array =>
   hashBytes(clusterId, encodeBody(body));
 
 /**
- * Signs a body under a ballot. So that the roster never forks (invariant E8 in docs/internals/invariants.md),
+ * Signs a body under a ballot. So that the roster never forks (invariant E8 in src/INVARIANTS.md),
  * the caller must ensure that this node signs at most one body per epoch and ballot, and none for a
  * ballot below its own term.
  * @throws BAD_MESSAGE if the body does not match the schema.

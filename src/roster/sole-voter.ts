@@ -83,7 +83,7 @@ function assertStaysCertifiable(
 
 /**
  * Enforces that a voter signs at most one entry per epoch and term, and none in an older term, so
- * that the roster never forks (invariant E8 in docs/internals/invariants.md). Comparing with the last signed
+ * that the roster never forks (invariant E8 in src/INVARIANTS.md). Comparing with the last signed
  * body is enough, because each body is on disk before its signature is sent.
  * @throws CONFLICT.
  */

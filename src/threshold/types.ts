@@ -314,7 +314,7 @@ export interface FrostSuite extends Sharing {
   wipeNonces(nonces: SigningNonces): void;
   /**
    * Computes a signature share (RFC 9591 §5.2). The nonces are consumed even if the call fails
-   * (invariant N2 in docs/internals/invariants.md).
+   * (invariant N2 in src/INVARIANTS.md).
    * @param commitments one for each signer, including this one, in any order.
    * @throws INTERNAL if the nonces were already used or do not match this signer's commitment.
    */

@@ -13,7 +13,7 @@ import type { History } from './history.ts';
 
 interface Property {
   readonly check: Check;
-  /** IDs from docs/internals/invariants.md. */
+  /** IDs from src/INVARIANTS.md. */
   readonly invariants: readonly string[];
   /** It is not promised while a host runs the previous release. */
   readonly isNew?: true;

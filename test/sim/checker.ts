@@ -1,5 +1,5 @@
 /**
- * The election simulator's invariant checker (E1 to E8 in docs/internals/invariants.md). It runs after every
+ * The election simulator's invariant checker (E1 to E8 in src/INVARIANTS.md). It runs after every
  * step, and keeps its own record of what each node sent and persisted.
  *
  * White-box checks (`#whiteBox`) look inside a node: sending a vote before it is durable is a

@@ -1,5 +1,5 @@
 /**
- * The invariant violations that the simulators report. docs/internals/invariants.md defines the numbered ids.
+ * The invariant violations that the simulators report. src/INVARIANTS.md defines the numbered ids.
  */
 
 export const INVARIANTS = [

@@ -129,8 +129,8 @@ it('lets only the owner of the nonces call the FROST rounds (N2)', () => {
   ]);
 });
 
-describe('docs/audit-scope.txt', () => {
-  const patterns = read('docs/audit-scope.txt').match(/^[^#\n].*/gm) ?? [];
+describe('src/threshold/audit-scope.txt', () => {
+  const patterns = read('src/threshold/audit-scope.txt').match(/^[^#\n].*/gm) ?? [];
   const scope = patterns.flatMap(glob);
 
   it('lists only files that exist, each once', () => {
@@ -147,7 +147,7 @@ describe('docs/audit-scope.txt', () => {
 
   it('has the size that the page for auditors states, within 5%', () => {
     const lines = scope.reduce((sum, file) => sum + read(file).split('\n').length - 1, 0);
-    const page = read('docs/security/auditors.md');
+    const page = read('src/threshold/AUDITING.md');
     const stated = /about\s([\d,]+)\slines/.exec(page)?.[1]?.replace(',', '');
     expect(Math.abs(Number(stated) / lines - 1), `it has ${lines} lines`).toBeLessThan(0.05);
   });

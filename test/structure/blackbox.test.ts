@@ -31,7 +31,7 @@ it('the checker imports nothing from the product, even indirectly', () => {
 });
 
 it('invariants.md lists the properties of each E, S, A and P invariant, or says why it has none', () => {
-  const page = read('docs/internals/invariants.md');
+  const page = read('src/INVARIANTS.md');
   const ids = page.match(/(?<=^\| )[ESAP]\d+(?= \|)/gm)!;
   const rows = [...page.matchAll(/^\| \*\*(\w+)\*\* \|(.*)\|(.*)\|$/gm)];
   expect(rows.map(([, id]) => id)).toEqual(ids);

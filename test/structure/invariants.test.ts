@@ -1,5 +1,5 @@
 /**
- * Checks that docs/internals/invariants.md, test titles and source comments refer to the same invariant ids.
+ * Checks that src/INVARIANTS.md, test titles and source comments refer to the same invariant ids.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -10,7 +10,7 @@ import { isNode, type Node } from './syntax-tree.ts';
 const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
-const page = read('docs/internals/invariants.md');
+const page = read('src/INVARIANTS.md');
 const rules = [...page.matchAll(/^\| ([A-Z]\d+) \|/gm)].map(([, id = '']) => id);
 /** Matches anything that looks like an invariant id, even an unknown one, but not `P256`. */
 const ID = new RegExp(`\\b[${[...new Set(rules.map((id) => id[0]))].join('')}]\\d\\d?\\b`, 'g');

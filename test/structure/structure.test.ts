@@ -209,7 +209,7 @@ describe('the source tree', () => {
   });
 
   it('gives a reason for every runtime dependency, and lists no others', () => {
-    const section = read('docs/internals/dependencies.md')
+    const section = read('src/DEPENDENCIES.md')
       .split('\n## ')
       .find((text) => text.startsWith('Runtime dependencies\n'));
     const rows = [...(section ?? '').matchAll(/^\| `([^`]+)` \| \S.* \|$/gm)];

@@ -1,7 +1,7 @@
 /**
  * The stored files in a snapshot: their format, and its verification. An entry is either one block
  * of large content, or a *pack*, a DAG-CBOR array of smaller items. Everything comes after the data
- * that it refers to, so one pass can verify or import it. See docs/internals/snapshot-format.md.
+ * that it refers to, so one pass can verify or import it. See src/backup/snapshot/README.md.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * The container of a snapshot: a canonical ustar archive whose last entry signs the hash of all
- * bytes before it. docs/internals/snapshot-format.md is the specification.
+ * bytes before it. src/backup/snapshot/README.md is the specification.
  *
  * A tar library accepts many encodings of one archive and hides headers and padding from its caller,
  * so it cannot show that every byte is unchanged. This reader accepts only what the writer produces.

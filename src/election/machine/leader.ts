@@ -3,7 +3,7 @@
  * leadership transfer (Ongaro 2014, §3.10). It also proposes new entries of the roster (the
  * cluster's membership log, whose version number is the epoch), and sends missing entries to
  * members that lag behind. It steps down when it stops hearing from a majority (check-quorum,
- * invariant E4 in docs/internals/invariants.md). rest.ts decides when it slows its heartbeats.
+ * invariant E4 in src/INVARIANTS.md). rest.ts decides when it slows its heartbeats.
  *
  * | input                                    | next role | effects                             |
  * | ---------------------------------------- | --------- | ----------------------------------- |

@@ -14,7 +14,7 @@
  * | entry              | ignore              | append             | persist, append            |
  * | stand (TimeoutNow) | ignore              | start an election  | ignore                     |
  *
- * A term has at most one leader (invariant E1 in docs/internals/invariants.md), so messages from a second
+ * A term has at most one leader (invariant E1 in src/INVARIANTS.md), so messages from a second
  * leader are ignored. So are messages from a member that the local roster does not list as a voter.
  * Before any of this, terms.ts filters out implausible terms.
  * @module

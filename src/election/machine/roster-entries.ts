@@ -4,7 +4,7 @@
  * ballot, and the voters are the acceptors. An entry is certified when a majority has signed it
  * under one ballot. A new leader first re-proposes any entry that its predecessor may have
  * certified (the inherited entry), so two entries for one epoch are never both certified (invariant
- * E8 in docs/internals/invariants.md).
+ * E8 in src/INVARIANTS.md).
  *
  * | the leader, when                             | action                                      |
  * | -------------------------------------------- | ------------------------------------------- |

@@ -1,6 +1,6 @@
 /**
  * The safety rules of the election, one small function each. Breaking any of them violates an
- * invariant in docs/internals/invariants.md, as the mutation tests of its simulator show.
+ * invariant in src/INVARIANTS.md, as the mutation tests of its simulator show.
  *
  * The election is Raft's. It also decides the entries of the roster, the cluster's membership log.
  * Each entry starts a new epoch and is chosen by single-decree Paxos, with the term as the ballot.
@@ -15,7 +15,7 @@ import type { Accepted, HardState, RosterFacts, RosterPosition } from './types.t
 
 /**
  * Whether a term is below the highest one seen. Messages of such a term are rejected (invariant E5
- * in docs/internals/invariants.md).
+ * in src/INVARIANTS.md).
  */
 export const isStale = (term: Term, hard: HardState): boolean => term < hard.term;
 

@@ -33,7 +33,7 @@ export interface Accepted {
 
 /**
  * Durable state. It must be on disk before any vote, signature or heartbeat is sent (invariants E2
- * and E3 in docs/internals/invariants.md).
+ * and E3 in src/INVARIANTS.md).
  */
 export interface HardState {
   /** The highest term seen. Messages from leaders of lower terms are rejected. */

@@ -27,7 +27,7 @@ const schema = z.strictObject({
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/vote/1`;
 
 /**
- * Signs this node's vote, which must already be on disk (invariant E3 in docs/internals/invariants.md).
+ * Signs this node's vote, which must already be on disk (invariant E3 in src/INVARIANTS.md).
  * @throws BAD_MESSAGE if the term is below 1 or the candidate is not a peer id.
  */
 export function signVote(clusterId: ClusterId, signer: Signer, vote: Vote): Uint8Array {

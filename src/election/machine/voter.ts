@@ -1,6 +1,6 @@
 /**
  * The voter's side of Raft leader election: handles pre-vote and vote requests. A node never votes
- * for two candidates in one term (invariant E3 in docs/internals/invariants.md), and persists its vote before
+ * for two candidates in one term (invariant E3 in src/INVARIANTS.md), and persists its vote before
  * sending it. Granting a pre-vote only delays the node's own campaign. The roster is the cluster's
  * membership log, and takes the place of Raft's log when candidates are compared. The first
  * matching row decides the reply:

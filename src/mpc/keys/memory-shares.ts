@@ -24,7 +24,7 @@
  *
  * This host records on disk that it signed the result of the key generation. A restart therefore
  * loses only the share. The host still knows that it signed, and never reports the opposite to the
- * other participants (invariant K4 in docs/internals/invariants.md).
+ * other participants (invariant K4 in src/INVARIANTS.md).
  * @module
  */
 import type { KeyId, SessionId } from '../../base/brands.ts';

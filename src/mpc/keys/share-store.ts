@@ -6,7 +6,7 @@
  *
  * A share counts only if it decrypts and matches its verifying share. When the key moves to another
  * link, the old share is retained as a pending share, which never signs (pending-shares.ts), until
- * {@link ShareStore.eraseRetained} (invariants K2 and K9 in docs/internals/invariants.md).
+ * {@link ShareStore.eraseRetained} (invariants K2 and K9 in src/INVARIANTS.md).
  *
  * | this host is a party | share on disk                | status  | consequence            |
  * | -------------------- | ---------------------------- | ------- | ---------------------- |

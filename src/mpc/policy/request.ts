@@ -120,7 +120,7 @@ function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): 
  * Checks a proposal (the signed request that starts a signing session) against the key's public
  * data.
  * @throws BAD_MESSAGE if the proposal contradicts the key or itself (invariant S2 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  */
 export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): void {
   const same: readonly (readonly [string, unknown, unknown])[] = [

@@ -1,7 +1,7 @@
 /**
  * Passes: short-lived certificates with which a recovery key delegates to a one-time Ed25519 key.
  * A daemon that has the one-time secret can prove that its owner is present, without ever seeing
- * the recovery key. The pass itself is public. See docs/internals/recovery-formats.md.
+ * the recovery key. The pass itself is public. See src/mpc/protection/README.md.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';

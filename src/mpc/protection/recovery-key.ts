@@ -1,7 +1,7 @@
 /**
  * A host's offline recovery key: an age X25519 identity, which opens seals, and an Ed25519 key
  * derived from it, which signs passes. The daemon knows only the two public keys. See
- * docs/internals/recovery-formats.md.
+ * src/mpc/protection/README.md.
  * @module
  */
 import { hkdfSync } from 'node:crypto';

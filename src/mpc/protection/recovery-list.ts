@@ -1,6 +1,6 @@
 /**
  * The recovery list, which assigns a public recovery key to each host, and its text format. See
- * docs/internals/recovery-formats.md. Errors never quote a key, in case it is a private one.
+ * src/mpc/protection/README.md. Errors never quote a key, in case it is a private one.
  * @module
  */
 import { ed25519 } from '@noble/curves/ed25519.js';

@@ -1,6 +1,6 @@
 /**
  * Measures which hosts have shares of each key, and erases this host's retained shares once every
- * holder has confirmed the current ones (invariant K9 in docs/internals/invariants.md). This is the
+ * holder has confirmed the current ones (invariant K9 in src/INVARIANTS.md). This is the
  * shell around machine.ts. Only seals are stored. Everything else is measured again after a restart.
  *
  * Nobody polls. A host whose shares or backup change sends a hint to the hosts that have challenged

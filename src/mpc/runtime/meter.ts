@@ -1,6 +1,6 @@
 /**
  * Session metrics: counts outcomes and measures the time spent in each phase, by kind of session
- * (invariant S4 in docs/internals/invariants.md). Each protocol names its own phases through
+ * (invariant S4 in src/INVARIANTS.md). Each protocol names its own phases through
  * `Session.phaseOf`. The time before the first phase is counted as `opening`.
  * @module
  */

@@ -17,7 +17,7 @@
  * Any other transition is invalid, and the rest of that chain is ignored.
  *
  * After a session has ended, only evidence can change its state, and only to `completed` (invariant
- * S1 in docs/internals/invariants.md). Evidence is the session's verified result: a signature, or the record
+ * S1 in src/INVARIANTS.md). Evidence is the session's verified result: a signature, or the record
  * of new shares that all participants signed.
  * @module
  */

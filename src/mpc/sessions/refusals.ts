@@ -2,7 +2,7 @@
  * Persistent store of this node's refusals. A distributed key generation (DKG) session completes
  * only when all participants have signed its result. A refusal is a participant's signed promise
  * never to sign that result. Refusals must outlive the session record, because another participant
- * may ask for the refusal much later (invariant K4 in docs/internals/invariants.md).
+ * may ask for the refusal much later (invariant K4 in src/INVARIANTS.md).
  *
  * Refusals do not expire. Two rules bound their number: only a limited number is stored for each
  * proposer (the host that started the session), and the refusal of a refresh or reshare is deleted

@@ -263,7 +263,7 @@ export class SessionStore {
   /**
    * Rolls back {@link register} after a disk error. The session will not run, so without the
    * rollback it would stay open forever. A session that has ended in the meantime is kept, because
-   * endings are final (invariant S1 in docs/internals/invariants.md).
+   * endings are final (invariant S1 in src/INVARIANTS.md).
    * @param participating the previous value, or undefined if the session was new.
    */
   #undoRegister(sid: SessionId, participating: boolean | undefined): void {

@@ -1,6 +1,6 @@
 /**
  * The ciphertext format of the suite `tdh2`: Shoup and Gennaro's TDH2 on ristretto255, with an AEAD
- * body. docs/internals/ciphertext-format.md specifies it. Users store these ciphertexts, so the
+ * body. src/threshold/decrypt/README.md specifies it. Users store these ciphertexts, so the
  * format must never change.
  *
  * ```

@@ -1,6 +1,6 @@
 /**
  * Binds the functions of rounds.ts to a ciphersuite, and enforces that nonces are used only once
- * (RFC 9591 §7.3, and invariant N2 in docs/internals/invariants.md). Callers get an opaque handle. The
+ * (RFC 9591 §7.3, and invariant N2 in src/INVARIANTS.md). Callers get an opaque handle. The
  * nonces stay in a private WeakMap, and are removed from it before they are used.
  * @module
  */

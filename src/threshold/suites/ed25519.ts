@@ -68,7 +68,7 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   },
   adjustOutcome: (commitments) => commitments,
   encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
-  // libsodium would be faster, but the signers use it, and docs/security/auditors.md promises a
+  // libsodium would be faster, but the signers use it, and src/threshold/AUDITING.md promises a
   // second implementation.
   verify: verifyWithOpenssl,
   publicKeyBytes: (groupKey) => new Uint8Array(groupKey),

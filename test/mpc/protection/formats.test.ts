@@ -1,4 +1,4 @@
-/** Pins the formats of docs/internals/recovery-formats.md. The age command created the stored seal. */
+/** Pins the formats of src/mpc/protection/README.md. The age command created the stored seal. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,5 @@
 /**
- * Checks invariant M1 (docs/internals/invariants.md): every entry on an honest host is one that an
+ * Checks invariant M1 (src/INVARIANTS.md): every entry on an honest host is one that an
  * honest endorser had a reason for, or the departure of a host whose key the attacker has. It judges by its own record of
  * those reasons, and reads no endorsements.
  *

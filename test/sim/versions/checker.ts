@@ -1,6 +1,6 @@
 /**
  * The version simulator's invariant checker. It checks safety during the run, and convergence after
- * the faults have stopped. docs/internals/invariants.md defines the invariants.
+ * the faults have stopped. src/INVARIANTS.md defines the invariants.
  */
 import type { VersionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';

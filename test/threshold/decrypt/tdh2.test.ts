@@ -33,7 +33,7 @@ const repeating = (byte: number) => ({ bytes: (length: number) => Buffer.alloc(l
 const { Point } = ristretto255;
 const H = ristretto255_hasher.deriveToCurve!(hashParts('bzzz/tdh2/1/generator'));
 
-/** Follows docs/internals/ciphertext-format.md, with another library for the group. */
+/** Follows src/threshold/decrypt/README.md, with another library for the group. */
 function decryptAsSpecified(x: bigint, ciphertext: Buffer, data: Buffer): Buffer {
   const hash = (...parts: readonly (string | Uint8Array)[]): Buffer => {
     const items = parts.map((part) => Buffer.from(part));

@@ -308,7 +308,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     const proposal: DkgProposal = this.signed.proposal;
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
       // A host with this role keeps its share only in memory, but its attestation must survive a
-      // restart (invariant K4 in docs/internals/invariants.md).
+      // restart (invariant K4 in src/INVARIANTS.md).
       const isImport = isImportTranscript(this.sid, attestation.transcript);
       const imported = isImport ? attestation.public.groupKey : undefined;
       const held = this.context.shares.memory.putPending(this.sid, share, imported);

@@ -1,7 +1,7 @@
 /**
  * An outbox that keeps signing results (records of finished signatures) on disk until they are
  * published in the DHT. A client gets a signature only after it is in the outbox, so the signature
- * survives a crash of this process (invariant P2 in docs/internals/invariants.md). If the write
+ * survives a crash of this process (invariant P2 in src/INVARIANTS.md). If the write
  * fails or is overdue, the other signers' copies take its place. Reads of a DHT address also consult
  * the outbox, so a result can be found as soon as the client has it.
  *

@@ -5,7 +5,7 @@
  *
  * Results wait only if the key's threshold is a majority of its holders. Any threshold of the
  * holders then includes a signer, which gets the result at once (invariant S6 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  * @module
  */
 import type { Clock } from '../../../base/ports.ts';

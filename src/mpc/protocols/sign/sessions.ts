@@ -2,7 +2,7 @@
  * Opens this host's signing sessions and coordinates those that serve the same request. Several
  * hosts can propose an equal request at once. An arbiter then makes all sessions but one yield. The
  * first result (the record of a finished signature) ends the other sessions, so that every
- * requester gets the same signature (invariant S6 in docs/internals/invariants.md).
+ * requester gets the same signature (invariant S6 in src/INVARIANTS.md).
  * @module
  */
 

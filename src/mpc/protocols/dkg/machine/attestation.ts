@@ -5,7 +5,7 @@
  * bytes.
  *
  * This file also checks that a stored share matches the outcome (invariant K1 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  * @module
  */
 

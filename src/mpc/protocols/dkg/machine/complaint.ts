@@ -4,7 +4,7 @@
  * or the accuser lied.
  *
  * A silent participant is never blamed, because silence is indistinguishable from a network fault
- * (invariant S5 in docs/internals/invariants.md).
+ * (invariant S5 in src/INVARIANTS.md).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';

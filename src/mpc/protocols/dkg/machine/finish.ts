@@ -5,7 +5,7 @@
  * which is a signed promise never to attest. Disk writes are effects, performed by the code that
  * runs this pure state machine (the shell).
  *
- * A participant never attests before its share is on disk (invariant K1 in docs/internals/invariants.md), and
+ * A participant never attests before its share is on disk (invariant K1 in src/INVARIANTS.md), and
  * never refuses once its statement may have been sent (invariant K4).
  * @module
  */

@@ -2,7 +2,7 @@
  * Imports an existing threshold key by running the DKG state machine with no dealers. Rounds 1 and
  * 2 are empty, and each participant uses the share that its operator imported. The remaining phases
  * are unchanged, so the key becomes usable only after every participant has signed its public
- * values (invariant K4 in docs/internals/invariants.md).
+ * values (invariant K4 in src/INVARIANTS.md).
  * @module
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';

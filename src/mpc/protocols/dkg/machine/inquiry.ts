@@ -5,7 +5,7 @@
  *
  * A participant that has attested but has no certificate sends inquiries, which ask the others how
  * the session ended. It retries until it gets the certificate or another participant's refusal.
- * While it waits, it may neither use nor destroy its share (invariant K4 in docs/internals/invariants.md).
+ * While it waits, it may neither use nor destroy its share (invariant K4 in src/INVARIANTS.md).
  * @module
  */
 import type { ClusterId, PeerId } from '../../../../base/brands.ts';

@@ -6,7 +6,7 @@
  * A peer's refusal ends the session on this host too, which allows another refresh or reshare of
  * the key to start. If we have attested, we still keep our new share. A dishonest refuser may have
  * sent its statement to someone else, and then a certificate exists that depends on our share
- * (invariant K4 in docs/internals/invariants.md).
+ * (invariant K4 in src/INVARIANTS.md).
  * @module
  */
 import type { Failure } from '../../../types.ts';

@@ -5,7 +5,7 @@
  * A participant that has not attested may refuse, which means signing a promise never to attest. It
  * stores the refusal, then sends it, and only then wipes its share. A participant that has attested
  * must keep its share, because the others may already hold a certificate that depends on it
- * (invariant K4 in docs/internals/invariants.md).
+ * (invariant K4 in src/INVARIANTS.md).
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';

@@ -30,7 +30,7 @@
  * - The certificate, which completes the session.
  * - Another participant's refusal, which it stores and forwards. It keeps the share even then,
  *   because the refuser may have sent a statement to others, so a certificate could still appear
- *   (invariant K4 in docs/internals/invariants.md).
+ *   (invariant K4 in src/INVARIANTS.md).
  *
  * While it waits, it sends inquiries, which ask the others how the session ended. It does so
  * periodically and whenever a participant reconnects.

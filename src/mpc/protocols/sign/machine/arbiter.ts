@@ -1,6 +1,6 @@
 /**
  * The arbiter: a pure state machine that picks the one session that this host works on when several
- * sessions sign the same request (invariant S6 in docs/internals/invariants.md). The other sessions are
+ * sessions sign the same request (invariant S6 in src/INVARIANTS.md). The other sessions are
  * superseded and yield to that session. Each holder of a key share runs its own arbiter.
  *
  * Sessions are preferred in this order:

@@ -9,7 +9,7 @@
  * inputs are replayed in order.
  *
  * Handlers ask for the hash before they take a nonce pair. A pair is thus always removed from its
- * store in the same step that uses it (invariant N2 in docs/internals/invariants.md).
+ * store in the same step that uses it (invariant N2 in src/INVARIANTS.md).
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';

@@ -179,7 +179,7 @@ function startPooled(context: StepContext, slot: Slot): boolean {
 
 /**
  * Retries because a signer no longer has the nonce pair that our package names. That is not a
- * fault, because nonces do not survive a restart (invariant N1 in docs/internals/invariants.md).
+ * fault, because nonces do not survive a restart (invariant N1 in src/INVARIANTS.md).
  */
 export function onSpent(context: StepContext, received: Received<MessageOf<'spent'>>): void {
   const { state, deps } = context;

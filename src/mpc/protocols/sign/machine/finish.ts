@@ -1,6 +1,6 @@
 /**
  * The endings of a signing session: completion, failure and expiry. After a failure, only a valid
- * signature can change the outcome, and only to `completed` (invariant S1 in docs/internals/invariants.md).
+ * signature can change the outcome, and only to `completed` (invariant S1 in src/INVARIANTS.md).
  *
  * A result is a record that contains the finished signature. Its author is the holder (a host with
  * a share of the key) that aggregated the signature and signed the record.

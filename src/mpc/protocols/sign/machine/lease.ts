@@ -1,7 +1,7 @@
 /**
  * Leases within one signing session. If a coordinator stops responding, other hosts take over in a
  * fixed order, and two may do so at the same time. Leases prevent both coordinators from producing
- * a signature (invariant S6 in docs/internals/invariants.md).
+ * a signature (invariant S6 in src/INVARIANTS.md).
  *
  * A signer that sends a signature share grants that coordinator a lease. Until the lease ends, the
  * signer refuses other coordinators and does not aggregate the shares of their attempts. When two

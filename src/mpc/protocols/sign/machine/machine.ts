@@ -89,7 +89,7 @@ import type {
 /**
  * Returns the initial state. The first input must be `start`.
  * @throws BAD_MESSAGE if the proposal does not match the key or the message (invariant S2 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  */
 export function openSigning(start: SigningStart, deps: SigningDeps): SigningState {
   checkStart(start, deps);

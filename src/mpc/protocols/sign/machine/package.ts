@@ -33,7 +33,7 @@ export const slotOf = ({
 
 /**
  * Returns an attempt's id in hex. It binds the session, the coordinator and the whole package
- * (invariant S2 in docs/internals/invariants.md).
+ * (invariant S2 in src/INVARIANTS.md).
  * @param payload the signed payload of the package, which includes `boot` and `counter`.
  */
 export const attemptId = (sid: SessionId, coordinator: PeerId, payload: Uint8Array): string =>

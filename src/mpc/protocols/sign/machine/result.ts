@@ -1,7 +1,7 @@
 /**
  * Result records: finished signatures as stored in the DHT. Identical requests have the same
  * request id on every node, so their results share one address no matter which host produced them
- * (invariant S6 in docs/internals/invariants.md).
+ * (invariant S6 in src/INVARIANTS.md).
  *
  * The record's author is a holder, a host with a share of the key. The author signs the record,
  * which is then checked in two stages. The DHT checks the schema, author and address. A reader,

@@ -1,7 +1,7 @@
 /**
  * The secret FROST nonces of one signing session. They exist only in memory, in private fields, so
  * copying, printing or encoding the session's state cannot expose them (invariant N3 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  *
  * Successive states of the session's state machine share this object instead of copying it. If each
  * state had a copy, running a step on an old state could use a nonce a second time (invariants N1

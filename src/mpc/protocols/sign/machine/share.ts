@@ -52,7 +52,7 @@ const ATTEMPTS_PER_COORDINATOR = 2;
 /**
  * Handles a signing package. The nonce pair is removed from its store before the package is
  * validated, so it yields at most one share whatever the package contains (invariants N1 and N2 in
- * docs/internals/invariants.md).
+ * src/INVARIANTS.md).
  *
  * A preprocessed pair, whose commitment was sent in advance, can be missing through no fault of the
  * coordinator: after a restart, after eviction from the nonce store, or if the holder reused a

@@ -3,7 +3,7 @@
  * sent to coordinators in advance.
  *
  * Nonces exist only in this in-memory store. They never appear in a message, log, file or any state
- * that is printed or encoded (invariant N3 in docs/internals/invariants.md). A pair is removed before it is
+ * that is printed or encoded (invariant N3 in src/INVARIANTS.md). A pair is removed before it is
  * used, so it cannot be taken twice (invariants N1 and N2).
  * @module
  */

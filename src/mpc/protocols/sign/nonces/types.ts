@@ -16,7 +16,7 @@
  *
  * A holder numbers its pairs from 1 in each run of its process, with one counter for all keys and
  * coordinators. Within a run, a number therefore never refers to two pairs, and a used pair cannot
- * reappear. Nothing is written to disk (invariant N3 in docs/internals/invariants.md), so a restart loses all
+ * reappear. Nothing is written to disk (invariant N3 in src/INVARIANTS.md), so a restart loses all
  * pairs. An honest coordinator may thus name a pair that is gone. The holder then replies that it
  * no longer has the pair.
  * @module
