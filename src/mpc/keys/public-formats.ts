@@ -12,8 +12,9 @@ import { checksumAddress } from '../../formats/ethereum/address.ts';
 import { publicJwk } from '../../formats/jwks.ts';
 import { sshKeyBlob, sshKeyType } from '../../formats/ssh-key.ts';
 import type { StandardSuite } from '../../formats/types.ts';
-import { deriveKey } from '../../threshold/suites/bip32.ts';
-import { type DerivationPath, messageDigest } from '../../threshold/suites/ecdsa-encoding.ts';
+import { deriveKey } from '../../threshold/derivation/derive.ts';
+import type { DerivationPath } from '../../threshold/derivation/path.ts';
+import { messageDigest } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Encodes a SubjectPublicKeyInfo (RFC 8410 §4, RFC 5480 §2). */

@@ -6,16 +6,12 @@
 import { assert, BzzzError } from '../../base/errors.ts';
 import { findNearMiss } from '../../formats/ethereum/near-miss.ts';
 import type { EcdsaHash, ParsedMessage } from '../../formats/types.ts';
+import { deriveKey } from '../../threshold/derivation/derive.ts';
+import { formatPath, parsePath } from '../../threshold/derivation/path.ts';
 import type { EcdsaSuiteName } from '../../threshold/suite-names.ts';
 import { isEcdsaSuite } from '../../threshold/suite-names.ts';
-import { deriveKey } from '../../threshold/suites/bip32.ts';
 import { verifyDigest, verifyEcdsa } from '../../threshold/suites/ecdsa.ts';
-import {
-  formatPath,
-  messageDigest,
-  parsePath,
-  signatureFromDer,
-} from '../../threshold/suites/ecdsa-encoding.ts';
+import { messageDigest, signatureFromDer } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { Message } from '../../threshold/types.ts';
 import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
@@ -38,6 +34,9 @@ export function parseEcdsaOptions(
 ): EcdsaOptions | undefined {
   const path = text === undefined ? [] : parsePath(suite, text);
   if (isEcdsaSuite(suite)) return { hash: hash ?? 'sha256', path };
+  if (text !== undefined) {
+    throw new BzzzError('NOT_SUPPORTED', `${suite} keys do not support derivation paths`);
+  }
   if (hash === undefined) return undefined;
   throw new BzzzError('NOT_SUPPORTED', `cannot choose a hash for key ${name}`, {
     why: `only ECDSA keys have a choice of hash, and this key uses ${suite}`,

@@ -11,7 +11,7 @@ import {
   type MessageInput,
   type ParsedMessage,
 } from '../../formats/types.ts';
-import { formatPath } from '../../threshold/suites/ecdsa-encoding.ts';
+import { formatPath } from '../../threshold/derivation/path.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';

@@ -1,6 +1,6 @@
 /**
- * Encodings for ECDSA that need no curve arithmetic: message digests, signatures and derivation
- * paths. The command line can import this file without loading a curve library.
+ * Encodings for ECDSA that need no curve arithmetic: message digests and signatures. The command
+ * line can import this file without loading a curve library.
  *
  * A raw signature is r and s as 32 big-endian bytes each. For secp256k1, one more byte holds the
  * recovery id (0 to 3, SEC 1 v2 §4.1.6).
@@ -10,8 +10,8 @@ import { keccak_256 } from '@noble/hashes/sha3.js';
 import { scalarBytes, sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { EcdsaHash } from '../../formats/types.ts';
-import type { EcdsaSuiteName, SuiteName } from '../suite-names.ts';
-import { MAX_PATH_INDEX, MAX_PATH_STEPS, SIGNATURE_BYTES } from '../suite-sizes.ts';
+import type { EcdsaSuiteName } from '../suite-names.ts';
+import { SIGNATURE_BYTES } from '../suite-sizes.ts';
 import { bigEndian } from '../verifiers/field.ts';
 
 const SCALAR_BYTES = 32;
@@ -89,39 +89,3 @@ export function signatureFromDer(encoded: Uint8Array): Uint8Array | undefined {
   // Encoding again rejects wrong tags and lengths, and negative, padded or oversized integers.
   return Buffer.compare(signatureToDer(raw), encoded) === 0 ? raw : undefined;
 }
-
-/** The child indices of a non-hardened BIP 32 path. The empty path names the key itself. */
-export type DerivationPath = readonly number[];
-
-/**
- * Parses a path such as `m/0/7`.
- * @throws BAD_REQUEST for an invalid or hardened path; NOT_SUPPORTED if the suite has no
- * derivation.
- */
-export function parsePath(suite: SuiteName, text: string): DerivationPath {
-  if (suite !== 'ecdsa-secp256k1') {
-    throw new BzzzError('NOT_SUPPORTED', `${suite} keys do not support derivation paths`, {
-      why: 'BIP 32 derivation is available only for ECDSA on secp256k1',
-      hint: 'omit the path, or use an ecdsa-secp256k1 key',
-    });
-  }
-  const invalid = (problem: string, hint: string): BzzzError =>
-    new BzzzError(
-      'BAD_REQUEST',
-      `invalid derivation path ${JSON.stringify(text.slice(0, 100))}: ${problem}`,
-      { hint },
-    );
-  const [root, ...steps] = text.split('/');
-  if (root !== 'm' || !steps.every((step) => /^(0|[1-9]\d*)['hH]?$/.test(step)))
-    throw invalid('expected m followed by decimal indices', 'specify a path such as m/0/7');
-  if (steps.length > MAX_PATH_STEPS)
-    throw invalid(`it has ${steps.length} steps`, `use at most ${MAX_PATH_STEPS} steps`);
-  const path = steps.map(Number);
-  if (path.every((index) => index <= MAX_PATH_INDEX)) return path;
-  throw invalid(
-    'hardened steps need the full private key, which no host has',
-    `use indices from 0 to ${MAX_PATH_INDEX} without ' or h, such as m/0/7`,
-  );
-}
-
-export const formatPath = (path: DerivationPath): string => ['m', ...path].join('/');

@@ -15,8 +15,8 @@ import { toHex } from '../../../src/base/bytes.ts';
 import { parseAgeIdentity } from '../../../src/formats/age-key.ts';
 import { exportKey } from '../../../src/mpc/keys/key-export.ts';
 import type { KeyExportFormat, KeyInfo } from '../../../src/mpc/types.ts';
+import { deriveKey } from '../../../src/threshold/derivation/derive.ts';
 import type { SuiteName } from '../../../src/threshold/suite-names.ts';
-import { deriveKey } from '../../../src/threshold/suites/bip32.ts';
 import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { lacks } from '../../support/programs.ts';
 

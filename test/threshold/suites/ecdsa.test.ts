@@ -9,14 +9,13 @@ import type { KeyId } from '../../../src/base/brands.ts';
 import { scalarBytes, toHex } from '../../../src/base/bytes.ts';
 import { ECDSA_HASHES } from '../../../src/formats/types.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
+import { deriveKey } from '../../../src/threshold/derivation/derive.ts';
+import { formatPath, parsePath } from '../../../src/threshold/derivation/path.ts';
 import { DECRYPTION_SUITES, ECDSA_SUITES } from '../../../src/threshold/suite-names.ts';
-import { deriveKey } from '../../../src/threshold/suites/bip32.ts';
 import { verifyEcdsa } from '../../../src/threshold/suites/ecdsa.ts';
 import {
   encodeSignature,
-  formatPath,
   messageDigest,
-  parsePath,
   signatureFromDer,
   signatureToDer,
 } from '../../../src/threshold/suites/ecdsa-encoding.ts';

@@ -8,7 +8,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { openSavedResult } from '../../../mpc/protocols/sign/machine/result.ts';
 import { requireMessage } from '../../../mpc/protocols/sign/signed-request.ts';
-import { formatPath } from '../../../threshold/suites/ecdsa-encoding.ts';
+import { formatPath } from '../../../threshold/derivation/path.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readMessage } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';
