@@ -2,11 +2,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientTypes } from './generate/client-types.ts';
-import * as messages from './generate/messages.ts';
-import { DASHBOARD, dashboard } from './generate/metrics/dashboard.ts';
-import * as metrics from './generate/metrics/page.ts';
+import { DASHBOARD, dashboard } from './generate/dashboard.ts';
 import * as routes from './generate/routes.ts';
-import * as settings from './generate/settings.ts';
 import { root } from './root.ts';
 import { choose, type Subcommands } from './subcommands.ts';
 
@@ -18,24 +15,13 @@ const GENERATORS: Subcommands<{ files(): Iterable<readonly [path: string, text: 
       summary: 'The types and declarations in src/client/routes',
       files: clientTypes,
     },
-    messages: { summary: messages.PAGE, files: () => [[messages.PAGE, messages.messagesPage()]] },
     metrics: {
-      summary: `${metrics.PAGE} and ${DASHBOARD}`,
-      files: () => [
-        [metrics.PAGE, metrics.metricsPage()],
-        [DASHBOARD, `${JSON.stringify(dashboard(), undefined, 2)}\n`],
-      ],
+      summary: DASHBOARD,
+      files: () => [[DASHBOARD, `${JSON.stringify(dashboard(), undefined, 2)}\n`]],
     },
     routes: {
-      summary: `The tables of routes in ${routes.PAGE} and ${routes.TRUST_PAGE}`,
-      files: () => [
-        [routes.PAGE, routes.generatedPage()],
-        [routes.TRUST_PAGE, routes.generatedTrustPage()],
-      ],
-    },
-    settings: {
-      summary: `The tables in ${settings.PAGE}`,
-      files: () => [[settings.PAGE, settings.generatedPage()]],
+      summary: `The table of routes in ${routes.PAGE}`,
+      files: () => [[routes.PAGE, routes.generatedPage()]],
     },
   },
 };

@@ -16,6 +16,8 @@ const DAEMON_SOURCES = [
   'src/storage/setup.ts',
   'src/cli/local-cluster/cluster.ts',
   'src/cli/doctor/examine.ts',
+  // `bzzz help prometheus` would add the code that reads the daemon's metrics.
+  'src/status/metric-catalog.ts',
   // Offline use of backups needs the daemon's protocols, and the Argon2 of its Node runtime.
   'src/cli/offline/share-set.ts',
 ].map((name) => join(root, name));

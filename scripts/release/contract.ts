@@ -8,9 +8,9 @@ import type { Command } from 'commander';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
 import * as client from '../../src/daemon/connector.ts';
+import { allMetrics } from '../../src/status/metric-catalog.ts';
 import { Harness } from '../../test/api/harness.ts';
 import { inProcess } from '../../test/cli/harness.ts';
-import { allMetrics } from '../generate/metrics/page.ts';
 
 interface Schema {
   readonly $ref?: string;

@@ -20,7 +20,7 @@ import { systemAdvice, systemReason } from './system-reason.ts';
 /**
  * One entry of the catalogue. `exit` is the CLI exit code and `http` the status code of the control
  * API. `means` and `hint` are the default reason and advice, which an individual error can
- * override. docs/reference/errors.md is generated from these entries.
+ * override. `bzzz help errors` prints these entries.
  */
 interface ErrorKind {
   readonly exit: number;
@@ -37,7 +37,7 @@ const kind = (exit: number, http: number, [means, hint]: Texts): ErrorKind => ({
   hint,
 });
 
-/** Grouped by exit code, as in docs/reference/cli.md. */
+/** Grouped by exit code, as in docs/reference/errors.md. */
 export const ERRORS = {
   // Exit code 1: other failures
   INTERNAL: kind(1, 500, [
@@ -113,7 +113,7 @@ export const ERRORS = {
   ]),
   BAD_CONFIG: kind(2, 400, [
     'a flag, an environment variable or the configuration file contains an invalid setting',
-    'correct the setting; see docs/reference/settings.md for the list of settings',
+    'correct the setting; run `bzzz help settings` for the list of settings',
   ]),
   BAD_REQUEST: kind(2, 400, [
     'the request contains an invalid value',

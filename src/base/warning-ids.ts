@@ -1,6 +1,6 @@
 /**
  * The table of all warning IDs, in the order in which `bzzz doctor` reports its findings. Scripts
- * and settings rely on the IDs, and docs/reference/doctor-findings.md explains each.
+ * and settings rely on the IDs, and warning-causes.ts explains each.
  * @module
  */
 

@@ -147,11 +147,6 @@ export async function run(
     io,
     withVersionCommand(words),
   );
-  const topic = topicHelp(program, words);
-  if (topic !== undefined) {
-    io.out.write(topic);
-    return { code, exitNow };
-  }
   // There is no field for these warnings, so they are printed with --json too.
   watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
   const name = words.find((word) => program.commands.some((one) => one.name() === word));
@@ -160,7 +155,9 @@ export async function run(
     : words;
   const argv = normalizeArgs(joined, program);
   try {
-    await program.parseAsync(argv, { from: 'user' });
+    const topic = await topicHelp(program, words);
+    if (topic === undefined) await program.parseAsync(argv, { from: 'user' });
+    else io.out.write(topic);
     return { code, exitNow };
   } catch (thrown) {
     if (thrown instanceof CommanderError && thrown.exitCode === 0)

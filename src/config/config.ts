@@ -1,7 +1,7 @@
 /**
  * The table of all settings, assembled from the settings-*.ts files here and the settings.ts files
  * of lower layers. Flags, environment variables, configuration file keys, `--help` and the tables
- * in docs/reference/settings.md are derived from it. Pure.
+ * in `bzzz help settings` are derived from it. Pure.
  *
  * Precedence, highest first: flag, environment variable, configuration file, default.
  * @module

@@ -155,7 +155,7 @@ export type SetupStatusResponse = ViewOf<typeof setupStatus>;
 
 const reach = z.enum(REACHES);
 
-/** The findings of `bzzz doctor`. docs/reference/doctor-findings.md lists their ids. */
+/** The findings of `bzzz doctor`. `bzzz help findings` lists their ids. */
 export const diagnosis = z.strictObject({
   /** Most important first. */
   findings: z.array(

@@ -4,9 +4,13 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { manualPage } from '../../scripts/package/manual.ts';
+import { ERRORS } from '../../src/base/errors.ts';
+import { isNote, WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
+import { SETTING_LIST } from '../../src/config/config.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
+import { allMetrics } from '../../src/status/metric-catalog.ts';
 import { SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -71,7 +75,17 @@ describe('--help', () => {
     expect(common).toEqual(expect.arrayContaining(['peers', 'dht', 'put', 'key', 'user']));
     expect(program.commands.map((one) => one.name())).toEqual(expect.arrayContaining(common));
     const topics = [...stdout.matchAll(/bzzz help ([a-z]+)/g)].map(([, name = '']) => name);
-    expect(topics).toEqual(['all', 'network', 'files', 'recovery', 'compatibility']);
+    expect(topics).toEqual([
+      'all',
+      'network',
+      'files',
+      'recovery',
+      'compatibility',
+      'settings',
+      'errors',
+      'findings',
+      'prometheus',
+    ]);
     for (const topic of topics) {
       const ran = await run('help', topic);
       expect(ran).toMatchObject({ code: 0, stderr: '' });
@@ -113,6 +127,57 @@ describe('--help', () => {
     expect(stdout).toMatch(/^ {2}ls, list +List keys/m);
     expect(stdout).toMatch(/^ {2}refresh, rotate +Rotate/m);
     expect((await run('help', 'key', 'rotate')).stdout).toContain('bzzz key refresh|rotate');
+  });
+});
+
+describe('the reference tables', () => {
+  /** Returns the heading and the unwrapped text of each term in a topic. */
+  async function tableOf(topic: string): Promise<Map<string, { heading: string; text: string }>> {
+    const sections = (await run('help', topic)).stdout.replaceAll(/\n {3,}/g, ' ').split('\n\n');
+    return new Map(
+      sections.flatMap((section) => {
+        const [heading = ''] = section.split(':\n');
+        const rows = [...section.matchAll(/^ {2}(\S+) +(\S.*)$/gm)];
+        return rows.map(([, term = '', text = '']) => [term, { heading, text }] as const);
+      }),
+    );
+  }
+
+  it('have every error code, with its exit code and HTTP status', async () => {
+    const table = await tableOf('errors');
+    for (const [code, { exit, http }] of Object.entries(ERRORS)) {
+      const text = expect.stringMatching(`^HTTP ${http}\\. \\w`);
+      expect(table.get(code), code).toEqual({ heading: `Exit code ${exit}`, text });
+    }
+    expect(table.get('BUSY')?.text).toMatch(/too many requests\. Try again later\.$/);
+  });
+
+  it('have every finding under its severity, in brackets if it can be ignored', async () => {
+    const table = await tableOf('findings');
+    for (const id of WARNING_IDS) {
+      const { severity, ignorable } = WARNINGS[id];
+      const found = table.get(isNote(id) || ignorable ? `[${id}]` : id);
+      expect(found?.heading.toLowerCase(), id).toBe(`${severity}s`);
+    }
+    expect(table.get('daemon-down')?.text).toBe('The daemon is not running.');
+  });
+
+  it('have every setting, with its variable, its default and how it can change', async () => {
+    const table = await tableOf('settings');
+    for (const [, { yaml, env, defaultText, live, shared, clientOnly }] of SETTING_LIST) {
+      const { heading, text = '' } = table.get(yaml) ?? {};
+      expect(heading, yaml).toBe(clientOnly ? 'Client library settings' : 'Daemon settings');
+      expect(text).toContain(`${env}: `);
+      expect(text).toContain(`Default: ${defaultText}.`);
+      expect(text.includes('Needs no restart.'), yaml).toBe(live);
+      expect(text.includes('Compared between hosts.'), yaml).toBe(shared);
+    }
+  });
+
+  it('have every metric, with its labels', async () => {
+    const terms = [...(await tableOf('prometheus')).keys()];
+    expect(terms.map((term) => term.split('{')[0])).toEqual(allMetrics().map(({ name }) => name));
+    expect(terms).toEqual(expect.arrayContaining(['bzzz_up', 'bzzz_sessions_total{kind,state}']));
   });
 });
 

@@ -1,13 +1,11 @@
-/**
- * Checks that the metrics, docs/reference/metrics.md, the alert rules and the dashboard use the same names.
- */
+/** Checks that the metrics, the alert rules and the dashboard use the same names. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { DASHBOARD, dashboard } from '../../scripts/generate/metrics/dashboard.ts';
-import { allMetrics, metricsPage, PAGE } from '../../scripts/generate/metrics/page.ts';
+import { DASHBOARD, dashboard } from '../../scripts/generate/dashboard.ts';
 import { root } from '../../scripts/root.ts';
+import { allMetrics } from '../../src/status/metric-catalog.ts';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const known = new Map(allMetrics().map((metric) => [metric.name, metric]));
@@ -23,10 +21,6 @@ interface Rule {
 }
 
 describe('metrics', () => {
-  it('match docs/reference/metrics.md (update with npm run generate metrics)', () => {
-    expect(read(PAGE)).toBe(metricsPage());
-  });
-
   it('follow the Prometheus naming conventions', () => {
     for (const { name, type, help } of known.values()) {
       expect(name).toMatch(/^(?:bzzz|process|nodejs)(?:_[a-z0-9]+)+$/);

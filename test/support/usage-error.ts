@@ -24,7 +24,7 @@ export async function usageError(args: readonly string[]): Promise<string | unde
   // The callers replace a placeholder such as COMMAND with `X` or `2`, or leave it.
   const isHelp = args[0] === 'help';
   if (isHelp && /^[A-Z2]+$/.test(args[1] ?? '')) return undefined;
-  if (topicHelp(program, args) !== undefined) return undefined;
+  if ((await topicHelp(program, args)) !== undefined) return undefined;
   try {
     await program.parseAsync([...(isHelp ? normalizeArgs(args, program) : args)], { from: 'user' });
     return undefined;

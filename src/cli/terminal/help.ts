@@ -1,11 +1,12 @@
 /**
  * The top-level help. `bzzz --help` shows the common commands and the global options on one screen.
- * `bzzz help all` and the help topics describe the other commands.
+ * `bzzz help all` and the help topics describe the other commands, or print a reference table.
  * @module
  */
 import { type Command, Help, type HelpConfiguration } from 'commander';
 import { namesOf } from './examples.ts';
 import type { HelpGroups } from './help-groups.ts';
+import type { HELP_TABLES } from './help-tables.ts';
 
 const WIDTH = 100;
 
@@ -124,6 +125,16 @@ const TOPICS: Readonly<Record<string, Topic>> = {
   },
 };
 
+/** The summaries of the topics that print a table. */
+const TABLES: Readonly<Record<keyof typeof HELP_TABLES, string>> = {
+  settings: 'Every setting, with its variable and default',
+  errors: 'Error codes, with their exit codes and remedies',
+  findings: 'The IDs of doctor findings and warnings',
+  prometheus: 'Every Prometheus metric',
+};
+
+const isTable = (name: string): name is keyof typeof TABLES => Object.hasOwn(TABLES, name);
+
 function section(heading: string, rows: readonly (readonly [string, string])[], width = 0): string {
   const help = Object.assign(new Help(), { helpWidth: WIDTH });
   const column = Math.max(width, ...rows.map(([term]) => term.length));
@@ -145,6 +156,7 @@ function overview(program: Command, help: Help): string {
       ...Object.entries(TOPICS).map(
         ([name, { summary }]) => [`bzzz help ${name}`, summary] as const,
       ),
+      ...Object.entries(TABLES).map(([name, summary]) => [`bzzz help ${name}`, summary] as const),
     ]),
     section(
       'Global options',
@@ -192,14 +204,26 @@ function describeCommand(program: Command, path: string): readonly [string, stri
   return [[path, ...command.aliases()].join(', '), command.description()];
 }
 
+async function tableHelp(name: keyof typeof TABLES): Promise<string> {
+  const { HELP_TABLES } = await import('./help-tables.ts');
+  const { sections, notes } = await HELP_TABLES[name]();
+  const texts = sections.map(([heading, rows]) => section(heading, rows));
+  return `${[...texts, notes.join('\n')].join('\n\n')}\n`;
+}
+
 /**
  * Returns the text for `bzzz help TOPIC`, or undefined for any other command line. If a command has
  * the topic's name, its own help comes first.
  */
-export function topicHelp(program: Command, argv: readonly string[]): string | undefined {
+export async function topicHelp(
+  program: Command,
+  argv: readonly string[],
+): Promise<string | undefined> {
   const [first, name = '', ...rest] = argv.filter((word) => !word.startsWith('-'));
+  if (first !== 'help' || rest.length > 0) return undefined;
+  if (isTable(name)) return tableHelp(name);
   const topic = Object.hasOwn(TOPICS, name) ? TOPICS[name] : undefined;
-  if (first !== 'help' || topic === undefined || rest.length > 0) return undefined;
+  if (topic === undefined) return undefined;
   const groups = Object.entries(topic.groups).map(
     ([heading, paths]) => [heading, paths.map((path) => describeCommand(program, path))] as const,
   );

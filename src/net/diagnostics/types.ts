@@ -215,7 +215,7 @@ export interface Advice {
 
 /** Information that does not affect the exit code. */
 export interface Note extends Advice {
-  /** A stable id that scripts may rely on. docs/reference/doctor-findings.md lists them. */
+  /** A stable id that scripts may rely on. `bzzz help findings` lists them. */
   readonly id: NoteId;
   /** Shown as a warning. It remains a note, because a finding would change a released exit code. */
   readonly level?: 'warning';

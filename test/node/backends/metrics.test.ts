@@ -1,6 +1,6 @@
 /** The Prometheus text output: every documented metric with its value. */
 import { describe, expect, it } from 'vitest';
-import { SAMPLE } from '../../../scripts/generate/metrics/sample.ts';
+import { SAMPLE } from '../../../src/status/metric-catalog.ts';
 import { prometheusText } from '../../../src/status/metrics.ts';
 
 const INPUT = { ...SAMPLE, simple: [] };

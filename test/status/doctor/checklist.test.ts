@@ -1,11 +1,10 @@
 /** The production checklist of `bzzz doctor`, and the checks that each host contributes. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { User } from '../../../src/access/types.ts';
-import { NOTE_IDS } from '../../../src/base/warning-ids.ts';
 import type { HostGap } from '../../../src/net/diagnostics/types.ts';
 import { hostGaps } from '../../../src/node/host-gaps.ts';
 import { type Chain, extendChain } from '../../../src/roster/chain.ts';
@@ -173,13 +172,6 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
   expect(notes[2]?.text).toContain(' and 990 more)');
   const reversed = { keys: facts.keys.toReversed(), hosts: facts.hosts.toReversed() };
   expect(checklistNotes({ ...facts, ...reversed })).toEqual(notes);
-});
-
-it('documents every note', () => {
-  const path = join(import.meta.dirname, '../../../docs/reference/doctor-findings.md');
-  const [, section = ''] = readFileSync(path, 'utf8').split(/\n## (?:Notes|Ignore a warning)\n/);
-  const cells = [...section.matchAll(/^\| (`.*?`) \|/gm)].map(([, ids = '']) => ids);
-  expect(cells.join(', ').replaceAll('`', '').split(', ')).toEqual(NOTE_IDS);
 });
 
 describe("a host's own gaps", () => {

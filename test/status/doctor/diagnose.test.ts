@@ -1,12 +1,6 @@
-/**
- * Tests the diagnostic rules: root causes are reported in order of importance, and their
- * consequences are suppressed.
- */
-import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { warning } from '../../../src/base/warning.ts';
-import { isNote, WARNING_IDS, WARNINGS, type WarningId } from '../../../src/base/warning-ids.ts';
+import { isNote, WARNING_IDS, type WarningId } from '../../../src/base/warning-ids.ts';
 import type { Facts, Reach } from '../../../src/net/diagnostics/types.ts';
 import { badSettings, diagnose, RULES } from '../../../src/status/doctor/diagnose.ts';
 import { member, running, stopped } from './facts.ts';
@@ -205,25 +199,5 @@ describe('a diagnosis', () => {
       text: 'node.listn',
       remedy: 'correct it',
     });
-  });
-});
-
-describe('docs/reference/doctor-findings.md', () => {
-  it('lists all findings in order, under their levels', () => {
-    const page = readFileSync(
-      join(resolve(import.meta.dirname, '../../..'), 'docs/reference/doctor-findings.md'),
-      'utf8',
-    );
-    const idsUnder = (heading: string) => {
-      const section = page.split('\n#').find((one) => one.startsWith(`## ${heading}\n`)) ?? '';
-      return [...section.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, id]) => id);
-    };
-    const idsOf = (level: string) => WARNING_IDS.filter((id) => WARNINGS[id].severity === level);
-    expect(idsUnder('Errors')).toEqual(idsOf('error'));
-    expect(idsUnder('Warnings')).toEqual(idsOf('warning'));
-    const [, ignoring = ''] = page.split('\n## Ignore a warning\n');
-    expect(WARNING_IDS.filter((id) => !isNote(id) && ignoring.includes(`\`${id}\``))).toEqual(
-      WARNING_IDS.filter((id) => WARNINGS[id].ignorable),
-    );
   });
 });

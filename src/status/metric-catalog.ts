@@ -1,6 +1,9 @@
-/** Made-up values for one scrape, used by tests and for docs/reference/metrics.md. */
-import { METRICS } from '../../../src/status/metric-definitions.ts';
-import type { MetricsInput } from '../../../src/status/metrics.ts';
+/**
+ * Lists every metric that a daemon can export, by formatting a scrape of made-up values.
+ * @module
+ */
+import { METRICS } from './metric-definitions.ts';
+import { type MetricsInput, prometheusText } from './metrics.ts';
 
 /** Includes a sample of every metric. */
 export const SAMPLE: MetricsInput = {
@@ -75,3 +78,24 @@ export const SAMPLE: MetricsInput = {
     samples: figure.label === undefined ? 1 : new Map([['x', 1]]),
   })),
 };
+
+interface Metric {
+  readonly name: string;
+  readonly type: string;
+  readonly help: string;
+  readonly labels: readonly string[];
+}
+
+/** Returns every metric that a daemon can export, sorted by name. */
+export function allMetrics(): readonly Metric[] {
+  const lines = prometheusText(SAMPLE).split('\n');
+  const metrics = lines.flatMap((line): Metric[] => {
+    const [, name = '', help = ''] = /^# HELP (\S+) (.*)$/.exec(line) ?? [];
+    if (name === '') return [];
+    const type = lines.find((other) => other.startsWith(`# TYPE ${name} `))?.split(' ')[3] ?? '';
+    const sample = lines.find((other) => other.startsWith(`${name}{`)) ?? '';
+    const labels = [...sample.matchAll(/(\w+)="/g)].map(([, label = '']) => label);
+    return [{ name, type, help, labels }];
+  });
+  return metrics.sort((a, b) => (a.name < b.name ? -1 : 1));
+}

@@ -1,0 +1,207 @@
+/**
+ * The cause of each warning ID, for `bzzz help findings`. The texts are apart from warning-ids.ts,
+ * because every command loads that table.
+ * @module
+ */
+import type { WarningId } from './warning-ids.ts';
+
+export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
+  settings: "The configuration is invalid or unreadable, or the command's API token was refused.",
+  'no-access': "You may not open the control socket, or diagnose your login's hosts.",
+  'other-socket': 'No daemon is listening on the specified socket.',
+  'host-data-missing':
+    "The data directory's disk in `/etc/fstab` is not mounted, or the directory has a database but no identity or genesis.",
+  'socket-removed':
+    'The daemon is running, but its socket is gone, usually with its directory. See docs/how-to/troubleshooting.md.',
+  'read-only': 'The data directory is on a read-only file system.',
+  'disk-full': 'Less than 32 MiB or fewer than 8 inodes are free.',
+  passphrase: 'The passphrase file is missing or incorrect.',
+  permissions: 'Private files are accessible to other users, or inaccessible to bzzz.',
+  'no-address-to-listen': 'No interface has the address in `BZZZ_LISTEN`.',
+  'port-taken': 'Another program is using the port.',
+  'start-failed': 'The daemon cannot start, or its last start failed.',
+  'daemon-killed': 'The daemon crashed or was killed.',
+  'daemon-down': 'The daemon is not running.',
+  'daemon-silent':
+    'The daemon is starting, overloaded or at a resource limit, or it failed to run its checks.',
+  'daemon-old': 'The daemon was not restarted after an upgrade.',
+  'no-cluster': 'This host is not a cluster member.',
+  'open-files': 'The daemon is out of file descriptors. See docs/how-to/troubleshooting.md.',
+  disk: 'Disk writes fail or hang.',
+  'election-stopped':
+    'This host stopped taking part in elections. After a failed write, it resumes once the disk is writable. After any other error, restart the daemon.',
+  'identity-copied':
+    "A second machine is using a host's identity, after a trial restore or from a cloned disk. The finding clears two minutes after you shut the copy down. A rolled-back disk can cause it for two minutes too, but not in `bzzz status`. See docs/how-to/back-up.md.",
+  'old-release': 'A host is refused, because its release is too old. See docs/how-to/upgrade.md.',
+  removed: 'This host was removed from the cluster.',
+  invitation: 'The invitation is expired, used or revoked.',
+  clock: "This host's clock differs from most hosts' by over 30 seconds.",
+  'roster-fork':
+    'Another member has a different, valid roster entry for one epoch. See docs/security/membership.md.',
+  'terms-exhausted':
+    "This host's election term is above the ceiling, so the roster needs a rollback. See docs/security/membership.md.",
+  'no-network': 'No active network interface has an IP address.',
+  'bootstrap-name': "A bootstrap host's name cannot be resolved.",
+  'other-network': 'There is no route to the other hosts.',
+  'bootstrap-silent': 'No bootstrap host responds.',
+  'mdns-port': 'Another program has exclusive use of 5353/udp.',
+  'no-multicast': 'No interface supports multicast, which mDNS requires.',
+  'small-packets': 'Large packets to another host are dropped.',
+  'cut-off': 'No other host responds.',
+  'no-majority': 'Too few voters are online for a quorum. See docs/how-to/recover.md.',
+  'not-admitted':
+    'This host is waiting to join. The finding names its inviter, the addresses that it tries, and the last error.',
+  'cluster-mismatch':
+    'This host refuses to join, because the cluster differs from `--admin` or `--recovery`. See docs/security/membership.md.',
+  'awaiting-approval':
+    "This host's join request needs a second host's approval. `doctor` reports it as `not-admitted`.",
+  'closed-port': 'No other host can connect to this host.',
+  'member-away': 'Another host is unreachable.',
+  detour: 'Another host is reachable only through a relay.',
+  'one-way': 'Two hosts can connect in only one direction.',
+  'key-cannot-sign':
+    "Fewer than a threshold of a key's holders are online, ready and have their share. See docs/how-to/troubleshooting.md.",
+  'policy-program':
+    'This host refuses to sign or decrypt, because its policy program is missing, damaged, not executable or writable by other users. See docs/how-to/policy-program.md.',
+  'self-accused':
+    'This host violated the protocol in a session, and is not ready until it restarts.',
+  'key-overdue':
+    'This host refuses to sign with a key whose shares are older than `sessions.key_max_age`.',
+  'steps-remain':
+    'A restore or host replacement is unfinished, and `bzzz status` lists the steps. This replaces the findings about the lost hosts, their keys and the backups. See docs/how-to/restore.md and docs/how-to/replace-a-host.md.',
+  'key-share': "A holder's share is damaged, missing or outdated.",
+  'key-no-spare': 'A key will be unusable if one more holder fails.',
+  'key-retained':
+    'This host cannot erase old shares, because a holder has not confirmed its new share.',
+  restored: 'A voter was restored from a backup or disk snapshot. See docs/how-to/restore.md.',
+  'access-fork':
+    'Hosts have conflicting access lists, so a removal may not apply everywhere. A host is checked after 15 seconds online.',
+  'access-missing':
+    'A host has no access list although another does, for example because its invitation predates the list.',
+  'access-suspended':
+    'A restored or new host refuses users until its list is confirmed. See docs/how-to/restore.md.',
+  'file-missing':
+    'A key, certificate, configuration file or socket was removed while the daemon was running. See docs/how-to/troubleshooting.md.',
+  'address-missing': 'An address in `BZZZ_LISTEN` is no longer assigned to this host.',
+  'slow-disk': 'Disk writes take 3 seconds or more.',
+  'clock-elsewhere': "Another host's clock is wrong.",
+  'equal-names': 'Several hosts have the same name.',
+  versions: 'Hosts run different releases.',
+  voters: 'The cluster has one, two or four voters.',
+  'key-needs-all': "A key's threshold equals its number of holders.",
+  'no-backup': 'A host has shares but no backup.',
+  backup: "A host's backup is older than its shares or their keys' rules.",
+  'key-backups': 'The newest backups of all hosts together could not restore a key.',
+  'recovery-mismatch':
+    'A holder seals its share to another recovery key than this host lists. If you did not change the list, treat the holder as compromised.',
+  'key-unprotected':
+    "A holder or another persistent member is not on this host's recovery list, or a holder does not seal its share.",
+  'snapshot-failed':
+    "This host's last automatic snapshot failed or was incomplete, or its disk is not mounted. See docs/how-to/back-up.md.",
+  'no-snapshot':
+    'The host has a recovery list, but no snapshot has the current keys. A host that is about to save one automatically reports neither this nor the three findings about backups.',
+  'snapshot-old': 'The newest snapshot is over two days old.',
+  'snapshot-tokens': "Snapshots omit some of this host's API tokens, because there are too many.",
+  'files-unreadable':
+    'The latest version of a file is encrypted only for former members. See docs/how-to/encrypt-files.md.',
+  'ca-certificate': 'A managed X.509 CA has no certificate, or its chain expires within 90 days.',
+  'ca-constraints':
+    "The name constraints in a CA's chain have an invalid DNS name, so Firefox and rustls reject its certificates. Renew the root to correct it. See docs/how-to/upgrade.md.",
+  'ca-restored':
+    'This holder signs no revocation list until it resumes. It was restored, has an older disk or a corrupt list, got its first list from such a host, or has become a holder and not reached the others since. See docs/how-to/restore.md.',
+  'ca-list': "A CA's revocation list is over two days old, or its first list could not be signed.",
+  'ca-full':
+    "A CA's inventory, revocation list, or a requester's quota of either is 80% full (50% for an adopted CA's list). A holder also warns for a day after it slows down an ACME client. See docs/reference/acme.md.",
+  'ca-listener': "This host cannot serve a CA's URL.",
+  'ca-overdue':
+    'An X.509 certificate is in the last sixth of its lifetime, or expired in the last week. It is exempt if it is revoked, if later certificates cover all its names, if its ACME account has a later one with the same first name, or if it was issued manually for under two days.',
+  'http-listener': 'The daemon cannot listen on the address in `BZZZ_HTTP_LISTEN`.',
+  'user-listener': 'This host has users or CA clients to serve, but no HTTP listener.',
+  'tls-reload': 'The files in `BZZZ_HTTP_CERT` and `BZZZ_HTTP_KEY` could not be reloaded.',
+  'tls-expiry': 'The certificate in `BZZZ_HTTP_CERT` expires soon or has expired.',
+  'decryption-token': 'A decryption token that is in use expires within 14 days.',
+  'settings-differ': 'A setting that should be the same everywhere differs between hosts.',
+  'local-backend': 'A component uses its local backend although `NODE_ENV` is `production`.',
+  'policy-shebang': 'The policy program has no `#!` line, so `/bin/sh` runs it.',
+  'notify-failing': 'This host cannot deliver notifications. See docs/how-to/notifications.md.',
+  'election-term':
+    'A voter reports an election term that is too high to adopt. See docs/security/membership.md.',
+  'leader-program': 'A program of `bzzz leader run` has failed on the leader, or is missing there.',
+  'roster-recovery-refused':
+    'Other hosts ran `bzzz roster recover`, and this host has not applied that recovery. A host that was still waiting for admission must join again, with an empty data directory.',
+  'roster-recovery-waiting': 'A roster recovery waits for the consent of other hosts.',
+  'member-change': "A change of the members waits for a second host's approval.",
+  'sole-endorser':
+    'After a roster recovery, one host can change the members of a hardened cluster alone.',
+  'key-holder-removed': 'A key has a holder that is no longer a member.',
+  'key-refresh-due': 'The automatic refresh has missed a key.',
+  'leader-refresh':
+    'A key is due for a refresh, but `sessions.key_refresh` has another value on the leader.',
+  'key-expiring': 'A key will soon reach `sessions.key_max_age` on this host.',
+  'key-conflict': 'Holders have conflicting configurations of a key.',
+  'key-unconfirmed': 'A restored key waits for confirmation from other holders.',
+  'key-unreviewed': "A key's rules may be outdated, because restored hosts confirmed them.",
+  'key-reshare-undecided': 'A failed reshare can still take effect.',
+  'key-history-full': 'A key has used 75% of the space for its changes.',
+  'key-duplicate': 'Another key has the public key of an imported key.',
+  'record-store-full': "This host's record store is 80% full.",
+  'storage-full':
+    "This host's storage for versions or content, or one author's quota of it, is 80% full, or its disk is too full for replicas. See docs/reference/limits.md and docs/reference/data-directory.md.",
+  'quota-full': 'This host has used 80% of its quota for large content on another host.',
+  'files-lost':
+    "The content of a file's latest version is lost. The finding names up to 10 files. Only `doctor` checks this, for up to 5 seconds, and only while all members are online.",
+  'files-below-quorum': 'A large file has fewer replicas than a quorum.',
+  'files-under-replicated': 'A large file has a quorum of its replicas, but not all.',
+  'audit-full': 'The audit log is 80% full.',
+  'audit-dropped': 'The audit log was full and dropped its oldest entries.',
+  'audit-lost': 'Disk errors have caused the loss of audit log entries since the daemon started.',
+  'audit-unwritable': 'Audit log entries are waiting in memory because of disk errors.',
+  'user-without-owner':
+    "No claim of a workload names its owner, so other people's jobs can match it. See docs/how-to/single-sign-on.md.",
+  'not-hardened': 'The cluster is not hardened, or a roster rollback has undone the hardening.',
+  'no-access-list': 'The cluster has no users. See docs/how-to/manage-people.md.',
+  'single-admin': 'Only one administrator can sign changes. See docs/reference/access-list.md.',
+  'key-unguarded':
+    'A key or CA has no guard. In a hardened cluster, a terminal shows it as a warning, and it has `"level": "warning"`, because one compromised host can use the key. The exit code stays the same. If you chose `--no-guard`, add the ID to `node.ignore_warnings`, which silences it for all keys.',
+  'no-recovery-keys':
+    'A host has no recovery list, so snapshots lack its shares and its keys are not protected. See docs/how-to/back-up.md.',
+  'key-needs-refresh':
+    'A key is protected only after a refresh, because its shares predate the recovery list.',
+  'snapshots-manual':
+    'Fewer than two hosts save snapshots automatically. A sole host is enough. See docs/how-to/back-up.md.',
+  'snapshots-on-site':
+    'Snapshots need an off-site copy. bzzz cannot see one, so ignore the note once you have it.',
+  'no-passphrase': "A host's shares have no passphrase. See docs/reference/data-directory.md.",
+  'passphrase-on-disk':
+    "A host's passphrase is in a file on any disk, or `bzzz key passphrase` stored it without a TPM. A systemd credential that you set up yourself is not checked. See docs/how-to/tpm.md.",
+  'plain-identity':
+    "A passphrase encrypts a host's shares, but not its identity or TLS key. See docs/reference/data-directory.md.",
+  overloaded: 'This host is short of CPU time. See docs/how-to/troubleshooting.md.',
+  'refresh-backups':
+    'Automatic refresh is on without a complete recovery list, so backups from different times may not match.',
+  'risky-rule': "A key's signing rule has a warning. See docs/reference/signing-policy.md.",
+  'token-expiring': 'An API token of this host expires soon, and needs rotation.',
+  'token-expired': 'An API token of this host has expired.',
+  'user-expiring': 'A user expires within 14 days.',
+  'user-expired': 'A user has expired.',
+  'access-stale-key': 'A user has a permission for a retired or unknown key.',
+  'access-no-listener': 'Another host has an access list, but has never reported an API address.',
+  'addresses-omitted':
+    'This host has more than 16 addresses, and announces only the best ones. See docs/how-to/configure-network.md.',
+  'files-unchecked': 'The check for `files-lost` did not finish.',
+  'fixed-timing': 'A host has a fixed election timing. See docs/reference/settings.md.',
+  learner: 'A new or restored host is still copying the stored files.',
+  'not-ready': 'The daemon is starting or stopping.',
+  'approval-pending': "A request waits for this host's operator.",
+  'no-leader': 'This host knows of no leader. Signing does not need one.',
+  'peer-violations': 'Another host was disconnected for protocol violations in the last hour.',
+  'disk-elsewhere':
+    'Another host reports that its disk is full, failing or stalled. See docs/how-to/troubleshooting.md.',
+  'slow-host':
+    'Another host completes requests much more slowly than the others. See docs/how-to/troubleshooting.md.',
+  'slow-handshake':
+    'Another host accepts connections, but does not complete the handshake in time.',
+  'high-latency': 'The round-trip time to another host is 250 ms or more.',
+  'empty-setting': 'A security setting is present but empty, which turns its check off.',
+  'log-lost': 'Log lines have been lost since the daemon started.',
+};
