@@ -49,6 +49,41 @@ const hasGo = (() => {
   }
 })();
 
+/** These programs check that their TLS libraries accept the host's certificate. */
+const pythonClient = (host) => `cat > sign.py <<'END'
+import json, ssl, urllib.request
+url = 'https://${host}/v1/sign?key=release'
+token = open('ci.token').read().strip()
+headers = {'Authorization': f'Bearer {token}', 'Content-Type': 'application/octet-stream'}
+request = urllib.request.Request(url, open('app.tar.gz', 'rb').read(), headers)
+trust = ssl.create_default_context(cafile='attic.pem')
+print(json.load(urllib.request.urlopen(request, context=trust))['signature'])
+END
+python3 sign.py
+`;
+const goClient = (host) => `cat > sign.go <<'END'
+package main
+
+import ("crypto/tls"; "crypto/x509"; "io"; "net/http"; "os"; "strings")
+
+func main() {
+	authority, _ := os.ReadFile("attic.pem")
+	token, _ := os.ReadFile("ci.token")
+	file, _ := os.Open("app.tar.gz")
+	trust := x509.NewCertPool()
+	trust.AppendCertsFromPEM(authority)
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trust}}}
+	request, _ := http.NewRequest("POST", "https://${host}/v1/sign?key=release", file)
+	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	request.Header.Set("Content-Type", "application/octet-stream")
+	answer, err := client.Do(request)
+	if err != nil { panic(err) }
+	io.Copy(os.Stdout, answer.Body)
+}
+END
+go run sign.go
+`;
+
 describe('a client with a token gets the same signature as a local command', () => {
   const signs = async (lines: string): Promise<void> => {
     const attic = cluster.node(0);
@@ -58,8 +93,8 @@ describe('a client with a token gets the same signature as a local command', () 
 
   it('with the bzzz command', () => signs(steps('access:elsewhere')));
   it('with curl', () => signs(steps('access:curl', place)));
-  it('with Python', () => signs(steps('access:python', place)));
-  it.skipIf(!hasGo)('with Go', () => signs(steps('access:go', place)));
+  it('with Python', () => signs(pythonClient(place['attic:8750'])));
+  it.skipIf(!hasGo)('with Go', () => signs(goClient(place['attic:8750'])));
 });
 
 const put = (base: string, body: Uint8Array<ArrayBuffer> | Blob | string): Promise<Response> =>
