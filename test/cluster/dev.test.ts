@@ -73,6 +73,7 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples, ssh and sops
     'sops decrypt db.yaml',
     'grep -q hunter2 db.yaml && exit 1',
     steps('readme:network'),
+    steps('readme:socket'),
     'exit 42',
   ].join('\n');
   // The user's own settings must not reach the program.
@@ -83,7 +84,7 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples, ssh and sops
   });
   expect(ran.code, ran.stderr).toBe(42);
   expect(ran.stdout).toMatch(
-    /^signature +(\w{128})$.*^signers +node\d, node\d$.*^signature +\1$.*^verified +true$/ms,
+    /^signature +(\w{128})$.*^signers +node\d, node\d$.*^signature +\1$.*^valid: key release signed/ms,
   );
   // On a real cluster, the import advises deleting the file.
   expect(ran.stderr).toContain(`warning: keep ${key}, because`);
