@@ -28,7 +28,10 @@ export interface ConnectorOptions {
    * and `mock` uses an in-memory daemon. @default hybrid
    */
   readonly backend?: Backend | undefined;
-  /** Timeout of one read or write including its retries, in ms. @default 5000 */
+  /**
+   * Timeout of one read or write including its retries, in ms. Unless it is set, progress extends
+   * it for `get` and `put`. @default 5000
+   */
   readonly timeoutMs?: number | undefined;
   /** Number of additional rounds over all hosts if no host responds. @default 3 */
   readonly retryAttempts?: number | undefined;
@@ -119,8 +122,9 @@ export type Leader = Routes['GET /v1/leader']['result'];
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Include every write that a majority acknowledged before the call, or fail. Neither the offline
-   * cache nor the outbox is used.
+   * Include every write that a majority acknowledged before the call. Neither the offline cache nor
+   * the outbox is used. The client tries every host before it fails with NO_QUORUM, TIMEOUT or
+   * DAEMON_UNREACHABLE.
    */
   readonly consistent?: boolean | undefined;
 }
@@ -128,7 +132,7 @@ export interface ReadOptions extends CallOptions {
 export interface WriteOptions extends CallOptions {
   /** Return as soon as the write is durable in the outbox, and deliver it in the background. */
   readonly optimistic?: boolean;
-  /** A queued write stays in the outbox until it has reached this level. */
+  /** A queued write stays in the outbox until it has reached this level, by default `one`. */
   readonly ack?: 'local' | 'one' | 'quorum';
   /**
    * Compare-and-swap: write only if this is the newest version. 0 means that no version may exist.
@@ -267,68 +271,109 @@ export interface Connector {
   createKey(name: string, options?: CreateKeyOptions): Promise<Key>;
   /** Reads a key by its name or ID. @throws NOT_FOUND. */
   key(name: string, options?: CallOptions): Promise<Key>;
-  /** Lists the keys in the order of their names, and fetches them page by page. */
+  /**
+   * Lists the keys that you may see, ordered by name, and fetches them page by page. It includes
+   * retired keys, but not pending ones, and may miss a key that is created while it runs.
+   */
   keys(options?: ListKeysOptions): AsyncGenerator<Key, void, undefined>;
   /** Returns a public key in a format such as `ethereum`, `xpub` or `pem`, without a final newline. */
   exportKey(key: string, format: ExportFormat, options?: ExportKeyOptions): Promise<string>;
-  /** @param signature in hex, as `sign` returns it, or as bytes. A malformed one is invalid. */
+  /**
+   * Verifies a signature. Pass the same `hash` and `path` as to `sign`. An unknown key or a message
+   * above 1 MiB is an error.
+   * @param signature in hex, with or without `0x`, or as bytes. A malformed one gives false.
+   */
   verify(
     key: string,
     message: Uint8Array | string,
     signature: Uint8Array | string,
     options?: VerifyOptions,
   ): Promise<boolean>;
-  /** Encrypts to a `tdh2` key, and returns the ciphertext in base64. */
+  /**
+   * Encrypts up to 64 KiB to a `tdh2` key, and returns the ciphertext in base64. In Node.js, it
+   * sends the plaintext to no host.
+   */
   encrypt(
     key: string,
     plaintext: Uint8Array | string,
     options?: EncryptionOptions,
   ): Promise<string>;
-  /** @param ciphertext in base64, or as bytes. @throws NOT_DECRYPTABLE. */
+  /**
+   * The serving host sees the plaintext and could return a false one, even to a login. Raise
+   * `timeoutMs` from 60 seconds if the key needs approvals.
+   * @param ciphertext in base64, or as bytes.
+   * @throws NOT_DECRYPTABLE unless the key, `label` and `associatedData` are those of `encrypt`.
+   */
   decrypt(
     key: string,
     ciphertext: Uint8Array | string,
     options?: EncryptionOptions,
   ): Promise<Uint8Array>;
-  /** @throws NO_LEADER. */
+  /** Returns the leader's `peerId` and `term`. Any user may call it. @throws NO_LEADER. */
   leader(options?: CallOptions): Promise<Leader>;
-  /** Yields the current leader, and then the leaders of later terms. */
+  /**
+   * Yields the current leader, and then the leaders of later terms. It polls once a second, so it
+   * can skip a shorter term, and it yields nothing while there is no leader. It continues if a host
+   * fails. It is not a lock: use `bzzz leader run` for a program that must run on only one host.
+   */
   leaders(options?: SubscribeOptions): AsyncGenerator<Leader, void, undefined>;
-  /** Requests a threshold signature. A string is signed as UTF-8. */
+  /**
+   * Requests a threshold signature, by default with the daemon's timeout. A string is signed as
+   * UTF-8. A request that fails may still be signed, and a retry can return a second valid
+   * signature, even with `cached: true`. Store the signature that you use.
+   */
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature>;
-  /** Reads the signature at an address that `sign` returned. A login verifies it. */
+  /**
+   * Reads the signature at an address that `sign` returned. A login verifies it. With a host token,
+   * check `verified` or pass the message. The mock knows only the results of its own client, and
+   * their `record` is empty.
+   */
   result(address: string, options?: ResultOptions): Promise<Result>;
   /**
-   * Reads the content at an address. It is never older than a version that this program has seen.
+   * Reads up to 256 MiB at an address. It never returns a version older than one that this client
+   * has seen, including a deletion: it waits for lagging hosts, and then fails with TIMEOUT.
    */
   get(address: string, options?: ReadOptions): Promise<Content>;
+  /** Writes a new version. A result with `queued: true` is only in the outbox. */
   put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written>;
   /** Streams content of up to 1 GiB, such as a file from `fs.openAsBlob`. It is never queued. */
   upload(address: string, content: Blob, options?: UploadOptions): Promise<Written>;
   /**
-   * Streams the content at an address. It uses neither the outbox nor the offline cache.
-   * `timeoutMs` is how long to wait without progress, by default 30,000.
+   * Streams the content at an address, of up to 1 GiB. It uses neither the outbox nor the offline
+   * cache. `timeoutMs` is how long to wait without progress, by default 30,000.
    */
   download(address: string, options?: ReadOptions): Promise<Download>;
   /** Deletes a record by writing a version without content (a tombstone). */
   rm(address: string, options?: WriteOptions): Promise<Written>;
   /**
-   * Erases the content of all versions of an address on every host. This cannot be undone, needs the
-   * owner's socket, and is never queued.
+   * Erases the content of all versions of an address on every host. This cannot be undone, needs
+   * the owner's socket, and is never queued or retried. It clears this client's offline cache, but
+   * not those of other programs.
    */
   purge(address: string, options?: CallOptions): Promise<Purged>;
-  /** Streams the new versions of all addresses that match a pattern. */
+  /**
+   * Streams the new versions of all addresses that match a pattern. `after: '0.0'` starts with the
+   * latest version of each address. After a `conflict`, read the address to get its latest version.
+   */
   watch(pattern: string, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
-  /** Streams a daemon's events. */
+  /** Streams a daemon's events, with the filters of `bzzz events`. */
   events(options?: EventOptions): AsyncGenerator<NodeEvent, void, undefined>;
   /** Sends a message to a channel's current subscribers. It is never queued or sent twice. */
   publish(channel: string, message: string, options?: CallOptions): Promise<Published>;
-  /** Streams the messages that are published on a channel after the event `subscribed`. */
+  /**
+   * Yields `subscribed` after each connection, and then the messages of a channel. `lagged` reports
+   * lost messages, including those lost between hosts.
+   */
   subscribe(
     channel: string,
     options?: SubscribeOptions,
   ): AsyncGenerator<ChannelEvent, void, undefined>;
-  /** Calls any JSON route. */
+  /**
+   * Calls any JSON route, as in `call('POST /v1/tokens/{id}/rotate', { path: { id: 'ci' }, body: {}
+   * })`. Routes that change state time out after 60 seconds by default. `POST /v1/keys` gets none
+   * of the defaults of `createKey`, and in Node.js warns if it creates an unguarded key in a
+   * hardened cluster.
+   */
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Lists the outbox, oldest first: pending writes, and dead letters, which have `refused` set. */
   pending(): Promise<readonly QueuedWrite[]>;
@@ -341,7 +386,9 @@ export interface Connector {
    * @throws DISK_FAILED if writes are pending in an outbox that cannot be modified.
    */
   settled(signal?: AbortSignal): Promise<boolean>;
+  /** Returns the fields of `bzzz health` for this client. */
   health(): Health;
+  /** Returns the fields of `bzzz metrics` for this client. */
   metrics(): Metrics;
   /** Aborts all running calls. Pending writes stay in the outbox for the next program. */
   close(): Promise<void>;

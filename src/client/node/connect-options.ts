@@ -8,6 +8,7 @@ import type { TokenWarning } from './token-warnings.ts';
 export interface ConnectOptions extends ConnectorOptions {
   /**
    * Socket paths, `unix:PATH`, or `http://` and `https://` URLs. A login takes host names and URLs.
+   * Tokens always use TLS.
    * @default all hosts of the tokens or the login, or else this host's daemon
    */
   readonly endpoints?: readonly string[] | undefined;
@@ -36,6 +37,9 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly onWarning?: ((text: string) => void) | undefined;
   /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
-  /** Called once a day for each token or user that expires soon, and each rotated token. */
+  /**
+   * Called once a day for each token that expires soon or was rotated, and for a user who expires
+   * within 14 days.
+   */
   readonly onTokenWarning?: ((warning: TokenWarning) => void) | undefined;
 }
