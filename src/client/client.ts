@@ -174,9 +174,9 @@ export class Client implements Connector {
   async exportKey(
     key: string,
     format: ExportFormat,
-    { path, ...options }: ExportKeyOptions = {},
+    { path, network, ...options }: ExportKeyOptions = {},
   ): Promise<string> {
-    const input = { ...options, path: keyPath(key), query: { format, path } };
+    const input = { ...options, path: keyPath(key), query: { format, path, network } };
     return (await this.call('GET /v1/keys/{name}/export', input)).text.trimEnd();
   }
 

@@ -75,7 +75,7 @@ const METHODS: {
   ],
   key: [1, CALL],
   keys: [0, { ...CALL, prefix: TEXT, after: TEXT, pageSize: CHECKED_LATER }],
-  exportKey: [2, { ...CALL, path: TEXT }],
+  exportKey: [2, { ...CALL, path: TEXT, network: TEXT }],
   verify: [3, ECDSA],
   encrypt: [2, ENCRYPTION],
   decrypt: [2, ENCRYPTION],

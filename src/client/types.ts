@@ -107,7 +107,11 @@ export interface ListKeysOptions extends CallOptions {
   readonly pageSize?: number | undefined;
 }
 
-export type ExportKeyOptions = CallOptions & Pick<SignOptions, 'path'>;
+export interface ExportKeyOptions extends CallOptions, Pick<SignOptions, 'path'> {
+  /** The Bitcoin network of the formats `taproot` and `xpub`. The default is `mainnet`. */
+  readonly network?: 'mainnet' | 'testnet' | 'signet' | 'regtest' | undefined;
+}
+
 export type VerifyOptions = CallOptions & Pick<SignOptions, 'hash' | 'path'>;
 
 /** Decryption needs the values that were used for encryption. */

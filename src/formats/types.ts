@@ -38,6 +38,9 @@ export const isSshSuite = (name: string): name is 'ed25519' | 'ecdsa-p256' =>
 export const ECDSA_HASHES = ['sha256', 'keccak256', 'none'] as const;
 export type EcdsaHash = (typeof ECDSA_HASHES)[number];
 
+export const BITCOIN_NETWORKS = ['mainnet', 'testnet', 'signet', 'regtest'] as const;
+export type BitcoinNetwork = (typeof BITCOIN_NETWORKS)[number];
+
 /** The public key that would sign a message. An ECDSA key signs the message's SHA-256 hash. */
 export interface SigningKey {
   /** @default 'ed25519' */

@@ -32,8 +32,8 @@ import { Text } from './text.tsx';
 
 type Key = Routes['GET /v1/keys/{name}']['result'];
 
-/** In the order of the tabs. */
-const FORMAT_NAMES: Readonly<Record<KeyExportFormat, string>> = {
+/** In the order of the tabs. The Solana and Taproot formats are meant for derived keys. */
+const FORMAT_NAMES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
   pem: 'PEM',
   ssh: 'OpenSSH',
   ethereum: 'Ethereum address',
@@ -122,7 +122,7 @@ function PublicKey(props: {
     return (await connector.call('GET /v1/keys/{name}/export', input)).text;
   });
   const links = formats.map((one) => ({
-    text: one === 'hex' ? 'Hex' : FORMAT_NAMES[one],
+    text: one === 'hex' ? 'Hex' : (FORMAT_NAMES[one] ?? one),
     href: href('keys', props.id, { format: one }),
     isCurrent: one === format,
   }));

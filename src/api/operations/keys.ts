@@ -213,18 +213,11 @@ const exportKey = operation({
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: 'confirmed',
-  query: z.strictObject({
-    format: s.exportFormat,
-    path: z
-      .string()
-      .max(256)
-      .optional()
-      .meta({ description: 'Non-hardened BIP 32 path of a derived key, such as m/0/7' }),
-  }),
+  query: s.exportQuery,
   response: s.exported,
   run: async ({ node }, { params, query }) => ({
     format: query.format,
-    text: await node.party.exportKey(params.name ?? '', query.format, query.path),
+    text: await node.party.exportKey(params.name ?? '', query.format, query),
   }),
 });
 

@@ -6,6 +6,7 @@
 
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
 import { removePrivateFile, writePrivateFile } from '../../storage/datadir.ts';
@@ -33,13 +34,16 @@ const EXPORT_FORMATS = [...KEY_EXPORT_FORMATS, 'openpgp'];
 interface ExportOptions {
   readonly format: string;
   readonly path?: string;
+  readonly network?: string;
   readonly share?: boolean;
   readonly out?: string;
 }
 
 async function exportKey(context: Context, name: string, options: ExportOptions): Promise<void> {
-  if (options.path !== undefined && (options.share === true || options.format === 'openpgp')) {
-    throw new BzzzError('BAD_USAGE', '--path cannot be used with --share or --format openpgp');
+  // A derived share must never be exported: a derived private key reveals the root's.
+  const option = (['path', 'network'] as const).find((one) => options[one] !== undefined);
+  if (option !== undefined && (options.share === true || options.format === 'openpgp')) {
+    throw new BzzzError('BAD_USAGE', `--${option} cannot be used with --share or --format openpgp`);
   }
   if (options.share === true) return exportShare(context, name, options);
   oneOf('--format', EXPORT_FORMATS)(options.format);
@@ -68,10 +72,10 @@ async function exported(
   context: Context,
   client: ControlClient,
   name: string,
-  { format, path }: ExportOptions,
+  { format, path, network }: ExportOptions,
 ): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
-    const query = { format, ...(path === undefined ? {} : { path }) };
+    const query = { format, path, network };
     return client.invoke('GET /v1/keys/:name/export', { params: { name }, query });
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
@@ -272,11 +276,17 @@ export function addKeyExchange(key: Command, act: Act): void {
       'bzzz key export release',
       'bzzz key export release --format minisign --out release.pub',
       'bzzz key export treasury --format ethereum --path m/0/7',
+      'bzzz key export deposits --format taproot --path m/0/7 --network signet',
       'bzzz key export backups --format age',
     )
     .argument('<name>', 'Key name or ID')
     .option('--format <format>', `Output format: ${EXPORT_FORMATS.join(', ')}`, 'pem')
-    .option('--path <path>', 'Export the ecdsa-secp256k1 key derived at a path such as m/0/7')
+    .option('--path <path>', 'Export the key derived at a path such as m/0/7')
+    .option(
+      '--network <network>',
+      `Bitcoin network of a taproot address or an xpub: ${BITCOIN_NETWORKS.join(', ')} (default: mainnet)`,
+      oneOf('--network', BITCOIN_NETWORKS),
+    )
     .option(
       '--share',
       "Export this host's key share, unencrypted (requires --format zf-json and --out)",

@@ -4,6 +4,8 @@
  * @module
  */
 import { z } from 'zod';
+import { BITCOIN_NETWORKS } from '../../formats/types.ts';
+import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
 import { isPlainPath } from '../../ucxl/file-paths.ts';
 import { newFileArgument, withFileArgument } from '../commands/content/directories.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -90,6 +92,19 @@ export const TOOLS: readonly Tool[] = [
     input: nothing,
     doc: 'List the threshold keys with their holders, threshold, signing rules and status',
     call: (client) => client.invoke('GET /v1/keys'),
+  }),
+  tool({
+    name: 'export',
+    kind: 'read',
+    doc: 'Export a public key, or the address or public key at a derivation path',
+    input: z.strictObject({
+      key,
+      format: z.enum(KEY_EXPORT_FORMATS),
+      path: z.string().optional().describe('Derivation path, such as m/0/7'),
+      network: z.enum(BITCOIN_NETWORKS).optional().describe('Only for taproot and xpub'),
+    }),
+    call: (client, { key: name, ...query }) =>
+      client.invoke('GET /v1/keys/:name/export', { params: { name }, query }),
   }),
   tool({
     name: 'verify',

@@ -10,7 +10,7 @@ import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
 import { createKeyRequest, verifyRequest } from '../../mpc/api/requests.ts';
-import { exportFormat } from '../../mpc/api/responses.ts';
+import { exportQuery } from '../../mpc/api/responses.ts';
 import { checkComposition } from '../../mpc/composition.ts';
 import { exportPublicKey } from '../../mpc/keys/public-export.ts';
 import {
@@ -216,10 +216,10 @@ function firstUseKey(name: string): Entry {
 }
 
 function exported(key: Entry, query: Readonly<Record<string, string>>) {
-  const format = validate('format', exportFormat, query.format);
+  const { format, ...options } = validate('query', exportQuery, query);
   const { allow } = key.view;
   const ruled = { ...key, ...(allow && { allow: parseRules(allow) }) };
-  const text = exportPublicKey(ruled, format, suiteOf(key.suite), query.path, () => {
+  const text = exportPublicKey(ruled, format, suiteOf(key.suite), options, () => {
     throw new BzzzError('NOT_SUPPORTED', 'the keys of the mock backend have no shares');
   });
   return { format, text };

@@ -39,7 +39,11 @@ export interface KeysRoutes {
   'GET /v1/keys/{name}': { path: { name: string }; result: Key };
   'GET /v1/keys/{name}/export': {
     path: { name: string };
-    query: { format?: ExportFormat; path?: string };
+    query: {
+      format?: ExportFormat;
+      path?: string;
+      network?: 'mainnet' | 'testnet' | 'signet' | 'regtest';
+    };
     result: { format: ExportFormat; text: string };
   };
   'POST /v1/keys/{name}/share': {

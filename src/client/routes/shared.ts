@@ -75,6 +75,9 @@ export type ExportFormat =
   | 'jwks'
   | 'xpub'
   | 'ethereum'
+  | 'solana'
+  | 'taproot'
+  | 'taproot-internal'
   | 'age'
   | 'age-identity';
 

@@ -10,7 +10,7 @@
 
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
-import { ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
+import { BITCOIN_NETWORKS, ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
 import { SUITES } from '../../threshold/suite-names.ts';
 import { CA_BYTES, nameConstraints } from '../key-config.ts';
@@ -356,7 +356,18 @@ export const imported = z.strictObject({
 export type ImportResponse = ViewOf<typeof imported>;
 
 const keyFormat = z.enum(KEY_EXPORT_FORMATS);
-export const exportFormat = keyFormat.default('pem');
+export const exportQuery = z.strictObject({
+  format: keyFormat.default('pem'),
+  path: z
+    .string()
+    .max(256)
+    .optional()
+    .meta({ description: 'Non-hardened path of a derived key, such as m/0/7' }),
+  network: z
+    .enum(BITCOIN_NETWORKS)
+    .optional()
+    .meta({ description: 'Bitcoin network of the formats taproot and xpub (default: mainnet)' }),
+});
 export const exported = z.strictObject({
   format: keyFormat,
   text: z.string(),

@@ -15,8 +15,11 @@ export const FORMAT_SUITES: Readonly<Record<KeyExportFormat, readonly SuiteName[
   signify: ['ed25519'],
   jwk: STANDARD_SUITES,
   jwks: STANDARD_SUITES,
-  xpub: ['ecdsa-secp256k1'],
+  xpub: ['ecdsa-secp256k1', 'secp256k1-tr'],
   ethereum: ['ecdsa-secp256k1'],
+  solana: ['ed25519'],
+  taproot: ['secp256k1-tr'],
+  'taproot-internal': ['secp256k1-tr'],
   age: ['x25519'],
   'age-identity': ['x25519'],
 };

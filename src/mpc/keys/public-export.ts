@@ -2,17 +2,20 @@
  * Exports a public key in the formats that its suite and rules support.
  * @module
  */
+import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { ageIdentity, ageRecipient } from '../../formats/age-key.ts';
 import { minisignKeyText } from '../../formats/files/minisign.ts';
 import { jwksText, publicJwk } from '../../formats/jwks.ts';
-import { deriveKey } from '../../threshold/derivation/derive.ts';
-import { parsePath } from '../../threshold/derivation/path.ts';
+import type { BitcoinNetwork } from '../../formats/types.ts';
+import { encodeXpub, solanaAddress, taprootAddress } from '../../formats/wallet-addresses.ts';
+import { deriveKey, extendedKey } from '../../threshold/derivation/derive.ts';
+import { type DerivationPath, parsePath } from '../../threshold/derivation/path.ts';
 import { isEcdsaSuite } from '../../threshold/suite-names.ts';
 import type { Suite } from '../../threshold/types.ts';
 import type { KeyExportFormat, KeyInfo } from '../types.ts';
 import { exportFormatsOf, FORMAT_SUITES } from './export-formats.ts';
-import { ethereumAddress, extendedPublicKey, publicPem, sshPublicKey } from './public-formats.ts';
+import { ethereumAddress, publicPem, sshPublicKey } from './public-formats.ts';
 
 type PublicKey = Pick<KeyInfo, 'name' | 'suite' | 'keyId' | 'groupKey' | 'allow'>;
 
@@ -26,24 +29,35 @@ const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>
   signify: 'raw',
   jwks: 'jws',
   ethereum: 'eth',
+  solana: 'raw',
 };
+
+/** bzzz creates no signature files with derived keys, and a public key package has the root's shares. */
+const ROOT_FORMATS: readonly KeyExportFormat[] = ['ssh', 'minisign', 'signify', 'zf-json'];
+const NETWORK_FORMATS: readonly KeyExportFormat[] = ['taproot', 'xpub'];
+
+export interface ExportOptions {
+  /** Selects a derived key, such as `m/0/7`. */
+  readonly path?: string | undefined;
+  readonly network?: BitcoinNetwork | undefined;
+}
 
 /**
  * Exports the public key.
- * @param path selects a derived key, such as `m/0/7`.
  * @param publicPackage returns the format `zf-json`, which needs the verifying shares.
  * @throws NOT_SUPPORTED if the tool cannot use a key of this suite, or the key's rules allow no
- * signature that the tool could verify; the errors of `parsePath`.
+ * signature that the tool could verify; BAD_REQUEST if the format does not take an option; the errors of `parsePath`.
  */
 export function exportPublicKey(
   key: PublicKey,
   format: KeyExportFormat,
   suite: Suite,
-  path: string | undefined,
+  { path, network }: ExportOptions,
   publicPackage: () => string,
 ): string {
   const steps = path === undefined ? [] : parsePath(key.suite, path);
   checkFormat(key, format);
+  checkOptions(format, steps, network);
   const prefix = MESSAGE_FORMAT_PREFIXES[format];
   if (prefix !== undefined && key.allow?.every((rule) => !rule.form.startsWith(prefix))) {
     throw new BzzzError(
@@ -55,7 +69,7 @@ export function exportPublicKey(
       },
     );
   }
-  const { publicKey } = deriveKey(key, steps);
+  const { publicKey, internalKey } = deriveKey(key, steps);
   const standard = isEcdsaSuite(key.suite) ? key.suite : 'ed25519';
   switch (format) {
     case 'pem':
@@ -71,8 +85,20 @@ export function exportPublicKey(
       return `${JSON.stringify(publicJwk(standard, publicKey))}\n`;
     case 'jwks':
       return jwksText({ suite: standard, groupKey: publicKey });
-    case 'xpub':
-      return `${extendedPublicKey(key, steps)}\n`;
+    case 'xpub': {
+      const parent = steps.length === 0 ? undefined : extendedKey(key, steps.slice(0, -1));
+      return `${encodeXpub({ ...extendedKey(key, steps), network }, steps, parent?.publicKey)}\n`;
+    }
+    case 'solana':
+      return `${solanaAddress(publicKey)}\n`;
+    case 'taproot':
+      return `${taprootAddress(suite.publicKeyBytes(publicKey), network)}\n`;
+    case 'taproot-internal':
+      if (internalKey !== undefined) return `${toHex(internalKey)}\n`;
+      throw new BzzzError('BAD_REQUEST', 'only a derived key has an internal key', {
+        why: `the public key of ${key.name} is itself an output key`,
+        hint: 'specify a path such as m/0/7',
+      });
     case 'ethereum':
       return `${ethereumAddress(publicKey)}\n`;
     case 'age':
@@ -80,6 +106,24 @@ export function exportPublicKey(
       const encode = format === 'age' ? ageRecipient : ageIdentity;
       return `${encode(suite.publicKeyBytes(publicKey))}\n`;
     }
+  }
+}
+
+function checkOptions(
+  format: KeyExportFormat,
+  path: DerivationPath,
+  network: BitcoinNetwork | undefined,
+): void {
+  if (path.length > 0 && ROOT_FORMATS.includes(format)) {
+    throw new BzzzError('NOT_SUPPORTED', `cannot export a derived key in ${format} format`, {
+      why: 'this format is only for the key itself',
+      hint: 'omit the path, or choose another format',
+    });
+  }
+  if (network !== undefined && !NETWORK_FORMATS.includes(format)) {
+    throw new BzzzError('BAD_REQUEST', `the ${format} format does not depend on the network`, {
+      hint: `omit the network, or choose the format ${NETWORK_FORMATS.join(' or ')}`,
+    });
   }
 }
 

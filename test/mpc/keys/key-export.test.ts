@@ -39,7 +39,7 @@ const scalar = ed25519.Point.Fn.create(BigInt(`0x${toHex(secret)}`));
 const files = keyOf('x25519', ed25519.Point.BASE.multiply(scalar).toBytes());
 
 const exported = async (of: KeyInfo, format: KeyExportFormat, path?: string): Promise<string> =>
-  exportKey(of, format, suiteOf(of.suite), path).trimEnd();
+  exportKey(of, format, suiteOf(of.suite), { path }).trimEnd();
 
 const dir = mkdtempSync(join(tmpdir(), 'bzzz-export-'));
 afterAll(() => rmSync(dir, { recursive: true }));

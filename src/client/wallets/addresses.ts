@@ -1,0 +1,136 @@
+/**
+ * Derives customers' addresses from a public key, without a request. This is the entry point of
+ * `bzzz-client/addresses`, for Node and browsers.
+ * @module
+ */
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { secp256k1 } from '@noble/curves/secp256k1.js';
+import { bytesToNumberBE, bytesToNumberLE } from '@noble/curves/utils.js';
+import { BoundedMap } from '../../base/bounded-map.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { addressOfPoint } from '../../formats/ethereum/address.ts';
+import { BITCOIN_NETWORKS, type BitcoinNetwork } from '../../formats/types.ts';
+import { solanaAddress, taprootAddress } from '../../formats/wallet-addresses.ts';
+import { type DerivationPath, parsePath } from '../../threshold/derivation/path.ts';
+import {
+  type Curves,
+  childOf,
+  type DerivedKey,
+  signingKeyOf,
+} from '../../threshold/derivation/schemes.ts';
+import type { DerivationSuiteName } from '../../threshold/suite-names.ts';
+import { type KeyFields, type Root, readRoot } from './root-key.ts';
+
+export type { BitcoinNetwork };
+export type Chain = 'ethereum' | 'solana' | 'taproot';
+
+/**
+ * A key as `key` and `createKey` return it, or the text or file contents that `bzzz key export`
+ * writes without `--path`: an xpub for Ethereum and Taproot, and PEM or an address for Solana.
+ */
+export type AddressKey = KeyFields | string | Uint8Array;
+
+export interface AddressOptions {
+  /** Only for Taproot. The default is `mainnet`, or `testnet` if the key is a tpub. */
+  readonly network?: BitcoinNetwork | undefined;
+}
+
+export interface DerivedPublicKey {
+  /** For Ethereum a compressed point, and for Taproot the x-only output key. */
+  readonly publicKey: Uint8Array;
+  /** Taproot's x-only internal key. The path `m` has none. */
+  readonly internalKey?: Uint8Array;
+}
+
+const SUITES: ReadonlyMap<Chain, DerivationSuiteName> = new Map([
+  ['ethereum', 'ecdsa-secp256k1'],
+  ['solana', 'ed25519'],
+  ['taproot', 'secp256k1-tr'],
+]);
+
+/** The scalars are public, so variable-time multiplication is safe. */
+const CURVES: Curves = {
+  secp256k1(point, scalar) {
+    const { Point } = secp256k1;
+    const sum = Point.fromBytes(point).add(Point.BASE.multiplyUnsafe(bytesToNumberBE(scalar)));
+    return sum.is0() ? null : sum.toBytes();
+  },
+  ed25519(point, scalar) {
+    const { Point } = ed25519;
+    const sum = Point.fromBytes(point).add(Point.BASE.multiplyUnsafe(bytesToNumberLE(scalar)));
+    return sum.is0() ? null : sum.toBytes();
+  },
+};
+
+/** A wallet's paths differ in the last step, so the key is validated and their parent derived once. */
+const parents = new BoundedMap<string, Root>(64);
+
+function descend(suite: DerivationSuiteName, from: Root, path: DerivationPath): Root {
+  const child = path.reduce((parent, index) => childOf(suite, parent, index, CURVES), from);
+  return { ...child, network: from.network };
+}
+
+function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Root {
+  const suite = SUITES.get(chain);
+  if (suite === undefined) {
+    throw new BzzzError('BAD_REQUEST', 'invalid chain: expected ethereum, solana or taproot', {
+      hint: 'pass the chain as the first argument',
+    });
+  }
+  const path = parsePath(suite, String(text));
+  const key = input instanceof Uint8Array ? fileText(input) : input;
+  const prefix = path.slice(0, -1);
+  const fields = typeof key === 'string' ? key : [key?.suite, key?.keyId, key?.publicKey];
+  const name = JSON.stringify([suite, fields, prefix]);
+  let parent = parents.get(name);
+  if (parent === undefined) {
+    parent = descend(suite, readRoot(suite, key), prefix);
+    parents.set(name, parent);
+  }
+  if (path.length === 0) return parent;
+  const child = descend(suite, parent, path.slice(-1));
+  return { ...signingKeyOf(suite, child, CURVES), network: child.network };
+}
+
+/**
+ * Returns the public key that verifies the signatures for a path such as `m/0/7`.
+ * @throws BAD_REQUEST if the key or the path is invalid, or the key's suite does not fit the chain.
+ */
+export function derivePublicKey(chain: Chain, key: AddressKey, path: string): DerivedPublicKey {
+  const { publicKey, internalKey } = derive(chain, key, path);
+  return {
+    publicKey: publicKey.slice(chain === 'taproot' ? 1 : 0),
+    ...(internalKey && { internalKey }),
+  };
+}
+
+/**
+ * Returns the address at a path such as `m/0/7`.
+ * @throws BAD_REQUEST for an invalid option; the errors of `derivePublicKey`.
+ */
+export function deriveAddress(
+  chain: Chain,
+  key: AddressKey,
+  path: string,
+  options: AddressOptions = {},
+): string {
+  const { publicKey, network: exportedFor } = derive(chain, key, path);
+  const network = networkOf(chain, options) ?? exportedFor;
+  if (chain === 'taproot') return taprootAddress(publicKey.subarray(1), network);
+  if (chain === 'solana') return solanaAddress(publicKey);
+  return addressOfPoint(secp256k1.Point.fromBytes(publicKey).toBytes(false));
+}
+
+/** Ignoring a mistyped option would return a mainnet address. */
+function networkOf(chain: Chain, options: AddressOptions): BitcoinNetwork | undefined {
+  const hint = `for taproot, pass { network } with one of ${BITCOIN_NETWORKS.join(', ')}`;
+  const invalid = (problem: string): BzzzError => new BzzzError('BAD_REQUEST', problem, { hint });
+  if (typeof options !== 'object' || Object.keys(options ?? {}).some((name) => name !== 'network'))
+    throw invalid('invalid options: the only option is network');
+  const network = options?.network;
+  if (network === undefined) return undefined;
+  if (chain !== 'taproot') throw invalid(`${chain} addresses are the same on every network`);
+  if (BITCOIN_NETWORKS.includes(network)) return network;
+  throw invalid(`invalid network ${JSON.stringify(network).slice(0, 40)}`);
+}
