@@ -161,6 +161,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'not-hardened': 'The cluster is not hardened, or a roster rollback has undone the hardening.',
   'no-access-list': 'The cluster has no users. See docs/how-to/manage-people.md.',
   'single-admin': 'Only one administrator can sign changes. See docs/reference/access-list.md.',
+  'key-unverified':
+    'A key or CA was created with hosts that left before the cluster was hardened, so one compromised host may have forged it.',
   'key-unguarded':
     'A key or CA has no guard. In a hardened cluster, a terminal shows it as a warning, and it has `"level": "warning"`, because one compromised host can use the key. The exit code stays the same. If you chose `--no-guard`, add the ID to `node.ignore_warnings`, which silences it for all keys.',
   'no-recovery-keys':

@@ -174,6 +174,7 @@ const TABLE = {
   // The production checklist
   'user-without-owner': { severity: 'note', clusterWide: true },
   'not-hardened': { severity: 'note', clusterWide: true },
+  'key-unverified': { severity: 'note', clusterWide: true },
   'no-access-list': { severity: 'note', clusterWide: true },
   'single-admin': { severity: 'note', clusterWide: true },
   'key-unguarded': { severity: 'note', clusterWide: true },

@@ -56,6 +56,7 @@ const IS_CONFIRMED = {
   restored: false,
   shadowed: false,
   commitmentRound: false,
+  unverifiedHolders: false,
   guardWarnings: false,
   ruleWarnings: false,
   existedInFull: false,

@@ -5,6 +5,7 @@
 import { LIMITS } from '../base/limits.ts';
 import { defineSetting, H, M, optional, S, type ValuesOf } from '../base/setting.ts';
 import * as is from '../base/setting-values.ts';
+import { isPeerId } from '../roster/reference.ts';
 import { ROLES } from '../roster/types.ts';
 import { POLICIES, type PolicyMode } from './types.ts';
 
@@ -48,6 +49,14 @@ export const PARTY_SETTINGS = {
     undefined,
     'Maximum age of the key shares that this host will sign with',
     { defaultWord: 'off', live: true, shared: true },
+  ),
+  trustedFormerHosts: defineSetting(
+    'sessions.trusted_former_hosts',
+    'BZZZ_TRUSTED_FORMER_HOSTS',
+    is.listOf(is.stringType('a full peer ID', isPeerId), LIMITS.rosterMembers),
+    [],
+    'Peer IDs of your own hosts that left before the cluster was hardened, so that the keys that they helped to create count as genuine',
+    { live: true },
   ),
   signPolicy: defineSetting<PolicyMode>(
     'sessions.sign_policy',

@@ -437,7 +437,7 @@ function chainOf(
   rollback?: Rollback,
 ): Chain {
   const last = links.at(-1)?.entry;
-  const { voters, recoveries, hardenedAt } = membership;
+  const { voters, recoveries, hardenedAt, endorsedHosts } = membership;
   const { members, formerMembers } = applyExclusions(membership, rollback);
   const view: RosterView = {
     clusterId: genesis.clusterId,
@@ -452,6 +452,7 @@ function chainOf(
     voters,
     recoveries,
     hardenedAt,
+    endorsedHosts,
     statusOf: (peer) =>
       members.has(peer) ? 'member' : formerMembers.has(peer) ? 'removed' : 'stranger',
   };

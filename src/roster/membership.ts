@@ -39,6 +39,8 @@ export interface Membership {
   readonly recoveries: readonly Epoch[];
   /** The epoch of the entry `harden`, if there is one. */
   readonly hardenedAt?: Epoch | undefined;
+  /** See `RosterView.endorsedHosts`. */
+  readonly endorsedHosts?: ReadonlySet<PeerId> | undefined;
 }
 
 /**
@@ -52,6 +54,7 @@ export interface MutableMembership {
   readonly invitations: Map<string, PeerId>;
   recoveries: readonly Epoch[];
   hardenedAt?: Epoch | undefined;
+  endorsedHosts?: ReadonlySet<PeerId> | undefined;
 }
 
 /** Returns the initial membership, in which the founder is the only member and voter. */
@@ -82,6 +85,7 @@ export const mutableCopy = (from: Membership): MutableMembership => ({
   invitations: new Map(from.invitations),
   recoveries: from.recoveries,
   hardenedAt: from.hardenedAt,
+  endorsedHosts: from.endorsedHosts,
 });
 
 /**
@@ -170,6 +174,7 @@ export function applyChange(
   }
   if (change.kind === 'harden') {
     membership.hardenedAt = epoch;
+    endorse(membership, [...membership.members.values()]);
     return;
   }
   const { peer } = change;
@@ -185,6 +190,7 @@ export function applyChange(
       ...(isPlaceholder ? { isPlaceholder } : {}),
     };
     membership.members.set(peer, name === undefined ? member : { ...member, name });
+    if (membership.hardenedAt !== undefined) endorse(membership, [member]);
     membership.removed.delete(peer);
     membership.formerMembers.delete(peer);
     if (invitationId !== undefined) membership.invitations.set(toHex(invitationId), peer);
@@ -204,6 +210,12 @@ export function applyChange(
     const others = membership.voters.filter((other) => other !== peer);
     membership.voters = voter ? [...others, peer].sort(compareText) : others;
   }
+}
+
+/** An observer holds no shares, and may be the placeholder for a host that a rollback has excluded. */
+function endorse(membership: MutableMembership, hosts: readonly Member[]): void {
+  const peers = hosts.flatMap(({ peerId, role }) => (role === 'observer' ? [] : peerId));
+  membership.endorsedHosts = new Set([...(membership.endorsedHosts ?? []), ...peers]);
 }
 
 /**

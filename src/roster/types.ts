@@ -60,6 +60,11 @@ export interface RosterView {
   readonly recoveries: readonly Epoch[];
   /** The epoch since which changes need endorsements (endorsement.ts). Absent in an ordinary cluster. */
   readonly hardenedAt?: Epoch | undefined;
+  /**
+   * The hosts that were members at or after the hardening, even if they have left, without observers.
+   * Two hosts have endorsed each of them. Absent in an ordinary cluster.
+   */
+  readonly endorsedHosts?: ReadonlySet<PeerId> | undefined;
   statusOf(peer: PeerId): MemberStatus;
 }
 

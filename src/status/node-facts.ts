@@ -112,6 +112,7 @@ function checklistFacts(
             holders: key.parties.map(({ peerId }) => peerId),
           },
     ),
+    unverifiedKeys: party.unverifiedKeys(),
     hosts: hosts
       .filter(({ peerId }) => roster.view.members.get(peerId as PeerId)?.role === 'persistent')
       .map(({ peerId, name }) => ({ peerId, name, gaps: gapsOf.get(peerId) })),

@@ -237,15 +237,23 @@ describe('an ordinary cluster', () => {
     const recoveryKeys = await protect(cluster);
     await Users.init(cluster);
     await a.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
+    const mole = await cluster.add();
+    const participants = [a.peerId, b.peerId, mole.peerId];
+    await a.post('/v1/keys', { name: 'planted', suite: 'ed25519', threshold: 2, participants });
+    await a.json(['roster', 'remove', mole.name, '--yes', mole.name]);
+    await mole.kill();
+    cluster.nodes.pop();
     await c.kill('SIGTERM');
     await until('the refusal', async () =>
       (await a.cli(['harden', '--yes', 'lab'])).stderr.includes('without n3'),
     );
     await c.start();
     await cluster.meshed();
+    expect((await a.cli(['harden'])).stderr).toContain(`members ${mole.peerId}: planted`);
     expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({
       state: 'waiting',
-      unguarded: ['release'],
+      unguarded: ['planted', 'release'],
+      unverified: [{ name: 'planted', holders: [mole.peerId] }],
     });
     expect(await b.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'done' });
     await until('the entry', async () => (await rosterOf(a)).hardened);
@@ -277,6 +285,11 @@ describe('an ordinary cluster', () => {
     await until('the new host is a member', async () =>
       (await namesOn(first)).includes(added.name),
     );
+    // The loss of n3 casts no doubt on `release`.
+    const notes = async () => (await first.cli(['doctor', '--json'])).stdout;
+    expect(await notes()).toContain(`key planted is not verified, because ${mole.peerId} held`);
+    await first.json(['config', 'set', 'sessions.trusted_former_hosts', mole.peerId]);
+    expect(await notes()).not.toContain('key-unverified');
   }, 600_000);
 });
 

@@ -94,6 +94,17 @@ describe('a roster entry', () => {
   });
 });
 
+it('records the hosts that could hold shares at or after the hardening', () => {
+  const withMole = append(append(ORDINARY, admit(fay), []), remove(fay), []);
+  expect(withMole.view.endorsedHosts).toBeUndefined();
+  // A rollback records an excluded host by admitting it as an observer.
+  const changes = [HARDEN, admit(eve), remove(cyd), admit(fay, { role: 'observer' }), remove(eve)];
+  const chain = changes.reduce((one, change) => append(one, change, [ada, ben]), withMole);
+  const recovered = extendChain(chain, [recoveryAfter(chain, [ben])], () => true).chain;
+  const expected = new Set([ada, ben, cyd, eve].map(({ peerId }) => peerId));
+  for (const { view } of [chain, recovered]) expect(view.endorsedHosts).toEqual(expected);
+});
+
 it('names the later of two namesakes by its peer ID, until the earlier is removed', () => {
   const both = append(
     append(HARDENED, admit(eve, { name: 'shed' }), [ada, ben]),

@@ -1,8 +1,8 @@
 /** The keys of users with `keys:PREFIX`, against a compromised host. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { completeRequest } from '../../src/mpc/protocols/dkg/ownership.ts';
 import { admin, firstList, user } from '../access/support.ts';
-import { forever, until } from '../mpc/service/cluster.ts';
+import { forever, type TestNode, until } from '../mpc/service/cluster.ts';
 import { idsOf } from '../mpc/service/key-fixture.ts';
 import { FORGERIES, World } from './owned/world.ts';
 
@@ -58,6 +58,57 @@ it('accepts a key from a host and a removed one only when a second host sends it
   const { keyring } = late!.deps;
   await expect(keyring.add(certificate, { from: faulty.peerId })).rejects.toThrow('a second host');
   expect(await keyring.add(certificate, { from: witness!.peerId })).toMatchObject({ added: true });
+});
+
+it('reports the keys that one host could have created before the hardening', async () => {
+  const world = await World.start(5);
+  const { cluster, faulty } = world;
+  const [b, c, mole, otherMole] = world.honest as readonly [TestNode, TestNode, TestNode, TestNode];
+  const create = (suffix: string, threshold: number, ...holders: TestNode[]) =>
+    world.create(faulty, { name: name + suffix, threshold, participants: idsOf(holders) });
+  await create('-honest', 2, faulty, b, c);
+  await create('-outvoted', 3, faulty, b, mole);
+  await create('-pair', 2, faulty, mole);
+  await create('-two-members', 2, faulty, b, mole);
+  await create('-two-moles', 2, faulty, mole, otherMole);
+  const ordinary = { name: 'release', suite: 'ed25519', threshold: 2 };
+  await faulty.party.createKey({ ...ordinary, participants: idsOf([faulty, mole]) }, forever());
+  // The first holders still have their shares after a reshare.
+  const reshare = { key: `${name}-pair`, threshold: 2, participants: idsOf([faulty, b, c]) };
+  await faulty.party.changeKey(reshare, forever());
+  await until('the reshare', () => c.party.key(reshare.key).parties.length === 3);
+  await until('all keys', () => c.deps.keyring.size === 6);
+
+  for (const { peerId } of [mole, otherMole]) cluster.removed.add(peerId);
+  const listed = () => c.party.unverifiedKeys().map((key) => key.name.replace(name, ''));
+  const forged = ['-pair', '-two-members', '-two-moles', 'release'];
+  expect(listed()).toEqual(forged);
+  cluster.endorsedHosts = new Set(idsOf([faulty, b, c]));
+  // Hosts that are replaced after the hardening stay trusted.
+  for (const { peerId } of [faulty, b]) cluster.removed.add(peerId);
+  expect(listed()).toEqual(forged);
+  expect(c.party.key(reshare.key).unverifiedHolders).toEqual([mole.peerId]);
+  expect(c.party.key(`${name}-honest`)).not.toHaveProperty('unverifiedHolders');
+});
+
+it('reports a name with two keys as ambiguous, unless it helped to create both', async () => {
+  const world = await World.start(4);
+  const [b, c, other] = world.honest as readonly [TestNode, TestNode, TestNode];
+  const options = { name, participants: idsOf([world.faulty, b, c]) };
+  const certificate = await world.completeInSecret(options);
+  const twinId = (await other.deps.keyring.add(certificate)).entry.key.keyId;
+  // An ordinary key would keep its name after this time.
+  vi.spyOn(other.clock, 'wallMs').mockReturnValue(other.clock.wallMs() + 660_000);
+  const { keyId } = await world.create(b, options);
+  await b.deps.keyring.add(certificate);
+  await until('both keys', () => other.deps.keyring.size === 2);
+  vi.mocked(other.clock.wallMs).mockRestore();
+  expect(b.party.key(name).keyId).toBe(keyId);
+  const ambiguous = { code: 'CONFLICT', details: { keyIds: [keyId, twinId].sort() } };
+  await expect(other.party.exportKey(name, 'pem')).rejects.toMatchObject(ambiguous);
+  await expect(world.create(other, options)).rejects.toMatchObject(ambiguous);
+  for (const id of [keyId, twinId]) expect(other.party.key(id).keyId).toBe(id);
+  expect(await world.misuse(keyId, 'shop')).toEqual(['accepted', 'accepted']);
 });
 
 it('chooses three holders among four fixed hosts, of which one may be offline', async () => {

@@ -4,12 +4,14 @@
  * @module
  */
 
+import { z } from 'zod';
 import { actorOf, allows, checkScope, type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
+import { unverifiedKey } from '../../mpc/api/responses.ts';
 import type { Node } from '../../node/node.ts';
 import { epochOfChange } from '../../roster/chain.ts';
 import { peerOf, type Subject } from '../../roster/endorsement-rules.ts';
@@ -180,7 +182,11 @@ const harden = operation({
   trust: { oneHost: 'owner' },
   audit: { action: 'roster.harden', describe: (call) => (call?.body.dryRun ? undefined : {}) },
   body: s.hardenRequest,
-  response: s.rosterApproval,
+  response: s.rosterApproval.extend({
+    unverified: z.array(unverifiedKey).optional().meta({
+      description: 'The keys that one compromised host could have created with former members',
+    }),
+  }),
   run: async ({ node }, { body, caller }) => {
     checkConfirmed(node, body.confirm);
     const subject = { kind: 'harden' } as const;
@@ -193,7 +199,8 @@ const harden = operation({
       }
       if (!body.dryRun) await tryApprove(node, subject, caller);
     }
-    return stateOf(node, subject);
+    const unverified = node.party.unverifiedKeys();
+    return { ...stateOf(node, subject), ...(unverified.length > 0 && { unverified }) };
   },
 });
 

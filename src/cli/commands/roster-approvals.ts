@@ -2,7 +2,10 @@
  * The commands of a hardened cluster: `harden`, `roster approve` and `roster deny`.
  * @module
  */
+import { counted, truncatedList } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import type { UnverifiedKey } from '../../mpc/api/responses.ts';
+import { UNVERIFIED_REMEDY } from '../../mpc/key-origin.ts';
 import type { DataLoss, PendingChangeView } from '../../schemas/schemas.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -13,6 +16,8 @@ import { refuseLogin } from './replace.ts';
 type Kind = Exclude<PendingChangeView['change'], 'harden'>;
 
 export const pendingLine = ({ text, remedy }: PendingChangeView): string => `${text}: ${remedy}`;
+
+const MAX_KEY_NAMES = 20;
 
 const hostRequests = () => import('./host-requests.ts');
 
@@ -96,6 +101,18 @@ const EFFECTS = `Once the cluster is hardened:
 This cannot be undone. Continue only if you recognize every peer ID above.
 `;
 
+/** Groups the keys by their former holders, which are few even if the keys are thousands. */
+function unverifiedWarnings(keys: readonly UnverifiedKey[]): readonly string[] {
+  const groups = Map.groupBy(keys, ({ holders }) => holders.toSorted().join(', '));
+  return [
+    ...[...groups].map(([holders, group]) => {
+      const names = group.map(({ name }) => name);
+      return `one compromised host could have forged ${counted(names.length, 'key')} with the former members ${holders}: ${truncatedList(names, MAX_KEY_NAMES)}`;
+    }),
+    `clients of a hardened cluster refuse such a key if it is an owned key; ${UNVERIFIED_REMEDY}; --json lists all keys with their IDs`,
+  ];
+}
+
 export async function harden(
   context: Context,
   options: { readonly yes?: string; readonly cancel?: boolean },
@@ -107,6 +124,8 @@ export async function harden(
   let result = await client.invoke('POST /v1/roster/harden', { json: { confirm, dryRun: true } });
   const rows = members.map(({ peerId, name = '', role }) => [peerId, name, role]);
   const list = table(['PEER', 'NAME', 'ROLE'], rows, 1_000);
+  // Hardening cannot be undone, so this comes before the confirmation.
+  if (result.unverified) context.warn(unverifiedWarnings(result.unverified));
   if (result.state === 'done') {
     if (!context.json && !context.quiet)
       context.io.err.write(

@@ -9,6 +9,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { isRetired, type Key, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
+import { checkOrigin } from '../key-origin.ts';
 import { checkName } from '../known-names.ts';
 import { bestEffortRead, quorumRead } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
@@ -69,24 +70,6 @@ const exists = ({ name }: Key, why: string): BzzzError =>
     hint: `choose another name, or check the key with \`bzzz key show ${name}\``,
   });
 
-/**
- * Unless the cluster is hardened, one voter can admit hosts of its own, and make them holders. Once it
- * has removed them again, they look like replaced hosts, so only the user can vouch for them.
- */
-function checkFirstHolders(key: Key, trusted: readonly string[]): void {
-  const { holders = [], threshold = 0 } = key.owner ?? {};
-  const unknown = holders.filter((id) => !trusted.includes(id));
-  if (unknown.length + 1 < threshold) return;
-  throw new BzzzError(
-    'CONFLICT',
-    `key ${key.name} was created by hosts that are not in your link`,
-    {
-      why: `the link is not hardened, so a compromised host could have admitted ${unknown.join(', ')}`,
-      hint: `if you know these peer IDs, for example as replaced hosts, specify the participants ${holders.join(',')}, or harden the cluster and get a new login file`,
-    },
-  );
-}
-
 /** @throws CONFLICT if the name belongs to a different key; the errors of the route. */
 export async function createOwnedKey(client: HostClient, input: Input): Promise<Key> {
   const trusted = await trustedHosts(client);
@@ -116,8 +99,7 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   const field = mismatchIn(key, body);
   if (field !== undefined)
     throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
-  if (trusted && client.login?.link.hardened !== true)
-    checkFirstHolders(key, [...trusted.map(({ peerId }) => peerId), ...(body.participants ?? [])]);
+  await checkOrigin(client, key, body);
   await checkName(client, name, key.keyId, trusted !== undefined, true);
   return key;
 }

@@ -210,6 +210,7 @@ export interface ClusterRoutes {
         complete: boolean;
         writes: 'none' | 'below-quorum' | 'any';
       };
+      unverified?: { name: string; keyId: string; holders: string[] }[];
     };
   };
   'POST /v1/leave': {

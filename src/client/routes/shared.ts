@@ -240,6 +240,7 @@ export type Key = {
       };
   guard?: { approvals: number };
   owner?: { prefix: string; user: string; request: string; holders: string[]; threshold: number };
+  unverifiedHolders?: string[];
   guardWarnings?: string[];
   ruleWarnings?: string[];
   imported: boolean;

@@ -294,6 +294,10 @@ export const key = z.strictObject({
     })
     .optional()
     .meta({ description: 'Present if the key belongs to the users with keys:PREFIX' }),
+  unverifiedHolders: z.array(peerId).optional().meta({
+    description:
+      'The first holders that left before the cluster was hardened, if one compromised host could have created the key with them',
+  }),
   guardWarnings: z.array(z.string()).optional().meta({
     description: "Problems of the key's approvals under this host's access list. Absent if none.",
   }),
@@ -307,6 +311,14 @@ export const key = z.strictObject({
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });
 export type KeyView = ViewOf<typeof key>;
+
+/** A key with its `unverifiedHolders`. */
+export const unverifiedKey = z.strictObject({
+  name: z.string(),
+  keyId: hex,
+  holders: z.array(peerId),
+});
+export type UnverifiedKey = ViewOf<typeof unverifiedKey>;
 
 /** What `key recover` would do. */
 export const recoveryReview = z.strictObject({

@@ -1,23 +1,33 @@
 /**
  * Finds what an operator should know about the history of a key: an unconfirmed change, an
- * undecided reshare, a certificate that is filling up, or another key with the same public key.
+ * undecided reshare, a certificate that is filling up, another key with the same public key, or first
+ * holders that nobody has vouched for.
  * @module
  */
 
 import { isExpired, mayUseKey } from '../../access/permissions.ts';
+import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { WarningId } from '../../base/warning-ids.ts';
 import type { KeyView } from '../api/responses.ts';
 import { historyUsage } from '../certificate/capacity.ts';
+import { firstLink } from '../certificate/history.ts';
+import { unverifiedHolders } from '../key-origin.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
+import { dkgPeers } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { KeyServices } from './services.ts';
 
-type NoticeServices = Pick<KeyServices, 'deps' | 'states' | 'redundancy'>;
+type NoticeServices = Pick<KeyServices, 'deps' | 'options' | 'states' | 'redundancy'>;
 type Notices = Pick<
   KeyView,
-  'lastChange' | 'undecidedReshare' | 'historyPercent' | 'duplicate' | 'guardWarnings'
+  | 'lastChange'
+  | 'undecidedReshare'
+  | 'historyPercent'
+  | 'duplicate'
+  | 'guardWarnings'
+  | 'unverifiedHolders'
 >;
 
 const WARNING_PERCENT = 75;
@@ -25,18 +35,41 @@ const WARNING_PERCENT = 75;
 /** Returns the notices as fields of the key's view. */
 export function noticesOf(entry: KeyEntry, services: NoticeServices): Notices {
   const lastChange = services.states.confirmations.view(entry);
-  if (entry.retirement !== undefined) return { ...(lastChange && { lastChange }) };
+  // Clients rely on this field, so a forger must not be able to remove it by retiring the key.
+  const isHardened = services.deps.roster().hardenedAt !== undefined;
+  const unverified = isHardened ? unverifiedHoldersOf(entry, services) : [];
+  const permanent = {
+    ...(lastChange && { lastChange }),
+    ...(unverified.length > 0 && { unverifiedHolders: unverified }),
+  };
+  if (entry.retirement !== undefined) return permanent;
   const undecidedReshare = undecidedReshareOf(entry, services);
   const historyPercent = percentOf(entry);
   const other = services.deps.keyring.duplicateOf(entry);
   const guardWarnings = guardWarningsOf(entry, services);
   return {
     ...(guardWarnings.length > 0 && { guardWarnings }),
-    ...(lastChange && { lastChange }),
+    ...permanent,
     ...(undecidedReshare && { undecidedReshare }),
     ...(historyPercent >= WARNING_PERCENT && { historyPercent }),
     ...(other && { duplicate: { keyId: other.key.keyId, proven: isProven(entry, services) } }),
   };
+}
+
+/** In an ordinary cluster, this is the result that hardening it now would give. */
+export function unverifiedHoldersOf(
+  { state }: KeyEntry,
+  { deps, options }: NoticeServices,
+): readonly PeerId[] {
+  const { proposal } = firstLink(state).signed;
+  const { members, endorsedHosts } = deps.roster();
+  const { trustedFormerHosts } = options.settings.current;
+  const isEndorsed = (peer: PeerId): boolean =>
+    endorsedHosts?.has(peer) ?? (members.has(peer) && members.get(peer)?.role !== 'observer');
+  return unverifiedHolders(
+    { holders: dkgPeers(proposal), threshold: proposal.threshold },
+    (peer) => isEndorsed(peer) || trustedFormerHosts.includes(peer),
+  );
 }
 
 function guardWarningsOf({ key }: KeyEntry, { deps }: NoticeServices): readonly string[] {

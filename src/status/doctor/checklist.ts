@@ -10,6 +10,8 @@ import { maySignLists } from '../../access/list-rules.ts';
 import type { AccessList } from '../../access/types.ts';
 import { truncatedList } from '../../base/counted.ts';
 import { OFF_CLUSTER, PASSPHRASE_HELP, SET_PASSPHRASE } from '../../base/hints.ts';
+import type { UnverifiedKey } from '../../mpc/api/responses.ts';
+import { UNVERIFIED_REMEDY } from '../../mpc/key-origin.ts';
 import type { HostGap, Note } from '../../net/diagnostics/types.ts';
 
 export interface ChecklistKey {
@@ -38,6 +40,8 @@ export interface ChecklistFacts {
   readonly hasAccessProblem: boolean;
   /** The keys in use, including those of CAs. */
   readonly keys: readonly ChecklistKey[];
+  /** The keys that one host may have forged before the hardening. */
+  readonly unverifiedKeys: readonly Pick<UnverifiedKey, 'name' | 'holders'>[];
   /** The persistent hosts, which may include this one. */
   readonly hosts: readonly ChecklistHost[];
 }
@@ -96,6 +100,18 @@ function workloads({ accessList }: ChecklistFacts): Note | undefined {
     id: 'user-without-owner',
     text: `anyone who can run a job at ${truncatedList(issuers, MAX_NAMES)} may be able to log in as ${namesOf(users)}, because no claim names the job's owner`,
     remedy: addOwnerAdvice(argumentFor(users), other === undefined ? issuer : 'URL'),
+  };
+}
+
+/** In an ordinary cluster, `not-hardened` reports the cause, and `harden` lists the keys. */
+function origins({ unverifiedKeys: keys, isHardened }: ChecklistFacts): Note | undefined {
+  if (!isHardened || keys.length === 0) return undefined;
+  const holders = [...new Set(keys.flatMap((key) => key.holders))].sort();
+  return {
+    id: 'key-unverified',
+    level: 'warning',
+    text: `${keysAre(keys)} not verified, because ${truncatedList(holders, MAX_NAMES)} held the first shares and left before the hardening`,
+    remedy: UNVERIFIED_REMEDY,
   };
 }
 
@@ -171,6 +187,7 @@ const hostRule =
 const RULES: readonly ChecklistRule[] = [
   workloads,
   hardening,
+  origins,
   administrators,
   guards,
   recoveryKeys,

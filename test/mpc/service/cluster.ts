@@ -170,6 +170,8 @@ export class TestCluster {
   isRollbackPending = false;
   /** Hosts that have been removed from the roster. */
   readonly removed = new Set<PeerId>();
+  /** Setting this hardens the cluster. */
+  endorsedHosts: ReadonlySet<PeerId> | undefined;
   readonly unavailable = new Map<PeerId, Partial<AnnouncedParty>>();
   /** If set, every node reports this discovery failure. */
   discoveryError: string | undefined;
@@ -242,6 +244,7 @@ export class TestCluster {
       voters: this.isRollbackPending ? [] : [this.node(0).peerId],
       recoveries: [],
       formerMembers,
+      ...(this.endorsedHosts && { hardenedAt: 1 as Epoch, endorsedHosts: this.endorsedHosts }),
       statusOf: (peer) =>
         members.has(peer) ? 'member' : formerMembers.has(peer) ? 'removed' : 'stranger',
     };

@@ -41,6 +41,7 @@ const SAFE: ChecklistFacts = {
   hasAccessProblem: false,
   accessList: listOf(admin('ada'), admin('max')),
   keys: [key('release')],
+  unverifiedKeys: [],
   ...hosts({}),
 };
 
@@ -71,6 +72,12 @@ it.each<[string, Partial<ChecklistFacts>, RegExp]>([
     /log in as ci, .* `bzzz user edit ci --remove-credential https:..ci.test --issuer /,
   ],
   ['not-hardened', { isHardened: false }, /\| run `sudo bzzz harden` on two hosts$/],
+  ['not-hardened', { isHardened: false, unverifiedKeys: [{ name: 'a', holders: ['x'] }] }, /./],
+  [
+    'key-unverified',
+    { unverifiedKeys: ['b', 'a'].map((name) => ({ name, holders: ['mole'] })) },
+    /\| 2 keys \(a, b\) are not verified, because mole held .*trusted_former_hosts.*key forget ID/,
+  ],
   ['no-access-list', { accessList: undefined }, /bzzz access init/],
   ['single-admin', { accessList: listOf(admin('ada'), user('bob')) }, /--admin`$/],
   [
@@ -162,6 +169,7 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
     isHardened: false,
     accessList: undefined,
     hasAccessProblem: false,
+    unverifiedKeys: [],
     keys: Array.from({ length: 1_000 }, (_, i) => key(`k${i}`, { isGuarded: false })),
     ...hosts({ attic: gaps, cellar: gaps, shed: gaps }),
   };

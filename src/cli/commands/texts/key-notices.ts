@@ -23,7 +23,7 @@ export function noticeRows(
   key: KeyView,
   nameOf: NameLookup,
 ): readonly (readonly [string, string])[] {
-  const { undecidedReshare, historyPercent, duplicate } = key;
+  const { undecidedReshare, historyPercent, duplicate, unverifiedHolders } = key;
   const rows: [string, string][] = [];
   const unconfirmed = lastChangeText(key, nameOf);
   if (unconfirmed !== undefined) rows.push(['last change', unconfirmed]);
@@ -45,6 +45,12 @@ export function noticeRows(
     rows.push([
       'duplicate',
       `key ${duplicate.keyId} has the same public key; the holders of this key ${proof} proved their shares`,
+    ]);
+  }
+  if (unverifiedHolders !== undefined) {
+    rows.push([
+      'origin',
+      `unverified; one compromised host could have created the key with ${unverifiedHolders.join(', ')}, which left before the hardening`,
     ]);
   }
   return rows;
