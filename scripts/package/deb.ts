@@ -5,7 +5,7 @@
  * @module
  */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -125,6 +125,8 @@ function addDocuments(stage: Stage): void {
   for (const name of ['CHANGELOG.md', 'README.md', 'SECURITY.md'])
     stage.write(`${DOCS}/${name}`, read(name));
   stage.copy(join(root, 'docs'), `${DOCS}/docs`);
+  for (const guide of globSync('examples/*/README.md', { cwd: root }).sort())
+    stage.write(`${DOCS}/${guide}`, read(guide));
   stage.link(`${DOCS}/openapi.json`, '../../../lib/bzzz/dist/openapi.json');
 }
 

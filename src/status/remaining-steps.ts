@@ -95,6 +95,10 @@ const namesOf = (peers: readonly string[], { nameOf }: StepFacts): string[] =>
 const sshName = (host: string): string =>
   /^\w[\w.-]*$/.test(host) && !isPeerId(host) ? host : 'NAME';
 
+/** A terminal lets sudo ask for a password, and bzzz for the recovery key. */
+const withTerminal = (host: string, command: string): string =>
+  `ssh -t ${sshName(host)} ${command}`;
+
 const copyListStep = (host: string): Step =>
   step(TRUSTED, `copy your own recovery list to ${host}`, `scp hosts.txt ${sshName(host)}:`);
 
@@ -102,7 +106,7 @@ const unlockStep = (host: string, condition = ''): Step =>
   step(
     TRUSTED,
     `${condition}unlock ${host} with its own recovery key, so that it can receive shares`,
-    `ssh ${sshName(host)} ${UNLOCK_COMMAND}`,
+    withTerminal(host, UNLOCK_COMMAND),
   );
 
 export function remainingSteps(facts: StepFacts): RemainingSteps {
@@ -159,7 +163,10 @@ function rosterSteps(facts: StepFacts): readonly Step[] {
       step(
         TRUSTED,
         `if the host was lost, restore ${host} (add --force to repeat a restore) and start its daemon; if the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES`,
-        `ssh ${sshName(host)} sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts ${all.join(',')} --yes CLUSTER < KEY`,
+        withTerminal(
+          host,
+          `sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts ${all.join(',')}`,
+        ),
       ),
     ]),
     step(

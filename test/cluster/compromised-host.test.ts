@@ -100,7 +100,7 @@ it('cannot extract the private key', async () => {
   ] as const) {
     await machines
       .get('laptop')
-      .sh(`ssh attic bzzz recovery show | ssh ${other} sudo bzzz recovery set -`);
+      .sh(`ssh attic bzzz recovery show | ssh ${other} bzzz recovery set -`);
     await until(`attic has ${key}`, () => attic.sh(extract(key, other)), 60_000);
   }
 });
@@ -186,6 +186,6 @@ it('cannot get new shares with an outdated copy of the disk', async () => {
 
   // The row's condition: the host sees its recovery key.
   await attic.sh('bzzz recovery set hosts.txt');
-  await machines.follow('laptop$ ssh attic sudo bzzz recovery unlock -i - < attic.key');
+  await machines.follow('attic$ sudo bzzz recovery unlock -i -');
   await expect.poll(() => keyOn(attic)).toMatchObject({ status: 'active' });
 });

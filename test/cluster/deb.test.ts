@@ -270,7 +270,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
       scp attic:saved.snap lab.snap`);
     expect(await host.stop()).toEqual([0, null]);
     const restore = guide('snapshot:restore', { 'attic,cellar': `${peerId} --yes lab --force` });
-    await onLaptop(restore.replaceAll('laptop$ ', ''));
+    await onLaptop(restore.replace('laptop$ ', '').replace('attic$ ', '<attic.key ssh attic '));
     expect(await host.sh('find /var/lib/bzzz/replaced-1 /var/lib/bzzz/db ! -user bzzz')).toBe('');
     await host.start();
     await isReady();

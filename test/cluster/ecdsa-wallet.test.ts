@@ -171,7 +171,7 @@ it('a request that a host approves is audited with its hash and path', async () 
   }
 });
 
-it('an EVM executes the approved payment of docs/how-to/ethereum-wallet.md', async () => {
+it('an EVM executes the approved payment of examples/ethereum-treasury/README.md', async () => {
   users = await Users.init(cluster);
   const created = await type(a, users.admin.shell(steps('wallet:create', { RECIPIENT })));
   const from = createAddressFromString(/^0x\w{40}$/m.exec(created)?.[0] ?? '');

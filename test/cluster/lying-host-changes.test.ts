@@ -150,8 +150,13 @@ it.each(HOSTS)('%s gains nothing from a restore of its snapshot', async (name) =
   await lost.wipe();
   await liar.host.sh(`bzzz roster recover --voters ${name} --yes lab`);
   const alone = new RegExp(`${name} alone made itself the only voter`);
-  await expectStopped(machines, save + restore, `${lost.name}$ ssh`, alone);
-  await expectStopped(machines, restoreGuide(lost.name), `${lost.name}$ ssh`, alone);
+  await expectStopped(machines, save + restore, `${lost.name}$ sudo bzzz snapshot restore`, alone);
+  await expectStopped(
+    machines,
+    restoreGuide(lost.name),
+    `${lost.name}$ sudo bzzz snapshot restore`,
+    alone,
+  );
 
   // It invents a cluster, and seals a host of its own to the lost host's recovery key.
   savesSnapshotOf(liar, (await liar.counterfeit([name, lost.name]))[0]);

@@ -136,7 +136,7 @@ it('needs a second administrator under a quorum of two', async () => {
 
 it('lets the owners replace the list, from YAML or from a history', async () => {
   const { founder, nodes } = cluster;
-  const [first, second, compare] = steps('people:owner-export').split('\n');
+  const [first, second, , compare] = steps('people:owner-export').split('\n');
   const toLaptop = `cd '${ada.home}'\n`;
   await type(founder, `${toLaptop}${first}\nsed -i 's/name: max/name: eve/' attic.yaml`);
   await type(cluster.node(1), toLaptop + second);

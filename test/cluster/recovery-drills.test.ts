@@ -41,12 +41,10 @@ class Operator {
   /** The lines that were run, each with its machine. */
   readonly typed: string[] = [];
   readonly #newHost: string;
-  readonly #newKey: string;
   readonly #hasSurvivor: boolean;
 
-  constructor(newHost: string, { newKey = `${newHost}.key`, hasSurvivor = false } = {}) {
+  constructor(newHost: string, { hasSurvivor = false } = {}) {
     this.#newHost = newHost;
-    this.#newKey = newKey;
     this.#hasSurvivor = hasSurvivor;
   }
 
@@ -96,14 +94,12 @@ class Operator {
   #linesOf({ hosts, text, command = '' }: PrintedStep): string[] {
     if ((this.#hasSurvivor ? /if the host was lost/i : /if the host survived/i).test(text))
       return [];
-    const owner = /^ssh ([a-z]+) /.exec(command)?.[1] ?? this.#newHost;
     const values: Readonly<Record<string, string>> = {
       'a trusted machine': 'laptop',
       'the new host': this.#newHost,
       ADMIN: 'ada',
-      CLUSTER: 'lab',
       FILE: 'lab.snap',
-      KEY: owner === this.#newHost ? this.#newKey : `${owner}.key`,
+      KEY: machines.get(this.#newHost).recoveryKey,
       NAME: this.#newHost,
     };
     const filled = command.replaceAll(/\b[A-Z]+\b/g, (word) => values[word] ?? word);
@@ -114,12 +110,12 @@ class Operator {
     const answer = [
       /roster replace (\S+)/.exec(line)?.[1],
       line.includes('resume') && 'y',
-      line.includes('roster recover') && 'lab',
+      /roster recover|snapshot restore/.test(line) && 'lab',
       line.includes('key recover') && 'all',
     ].find(Boolean);
     await machines.follow(line, answer || '');
     this.typed.push(line);
-    const restored = /ssh (\w+) .*snapshot restore/.exec(line)?.[1];
+    const restored = /ssh -t (\w+) .*snapshot restore/.exec(line)?.[1];
     if (restored !== undefined) await machines.get(restored).start();
   }
 }
@@ -173,7 +169,11 @@ it('replaces a host with the steps that `status --lost` prints once', async () =
 it('restores a host that lost its disk, by the guide', async () => {
   await attic.wipe();
   await save(cellar);
-  await machines.follow(guide('restore:check') + guide('restore:host'));
+  // After a change of its recovery key, a host can need both.
+  const twoKeys = guide('restore:host', { '-i -': '-i - -i -' });
+  const printed = await machines.follow(guide('restore:check') + twoKeys);
+  expect(printed.match(/Paste the recovery key/g)).toHaveLength(2);
+  expect(printed).not.toContain('AGE-SECRET-KEY');
   await attic.start();
   await machines.follow('attic$ sudo bzzz resume', 'y');
   // In a hardened cluster, two hosts approve a demotion.
@@ -221,7 +221,8 @@ it(
       'APPROVAL_REQUIRED',
     );
     await machines.follow(`shed$ ${remove}`, 'cellar');
-    const second = new Operator('cellar', { newKey: 'cellar-2.key' });
+    cellar.recoveryKey = 'cellar-2.key';
+    const second = new Operator('cellar');
     await second.follow(attic, begin);
     expect(await finish('second replacement', second, [attic, shed, cellar])).toEqual({
       restore: 0,

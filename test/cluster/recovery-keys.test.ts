@@ -81,18 +81,18 @@ it('restores a damaged share of a key without a spare holder from its seal', asy
   const other = await attic.cli(['recovery', 'unlock', '-i', '-'], laptop.read('cellar.key'));
   expect([other.code, other.stderr]).toEqual([2, expect.stringContaining('it belongs to cellar')]);
   expect(await attic.get('/v1/recovery')).toMatchObject({ unlockedUntil: null });
-  const printed = await laptop.sh(guide('recovery:unlock'));
+  const printed = await machines.follow(guide('recovery:unlock'));
   expect(printed).toMatch(/^share restored +release$/m);
   const signed = await cellar.post('/v1/sign', { key: 'release', message: '01' });
   expect(signed).toMatchObject({ signers: expect.arrayContaining([attic.peerId]) });
 });
 
-it('takes the share in a snapshot from a piped key, without consenting to a recovery', async () => {
+it('takes the share in a snapshot from a pasted key, without consenting to a recovery', async () => {
   for (const node of [cellar, office])
     await node.json(['recovery', 'unlock', '-i', '-'], laptop.read(`${node.name}.key`));
-  const filled = { 'attic,cellar': 'attic,cellar,office' };
+  const filled = { 'attic,cellar': 'attic,cellar,office --dry-run' };
   await laptop.sh('scp lab.snap attic:');
-  const printed = await laptop.sh(guide('recovery:key-from-snapshot', filled));
+  const printed = await machines.follow(guide('recovery:key-from-snapshot', filled));
   expect(printed).toMatch(/would be recovered/);
   expect(printed).not.toContain('has no share');
 });

@@ -1,5 +1,5 @@
 /**
- * Runs docs/how-to/apt-repository.md exactly as printed. The machine that installs the package is a
+ * Runs examples/apt/README.md exactly as printed. The machine that installs the package is a
  * copy-on-write view of this one, in a network namespace where the web server is on loopback.
  */
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/how-to/distribute-configuration.md and the notebook example of
+ * Runs the commands of examples/configuration/README.md and the notebook example of
  * docs/how-to/store-files.md verbatim, on five hosts and a machine without a share.
  */
 import { type ChildProcess, spawn } from 'node:child_process';

@@ -186,6 +186,12 @@ describe('commands in the docs', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('never run sudo through ssh without a terminal, on which it can ask for a password', () => {
+    const lacksTerminal = /^.*\bssh (?!-t )\S+ ['"]?sudo\b.*$/gm;
+    const lines = pages().flatMap((page) => readPage(page).match(lacksTerminal) ?? []);
+    expect(lines.filter((line) => !line.includes('`sudo` needs no password'))).toEqual([]);
+  });
+
   it('create no key without a spare holder', () => {
     const shapes = found.flatMap(({ page, command }) => {
       const threshold = /key (?:create|reshare) .*--threshold (\d+)/.exec(command)?.[1];

@@ -61,8 +61,7 @@ function replacement(
 const commandsOf = (facts: StepFacts): readonly string[] =>
   remainingSteps(facts).steps.map(({ hosts, command }) => `${hosts.join()}$ ${command}`);
 
-const unlock = (host: string) =>
-  `a trusted machine$ ssh ${host} sudo bzzz recovery unlock -i - < KEY`;
+const unlock = (host: string) => `a trusted machine$ ssh -t ${host} sudo bzzz recovery unlock -i -`;
 const copy = (host: string) => `a trusted machine$ scp hosts.txt ${host}:`;
 const APPROVE = 'sudo bzzz roster replace shed loft --recovery hosts.txt --no-wait';
 const keys = { participants: [attic, cellar], needsUnlock: false, waits: ['a key waits'] };
@@ -84,7 +83,7 @@ describe('a restore', () => {
   it('lists every step with its host, for a lost and for a surviving partner', () => {
     expect(commandsOf(RESTORING)).toEqual([
       'a trusted machine$ scp FILE hosts.txt cellar:',
-      'a trusted machine$ ssh cellar sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts attic,cellar --yes CLUSTER < KEY',
+      'a trusted machine$ ssh -t cellar sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts attic,cellar',
       'cellar$ sudo bzzz roster recover --voters attic,cellar',
       '$ null',
       unlock(cellar),
@@ -173,7 +172,7 @@ it('prints only valid commands, and repeats them in warnings', async () => {
   const steps = [RESTORING, REJOINING, ORDINARY].flatMap((facts) => remainingSteps(facts).steps);
   for (const command of steps.flatMap((step) => step.command ?? [])) {
     if (command.startsWith('scp ')) continue;
-    const words = command.replace(/^(?:ssh \S+ )?(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
+    const words = command.replace(/^(?:ssh -t \S+ )?(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');
     expect(await usageError(words), command).toBeUndefined();
   }
   const warnings = stepWarnings(steps).map(sentenceOf);

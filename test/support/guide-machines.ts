@@ -9,7 +9,7 @@
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { shellQuote } from '../../src/base/shell-quote.ts';
@@ -49,14 +49,18 @@ export type Interceptor = (
 /** What the person types at a prompt. A function gets the command's output so far. */
 export type Answer = string | ((output: string) => string);
 
-/** Stand-ins on every machine's PATH. They reach only the directories next to their own. */
+/**
+ * Stand-ins on every machine's PATH. They reach only the directories next to their own. `sudo` fails
+ * where the real one could not ask for a password: through `ssh` without `-t`.
+ */
 const PROGRAMS = {
-  sudo: 'exec "$@"',
-  ssh: `[ "$1" != -t ] || shift
+  sudo: `[ -z "$NO_TERMINAL" ] || { echo 'sudo: a terminal is required' >&2; exit 1; }
+exec "$@"`,
+  ssh: `if [ "$1" = -t ]; then shift; setup=; else setup='export NO_TERMINAL=1;'; fi
 login=\${0%/*}/$1.login
 [ -f "$login" ] || { echo "ssh: unknown host $1" >&2; exit 255; }
 shift
-if [ -f /dev/stdin ]; then cat | sh "$login" "$*"; else sh "$login" "$*"; fi`,
+if [ -f /dev/stdin ]; then cat | sh "$login" "$setup$*"; else sh "$login" "$setup$*"; fi`,
   scp: `for word; do
   shift
   case $word in
@@ -70,7 +74,7 @@ exec cp "$@"`,
     ${shellQuote(join(import.meta.dirname, 'patched-daemon.ts'))} "$@"`,
 };
 
-const PROMPT = /(?:confirm[^\n]*:|press Enter:|\?|\[y\/n\]:?) $/i;
+const PROMPT = /(?:confirm[^\n]*:|press Enter:|recovery key:|\?|\[y\/n\]:?) $/i;
 
 /** Runs a shell command on a pseudo-terminal, and answers its prompts. */
 function onTerminal(command: string, answer: Answer): Promise<Outcome> {
@@ -96,6 +100,8 @@ export class Machine extends TestNode {
   override options: readonly string[] = ['--wait'];
   /** Applies to the lines that {@link Machines} follows, but not to {@link sh}. */
   intercept: Interceptor | undefined;
+  /** The laptop's file that the person pastes when bzzz asks for a recovery key here. */
+  recoveryKey = `${this.name}.key`;
 
   /** The script that runs a shell command in this machine's directory and environment. */
   get login(): string {
@@ -105,8 +111,9 @@ export class Machine extends TestNode {
   override setEnv(env: NodeJS.ProcessEnv): void {
     super.setEnv(env);
     const { TMPDIR, NODE_COMPILE_CACHE } = process.env;
+    const USER = userInfo().username;
     const PATH = [dirname(this.login), dirname(bzzzPath), process.env.PATH].join(':');
-    const variables = Object.entries({ PATH, TMPDIR, NODE_COMPILE_CACHE, ...this.env })
+    const variables = Object.entries({ PATH, TMPDIR, USER, NODE_COMPILE_CACHE, ...this.env })
       .flatMap(([name, value]) => (value === undefined ? [] : shellQuote(`${name}=${value}`)))
       .join(' ');
     const script = `cd ${shellQuote(this.home)} && exec env -i ${variables} sh -ec "$1"\n`;
@@ -300,9 +307,14 @@ export class Machines {
     throw new Error(`${failed.machine}$ ${failed.line} -> ${failed.code}\n${failed.output}`);
   }
 
-  async #type(local: Machine, line: string, answer: Answer): Promise<Step> {
+  async #type(local: Machine, line: string, given: Answer): Promise<Step> {
     const [, tty, host, quoted, bare, redirections] = SSH.exec(line) ?? [];
     const machine = host === undefined ? local : this.get(host);
+    const answer = (output: string): string => {
+      if (!output.endsWith('recovery key: '))
+        return typeof given === 'string' ? given : given(output);
+      return this.get('laptop').read(machine.recoveryKey).trimEnd();
+    };
     const execute = async (command: string): Promise<Outcome> => {
       const verb = /^sudo systemctl (start|stop|restart) bzzz$/.exec(command)?.[1];
       if (verb !== undefined) {
@@ -311,7 +323,7 @@ export class Machines {
         return { code: 0, output: '' };
       }
       if (host === undefined) return local.attempt(...withPrompts(command, answer));
-      const remote = `ssh ${host} ${shellQuote(command)}${redirections}`;
+      const remote = `ssh ${tty ?? ''}${host} ${shellQuote(command)}${redirections}`;
       return local.attempt(remote, tty === undefined ? undefined : answer);
     };
     const command = quoted ?? bare ?? line;

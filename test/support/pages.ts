@@ -1,4 +1,4 @@
-/** Reads the README and the pages in docs/, and extracts the commands from their code blocks. */
+/** Reads the pages of the manual, and extracts the commands from their code blocks. */
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
@@ -6,10 +6,10 @@ const root = resolve(import.meta.dirname, '../..');
 
 export const readPage = (page: string): string => readFileSync(join(root, page), 'utf8');
 
-/** Returns README.md and all pages in docs/. */
+/** Returns README.md, all pages in docs/, and the examples' guides. */
 export const pages = (): readonly string[] => [
   'README.md',
-  ...globSync('docs/**/*.md', { cwd: root }).sort(),
+  ...globSync(['docs/**/*.md', 'examples/*/README.md'], { cwd: root }).sort(),
 ];
 
 /** A fenced code block. */
@@ -27,12 +27,8 @@ export const blocksOf = (page: string): readonly Block[] =>
 
 const PROMPT = /^\s*\w*\$ /;
 
-/**
- * Returns the commands in a block. If some lines have a prompt, the others are output and are
- * dropped. Tests run a command on its host, so `ssh HOST` before `sudo bzzz` is dropped too.
- */
-export function typedOf(block: string): string {
-  const text = block.replaceAll(/\bssh \w+ (?=sudo bzzz )/g, '');
+/** Returns the commands in a block. If some lines have a prompt, the others are output. */
+export function typedOf(text: string): string {
   const lines = text.split('\n');
   const prompted = lines.filter((line) => PROMPT.test(line));
   return prompted.length === 0
@@ -70,6 +66,6 @@ function fill(name: string, filled: Filled, select: (text: string) => string): s
  */
 export const steps = (name: string, filled: Filled = {}): string => fill(name, filled, typedOf);
 
-/** Like {@link steps}, but keeps the prompts and `ssh`, for the machines of guide-machines.ts. */
+/** Like {@link steps}, but keeps the prompts, for the machines of guide-machines.ts. */
 export const guide = (name: string, filled: Filled = {}): string =>
   fill(name, filled, (text) => text);

@@ -39,7 +39,7 @@ export async function openHostSeal(
   const key = keys.find(({ recipient }) => recipient === sealed.recipient);
   if (key === undefined) {
     throw new BzzzError('NOT_DECRYPTABLE', `host ${nameOf(self)} has another recovery key`, {
-      hint: `if you have replaced this host's key, pass both, as in \`cat NEW.key OLD.key | ssh HOST ...\`; otherwise use another snapshot; ${OWN_KEY_ONLY}`,
+      hint: `if you have replaced this host's key, pass both: specify \`-i -\` twice on a terminal, or pipe in \`cat NEW.key OLD.key\`; otherwise use another snapshot; ${OWN_KEY_ONLY}`,
     });
   }
   const state = await openHostState(key, sealed.seal);

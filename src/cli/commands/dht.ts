@@ -92,5 +92,19 @@ export function addDht(program: Command, act: Act): void {
       'bzzz dht find ucxl://leader:slurp@lab:election/current',
     )
     .argument('<path>', FILE_ARGUMENT)
+    .addHelpText(
+      'after',
+      `
+A replica is one of:
+  present    It is valid and current (actual in JSON).
+  outdated   Another host has a newer or more complete value.
+  invalid    It failed verification.
+  missing    The host lacks an expected replica. Background repair restores it.
+  no answer  The host is offline or too slow, and may have a replica (unanswered in JSON).
+
+A file of up to 32 KiB is expected on all members. A record, or the block list of a larger
+file, is expected on the five members nearest to its key, and the blocks on any five. The
+command verifies the last block and one random block from each host.`,
+    )
     .action(act((context, _options, [path = '']) => find(context, path)));
 }

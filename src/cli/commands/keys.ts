@@ -202,6 +202,19 @@ export function addKeys(program: Command, act: Act): void {
     .alias('list')
     .description('List keys')
     .examples('bzzz key ls')
+    .addHelpText(
+      'after',
+      `
+The status of a key on this host is one of:
+  active           This host has a usable share.
+  pending          Not all holders have confirmed the key yet.
+  public           This host is not a holder.
+  lost, stale      The share is missing, damaged or from an earlier epoch, and needs a repair.
+  too few holders  Too many holders were removed. Invite them again with their existing data,
+                   undo the removal, or recover the key.
+  stopped          The key is disabled on this host, by \`bzzz key stop\` or after a restore.
+  retired          The key is permanently disabled on all hosts.`,
+    )
     .action(act((context) => listKeys(context)));
   key
     .command('show')

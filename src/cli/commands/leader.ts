@@ -124,6 +124,24 @@ export function addLeader(program: Command, act: Act): void {
       'Time between SIGTERM and SIGKILL; use the same on all hosts',
       '1s',
     )
+    .addHelpText(
+      'after',
+      `
+Leadership moves to a voter on which this command waits, and which runs all other working
+programs too. Hosts compare programs by their file names, which all members can see.
+Another voter takes over:
+  - 2 seconds after the program exits with an error or is killed
+  - 6 seconds after the command is stopped or its program exits with 0, unless it has restarted
+  - if the command never ran on the leader, even after \`bzzz leader transfer\`
+A leader always keeps its term for election.min_term. After a failure, a host does not take
+leadership back for a minute, which doubles with each further failure, up to 15 minutes.
+
+With --token-file, the command follows the token's host, and the program does not receive the
+token. The scope read is enough to follow, but failover needs operate.
+
+When the program exits, the command stops its descendants, and exits with its code, or 128
+plus its signal. If the command is killed, a watchdog process stops the program.`,
+    )
     .action(
       act<{ grace: string }>(async (context, { grace }, args) => {
         warnOfHistory(context);

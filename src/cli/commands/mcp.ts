@@ -81,5 +81,14 @@ export function addMcp(program: Command, act: Act): void {
     .description('Run a Model Context Protocol (MCP) server for AI assistants on stdio')
     .examples('bzzz mcp', 'bzzz mcp --may read')
     .option('--may <groups>', 'Tool groups to enable: read, sign, write (default: all)', commaList)
+    .addHelpText(
+      'after',
+      `
+If a signature still needs approval after 45 seconds, or after --timeout, the sign tool returns
+a result with isError, the status pending, the sessionId, the hosts in waitingFor, and a reason
+with the command that approves it. The request stays open for up to 24 hours. Calling sign
+again with the same key and message returns its outcome without a second approval request.
+Canceling the first call or stopping the server cancels the request.`,
+    )
     .action(act<{ may?: readonly string[] }>((context, { may }) => serve(context, may)));
 }

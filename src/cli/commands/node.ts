@@ -127,6 +127,19 @@ export function addNode(program: Command, act: Act): void {
     .command('health')
     .description('Show the health of each component')
     .examples('bzzz health')
+    .addHelpText(
+      'after',
+      `
+A component is healthy when:
+  network         The host has an address that other hosts can reach.
+  discovery       All hosts are connected.
+  announce        Announcements are acknowledged, and those of connected hosts are current.
+  roster          The host is a member of the cluster.
+  election        There is a leader, or elections are disabled and there is one voter.
+  dht             A test record can be written, read and deleted on this and other hosts.
+  resolver, sync  A majority of hosts is connected, or the backend does not require one.
+  mpc             The host's keys, disk, clock and network allow it to sign.`,
+    )
     .action(
       act(async (context) => {
         const client = await context.client({ waitForStart: false });

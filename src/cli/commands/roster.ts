@@ -184,6 +184,19 @@ export function addRoster(program: Command, act: Act): void {
     .argument('<host>', 'Host name or peer ID')
     .option(...YES)
     .option(...FORCE)
+    .addHelpText(
+      'after',
+      `
+The command waits up to 3 seconds for an online host to hand over its data. If only that host
+has some large file, it waits while the data arrives at 256 KiB/s or more. After Ctrl-C the
+removal continues, and \`bzzz roster deny HOST\` cancels it. An approval that the leader has
+already collected stays valid until the roster changes.
+
+With --json, the field \`loss\` is present if data may be lost:
+  count, files  The files whose latest content no online host has, and up to 100 addresses
+  complete      False if the search for them timed out
+  writes        The recent writes that may be missing: none, below-quorum or any`,
+    )
     .action(act<DepartureFlags>((context, flags, [peer = '']) => remove(context, peer, flags)));
   members
     .command('replace')
@@ -227,6 +240,24 @@ export function addRoster(program: Command, act: Act): void {
     .option('--dry-run', 'List the effects of --from-epoch without changing anything')
     .option('--cancel', 'Cancel a recovery with --from-epoch that is still waiting')
     .option('--yes <cluster>', 'Skip the confirmation prompt by specifying the cluster name')
+    .addHelpText(
+      'after',
+      `
+With --from-epoch, a host that is:
+  In --without                 Is blocked immediately, and then removed.
+  Removed after the epoch,     Must be listed in --without, --voters or --readmit.
+  or readmitted before it
+  Admitted after the epoch     Is excluded. To bring it back with its shares, run the same
+                               command on it, and then invite it.
+  Readmitted with another role Needs an epoch before its removal. Unset BZZZ_PARTY_ROLE if its
+                               daemon does not start.
+  Any other member             Follows the old roster until you run the command on it. It needs
+                               \`bzzz roster promote\` to become a voter.
+
+The recovery waits until all new voters have given the same arguments. Until then, run the
+command again to correct them. With a single voter, it completes at once. To replace a
+completed recovery, run the command on every host with other voters or another epoch.`,
+    )
     .action(act<RecoverOptions>((context, options) => recover(context, options)));
   program
     .command('harden')

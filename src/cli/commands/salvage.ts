@@ -44,7 +44,12 @@ export function addSalvage(program: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nCopies all readable data, and moves the old files aside. As after a restore,\n' +
-        'tokens, users and CAs are suspended, and the host does not vote at first.',
+        'tokens, users and CAs are suspended, and the host does not vote at first.\n\n' +
+        'The host cannot tell whether you had withdrawn the following, so they are deleted: open\n' +
+        'invitations, the previous secrets of rotated tokens, consents from `snapshot restore --hosts`,\n' +
+        'and its decisions on signing requests, membership changes and host replacements.\n\n' +
+        'The audit log is kept. If entries were lost, `bzzz audit verify` reports them as missing, even\n' +
+        'with --since, and `bzzz audit archive` stops at the gap. Export them with `bzzz audit --json`.',
     )
     .action(act((context) => salvage(context)));
 }

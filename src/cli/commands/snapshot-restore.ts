@@ -343,7 +343,9 @@ export async function runRestore(
       hint: 'save it to a file first',
     });
   }
-  checkOneStdin([...flags.identity, flags.recoveryList]);
+  // On a terminal, each `-i -` has a prompt of its own.
+  const identities = context.interactive ? new Set(flags.identity) : flags.identity;
+  checkOneStdin([...identities, flags.recoveryList]);
   const { config, becomeOwner } = await restoreTarget(context, 'snapshot restore FILE -i - < KEY');
   await using resources = new AsyncDisposableStack();
   const restore = await prepare(context, file, flags, resources);

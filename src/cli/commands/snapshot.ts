@@ -22,7 +22,7 @@ export function addSnapshot(program: Command, act: Act): void {
     .examples('bzzz snapshot save lab.snap')
     .addHelpText(
       'after',
-      '\nTo save a snapshot on your own machine:\n  ssh HOST sudo bzzz snapshot save - > FILE',
+      '\nTo save a snapshot on your own machine, if `sudo` needs no password:\n  ssh HOST sudo bzzz snapshot save - > FILE',
     )
     .argument('<file>', 'File to create or replace (mode 0600), or - for stdout')
     .action(
@@ -66,6 +66,20 @@ export function addSnapshot(program: Command, act: Act): void {
     )
     .option('--strict', 'Refuse a roster or key rules that one host could have forged')
     .addHelpText('after', OFF_CLUSTER_HELP)
+    .addHelpText(
+      'after',
+      `
+The status of a key is one of:
+  works    The hosts recovered the key, and signed or decrypted a test message. If its guard,
+           approvals or rules forbid that, they proved possession of their new shares.
+  failed   The key would not work after this restore. The exit code is 5.
+  retired  The key needs no shares.
+  skipped  No snapshot can contain the key, because too few of its holders are persistent.
+
+If no key has enough recovery keys, the files are not checked. Each restored copy needs about
+the snapshot's size in $TMPDIR. A bzzz-rehearsal-* folder that remains after a crash reveals no
+more than the snapshot, and you can delete it.`,
+    )
     .action(
       act<RehearseFlags>(async (context, flags, [file = '']) =>
         (await import('./snapshot-rehearse.ts')).rehearseSnapshot(context, file, flags),

@@ -63,7 +63,7 @@ export async function readIdentities(
     if ((await isRegularFile(context, file)) && (isHost || (await hasNode(context)))) {
       const what = isStdin(file) ? 'the file on standard input' : file;
       const advice = isHost
-        ? 'pipe the key in: ssh HOST sudo bzzz ... -i - < KEY'
+        ? 'specify `-i -` and paste the key, or pipe it in through ssh'
         : `run this command ${OFF_CLUSTER}`;
       context.warnAlways([
         `${what} is a recovery key on a cluster host: make sure that you have an offline copy, then delete the file or unplug its drive. To avoid this, ${advice}`,

@@ -49,7 +49,7 @@ describe('an unusable protected key', () => {
     ['restored holders', { attic: restored, cellar: restored }],
   ])('has the same remedy with %s', (_, hosts) => {
     expect(remedyText(remedyOf(hosts)!, 'ca', { self: 'attic', nameOf: String }).text).toBe(
-      'run `sudo bzzz recovery unlock -i - < KEY` on each of attic, cellar, shed; if the key is still unusable, ' +
+      'run `sudo bzzz recovery unlock -i -` on each of attic, cellar, shed; if the key is still unusable, ' +
         'search for shares there with `sudo bzzz key recover ca --participants attic,cellar,shed --dry-run`, ' +
         'and then run it on each without --dry-run',
     );

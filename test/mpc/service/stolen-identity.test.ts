@@ -21,7 +21,7 @@ const repair = (by: TestNode, lost: TestNode) =>
 const reshare = (by: TestNode, to: readonly TestNode[]) =>
   by.party.changeKey({ key, participants: idsOf(to) }, forever());
 const needsPass = ({ peerId }: TestNode): string =>
-  `${peerId} needs a pass; run \`sudo bzzz recovery unlock -i - < KEY\` on that host`;
+  `${peerId} needs a pass; run \`sudo bzzz recovery unlock -i -\` on that host`;
 
 async function loseShare(node: TestNode): Promise<void> {
   await node.deps.keystore.dropActive(entryAt(node).key.keyId);

@@ -282,6 +282,16 @@ export function addFinding(program: Command, act: Act): void {
     )
     .option('--exec <program>', 'Program to run for each new version, with the content on stdin')
     .option('--retry <duration>', 'Delay before the program is retried after a failure')
+    .addHelpText(
+      'after',
+      `
+The --exec program runs for the current version, unless you specify --from, and then for each
+new one. Versions that are superseded during a run are skipped. It runs without a shell, once
+the content is complete. Put -- before arguments that start with a hyphen.
+
+BZZZ_ADDRESS, BZZZ_PATH, BZZZ_VERSION, BZZZ_KIND and BZZZ_PIN describe the version. BZZZ_PIN is
+the content hash, and is empty for a deletion.`,
+    )
     .action(
       act<WatchFlags>((context, options, [pattern = '', ...args]) =>
         watch(

@@ -386,6 +386,32 @@ export function addSigning(program: Command, act: Act): void {
       'Verify with this public key file instead of a key name; no daemon is needed',
     )
     .option('--namespace <name>', 'Expected namespace of an ssh signature (default: file)')
+    .addHelpText(
+      'after',
+      `
+The exit code is 0 for a valid signature and 1 for an invalid one. It is 2 if an input is
+corrupt (BAD_USAGE), or if bzzz cannot decide (NOT_SUPPORTED) and you need the original tool.
+Omit --file if the signature file contains the message.
+
+Supported keys and signatures, in UTF-8 or UTF-16, also with email quoting or surrounding text:
+  OpenPGP version 4  Armored blocks or a binary keyring; detached or cleartext-signed
+  minisign, signify  Key files or RW... lines; prehashed, legacy, detached or embedded
+  SSH                .pub lines or allowed_signers; the output of \`ssh-keygen -Y sign\`
+  Raw Ed25519        PEM, hex or base64; binary, hex or base64
+  ECDSA              PEM; DER or raw
+Not supported: RSA, DSA, Ed448, FIDO and OpenPGP ECDSA keys, SSH certificates, \`signify -z\`,
+\`gpg --sign\` messages, keyboxes and designated revokers.
+
+Every key in the key file is trusted. In allowed_signers, the options are enforced, but any
+principal is accepted; to require one, use \`ssh-keygen -Y verify -I\`. Only the first minisign,
+signify or SSH signature in a file is checked.
+
+One valid OpenPGP signature is enough if the others are from unknown, expired, revoked or
+unsupported keys. A signature made before its key expired, was superseded or was retired is
+valid, with a warning. Any other revocation invalidates all signatures. A signature dated in
+the future is invalid, and SHA-1 is not supported. If a key's expiration date was extended,
+append an earlier export of the key to the key file to verify older signatures.`,
+    )
     .action(
       act<VerifyOptions>((context, options, [name, dash]) => verify(context, name, dash, options)),
     );

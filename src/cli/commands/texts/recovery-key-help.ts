@@ -6,9 +6,9 @@ import { OFF_CLUSTER } from '../../../base/hints.ts';
 
 /** For a command that takes a host's own recovery key on that host. */
 export const PIPING_HELP =
-  '\nKeep the recovery key off the host. Pipe it in from your own machine:\n' +
-  '  ssh HOST sudo bzzz ... -i - < KEY\n' +
-  'On a terminal, `-i -` asks you to paste the key instead.';
+  '\nKeep the recovery key off the host. On a terminal, `-i -` asks you to paste it.\n' +
+  'If `sudo` needs no password, you can also pipe it in from your own machine:\n' +
+  '  ssh HOST sudo bzzz ... -i - < KEY';
 
 /** For a command that can combine the shares of several hosts. */
 export const OFF_CLUSTER_HELP =
