@@ -13,9 +13,9 @@ const routesWith = (matches: (trust: Trust) => boolean): string =>
     .map(({ name }) => `\`${name.replaceAll(/:(\w+)/g, '{$1}')}\``)
     .join(', ');
 
-/** The two largest groups are described instead of listed. */
+/** The largest groups are described instead of listed. */
 function oneHostTable(): string {
-  const { owner, ownState, ...listed } = ONE_HOST_REASONS;
+  const { files, action, owner, ownState, ...listed } = ONE_HOST_REASONS;
   const rows = Object.entries(listed).map(([id, reason]) => {
     const routes = routesWith((trust) => typeof trust !== 'string' && trust.oneHost === id);
     return `| ${reason} | ${routes} |`;
@@ -27,6 +27,8 @@ function oneHostTable(): string {
     '| Reason | Routes |',
     '| --- | --- |',
     ...rows,
+    `| ${files} | Those for files and channels |`,
+    `| ${action} | The other routes that change something, such as \`POST /v1/jobs\` |`,
     `| ${owner} | Those with the [scope](http-api.md#scopes) \`owner\` |`,
     `| ${ownState} | All others |`,
   ].join('\n');

@@ -1,6 +1,5 @@
 /**
- * Computes a node's security score: 100 points minus a penalty for each weakness. docs/how-to/audit-log.md
- * lists the weights, and a test keeps the two in sync.
+ * Computes a node's security score: 100 points minus a penalty for each weakness.
  *
  * The score is monotonic: improving one input never lowers it.
  * @module

@@ -1,6 +1,3 @@
-/** Tests the security score's range and monotonicity, and that the docs list its weights. */
-import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type Posture, scoreOf, WEIGHTS } from '../../src/audit/score.ts';
 import { testRandom } from '../support/world.ts';
@@ -29,16 +26,5 @@ describe('the security score', () => {
         expect(repaired.score).toBe(score + points);
       }
     }
-  });
-
-  it('has the weights that docs/reference/audit-events.md lists', () => {
-    const page = readFileSync(
-      join(resolve(import.meta.dirname, '../..'), 'docs/reference/audit-events.md'),
-      'utf8',
-    );
-    const rows = NAMES.map(
-      (name) => `| \`${name}\` | ${WEIGHTS[name].each} | ${WEIGHTS[name].max} |`,
-    );
-    expect(rows.filter((row) => !page.includes(row))).toEqual([]);
   });
 });

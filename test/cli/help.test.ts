@@ -8,6 +8,7 @@ import { ERRORS } from '../../src/base/errors.ts';
 import { isNote, WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
+import { JSON_OUTPUT } from '../../src/cli/terminal/help-json.ts';
 import { SETTING_LIST } from '../../src/config/config.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { allMetrics } from '../../src/status/metric-catalog.ts';
@@ -74,7 +75,7 @@ describe('--help', () => {
     const common = rows.split('\n').flatMap((row) => row.split(/ {2,}/).at(-1)?.split(', ') ?? []);
     expect(common).toEqual(expect.arrayContaining(['peers', 'dht', 'put', 'key', 'user']));
     expect(program.commands.map((one) => one.name())).toEqual(expect.arrayContaining(common));
-    const topics = [...stdout.matchAll(/bzzz help ([a-z]+)/g)].map(([, name = '']) => name);
+    const topics = [...stdout.matchAll(/bzzz help ([a-z-]+)/g)].map(([, name = '']) => name);
     expect(topics).toEqual([
       'all',
       'network',
@@ -85,6 +86,9 @@ describe('--help', () => {
       'errors',
       'findings',
       'prometheus',
+      'json',
+      'session-events',
+      'audit-actions',
     ]);
     for (const topic of topics) {
       const ran = await run('help', topic);
@@ -172,6 +176,13 @@ describe('the reference tables', () => {
       expect(text.includes('Needs no restart.'), yaml).toBe(live);
       expect(text.includes('Compared between hosts.'), yaml).toBe(shared);
     }
+  });
+
+  it('have the JSON output of existing commands only', () => {
+    const paths = allCommands(program).map(pathOf);
+    const terms = JSON_OUTPUT.sections.flatMap(([, rows]) => rows.map(([term]) => term));
+    const named = terms.flatMap((term) => term.replace(/ (?:--|[A-Z]).*/, '').split(', '));
+    expect(named.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
   it('have every metric, with its labels', async () => {

@@ -1,4 +1,4 @@
-/** Two real nodes in this process, with a roster of the twenty-year size of docs/reference/limits.md. */
+/** Two real nodes in this process, with the roster of twenty years of weekly changes. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

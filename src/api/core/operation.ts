@@ -113,6 +113,8 @@ export interface UserAccess<Context, C> {
 interface Properties<Query, Body, Response, Needs> {
   /** The summary in the OpenAPI document. */
   readonly summary?: string;
+  /** The behavior that the summary and the schemas leave out, for the OpenAPI document. */
+  readonly description?: string;
   /** Size and rate limits. */
   readonly budget: Budget;
   /** When a client may send the request again, or to another host. */

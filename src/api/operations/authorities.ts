@@ -149,6 +149,9 @@ const unixMs = countParam(Number.MAX_SAFE_INTEGER).optional().meta({ description
 
 const listCertificates = operation({
   summary: "Search a managed CA's inventory on all holders",
+  description:
+    'Returns one page. Pass `next` as `after` until it is null, and check `isComplete` on ' +
+    'every page. `expiresAfter` and `expiresBefore` are Unix times in milliseconds.',
   ...READS_CA,
   budget: API_BUDGETS.scan,
   retry: 'always',

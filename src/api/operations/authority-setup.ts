@@ -214,6 +214,10 @@ const describeSetup = (_: unknown, result: s.AuthorityView | undefined) =>
 
 const init = operation({
   summary: 'Create a managed CA, with its key, root certificate and first revocation list',
+  description:
+    'Takes the options of `bzzz cert init`, returns the root in `chain.pem`, and can be ' +
+    'repeated on the same host. A logged-in user must send `"constraintEncoding": ' +
+    '"standard"`, or a name constraint for an IPv4 address is invalid.',
   scope: 'operate',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
@@ -248,6 +252,9 @@ const init = operation({
 
 const adopt = operation({
   summary: "Propose to make a key a managed CA, which is permanent, or to change a CA's URL",
+  description:
+    'It only proposes the key change. `bzzz cert adopt` also checks the files, and uploads ' +
+    'them to `/lists`, `/chain` and `/import`.',
   scope: 'owner',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',

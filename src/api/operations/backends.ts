@@ -69,6 +69,9 @@ const isolateBackend = operation({
 
 const getBackendMetrics = operation({
   summary: 'Get request counts, latencies, errors and fallbacks for each backend',
+  description:
+    "`mock` counts requests served from this host's own data, and `real` those served over " +
+    'the network.',
   scope: 'read',
   budget: API_BUDGETS.read,
   retry: 'always',

@@ -99,6 +99,7 @@ const ERROR_DETAILS = ['keyId', 'rule', 'culprits'];
 
 export const encrypt = operation({
   summary: 'Encrypt to a tdh2 key (also allowed by the permission decrypt:KEY)',
+  description: 'Binary values are in base64. Encryption needs no holder.',
   scope: 'read',
   users: NAMED_KEY,
   keyScope: 'decrypt',
@@ -134,6 +135,10 @@ export const encrypt = operation({
 
 export const decrypt = operation({
   summary: 'Decrypt a tdh2 ciphertext with the key that it was encrypted to',
+  description:
+    'Binary values are in base64. A modified ciphertext, label or associated data fails with ' +
+    '`NOT_DECRYPTABLE`. If the key requires approval, the response lists the approvers in ' +
+    '`decisions`.',
   scope: 'decrypt',
   budget: API_BUDGETS.work,
   retry: 'joined',
@@ -181,6 +186,10 @@ const stanza = z.strictObject({ share: base64.max(256), body: base64.max(256) })
 
 const decryptAge = operation({
   summary: 'Unwrap the file key of an age file from its X25519 stanzas',
+  description:
+    '`identity` selects the key, and is the output of `bzzz key export NAME --format ' +
+    'age-identity`. `stanzas` lists the argument and body of each `X25519` stanza in the ' +
+    "file's header, in base64. `fileKey` is null if no stanza is for the key.",
   scope: 'decrypt',
   budget: API_BUDGETS.work,
   retry: 'joined',

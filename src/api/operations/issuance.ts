@@ -115,6 +115,9 @@ async function openIssuer(
 
 const issue = operation({
   summary: 'Issue an X.509 certificate from a certificate signing request',
+  description:
+    'It takes PEM or base64, returns the chain in PEM as `text`, and is audited as ' +
+    '`key.sign`. A guarded key refuses it, because the user must sign the exact certificate.',
   retry: 'if-unsent',
   trust: { oneHost: 'signature' },
   ...SIGNS,
@@ -138,6 +141,10 @@ const issue = operation({
 
 const renew = operation({
   summary: 'Renew an X.509 certificate now, unless it is revoked',
+  description:
+    'Renews the certificate even if it is not due. It takes PEM or base64, returns the chain ' +
+    'in PEM as `text`, and is audited as `key.sign`. A guarded key refuses it, because the ' +
+    'user must sign the exact certificate.',
   retry: 'if-unsent',
   trust: { oneHost: 'signature' },
   ...SIGNS,

@@ -156,6 +156,9 @@ const pageBound = z.string().max(LIMITS.nameBytes).optional();
 
 const listKeys = operation({
   summary: 'List keys (with ?signable=1, those that the caller can sign with on this host)',
+  description:
+    'Keys are ordered by name. Pass the last name of a page as `after`. Keys that share a ' +
+    'name are on the same page, and a page with fewer than `limit` names is the last.',
   scope: 'read',
   users: { with: 'key' },
   budget: API_BUDGETS.read,

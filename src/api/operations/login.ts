@@ -82,6 +82,12 @@ function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
 /** `Logins` writes the audit event, because the caller is anonymous until the login succeeds. */
 export const logIn = operation({
   summary: "Exchange a user's signed login for a bearer token that is valid on this host",
+  description:
+    'The login names the host and its TLS key. The token is valid for an hour or until the ' +
+    'daemon restarts. After a 401, nothing has run: log in again and resend the request. An ' +
+    'error with `details.login` refuses the credential. One with `details.access` means that ' +
+    'this host serves no users now, so try another. While a host has conflicting lists, its ' +
+    'administrators can still log in and read the lists.',
   scope: 'open',
   budget: API_BUDGETS.login,
   retry: 'if-unsent',
@@ -99,6 +105,9 @@ export const logIn = operation({
 
 const whoami = operation({
   summary: "Get the caller's name and permissions, and the hosts that serve users",
+  description:
+    "Observers have `observer: true`. The header `X-Bzzz-Hosts` of a user's responses changes " +
+    "with the hosts' addresses.",
   scope: 'authenticated',
   whileForked: true,
   budget: API_BUDGETS.read,

@@ -72,6 +72,9 @@ function signedSteps({ direction, steps }: z.output<typeof navigateQuery>): numb
 
 const navigate = operation({
   summary: 'Move forward or backward through the version history of an address',
+  description:
+    'Moves up to 1,000 `steps` from the version `base`. Moving past either end fails with ' +
+    '`TEMPORAL_OUT_OF_RANGE`.',
   scope: 'read',
   users: NAMED_FILE,
   budget: API_BUDGETS.read,

@@ -194,6 +194,16 @@ const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: 
 
 const resolveRecord = operation({
   summary: 'Get the metadata of a record, and the fields of a built-in record',
+  description:
+    'The `fields` of a built-in record have bytes in hex, and depend on its `kind`. `result`: ' +
+    'those of `GET /v1/results`. `certificate`: `name`, `keyId`, `suite`, `publicKey`, ' +
+    '`threshold`, `holders`, `epoch`, `sessionId`, `requesters`, `purpose` and `policy`, and ' +
+    'any `limits`, `allow`, `guard` and `imported`. `proposal`: `sessionId`, `proposer`, and ' +
+    'the other fields that the proposer signed. `events`: `sessionId`, `author` and `events`. ' +
+    '`membership`: `epoch`, `term`, `change`, `hash` and `prev`. Epoch 0 has `clusterId`, ' +
+    '`name`, `founder` and `policy` instead. `leader`: `leader`, `term`, `epoch` and ' +
+    '`voters`. `registry`: `peerId`, `name`, `addrs`, `role`, `version`, `load`, ' +
+    '`partyReady`, `draining` and `capabilities`.',
   scope: 'read',
   users: NAMED_RECORD,
   budget: API_BUDGETS.read,

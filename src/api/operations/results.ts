@@ -55,6 +55,9 @@ const getResult = operation({
 
 const verifyResult = operation({
   summary: "Get the signature at a result's address, and verify it against its message",
+  description:
+    'The message can have up to 1 MiB. Any other message than the signed one fails with ' +
+    '`BAD_REQUEST`.',
   scope: 'read',
   users: { with: 'key' },
   budget: API_BUDGETS.work,

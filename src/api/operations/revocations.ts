@@ -27,6 +27,12 @@ const REVOKES = {
 
 const revoke = operation({
   summary: 'Revoke certificates of a managed CA, and get its confirmed revocation list',
+  description:
+    '`certificates` are added to the inventory first. Without serials, it renews the list if ' +
+    'that is due. It returns the confirmed `list` and its `number`, the `added` and `unknown` ' +
+    'serials, and the members `lacking` the list. Lists and certificates are in base64. ' +
+    'Serial numbers are lowercase hex without leading zero bytes for X.509, and decimal for ' +
+    'SSH.',
   retry: 'joined',
   trust: 'verified',
   ...REVOKES,
@@ -89,6 +95,9 @@ const revoke = operation({
 
 const getLists = operation({
   summary: "Get a managed CA's signed revocation lists on this host",
+  description:
+    'Returns the `newest` list and any `unmerged` lists with further entries in base64, and ' +
+    'hashes of the `revokedKeys`.',
   ...READS_CA,
   budget: API_BUDGETS.read,
   retry: 'always',
@@ -114,6 +123,9 @@ const getLists = operation({
 
 const addList = operation({
   summary: 'Merge a revocation list that a managed CA has signed',
+  description:
+    'Takes a signed `list` in base64, optionally with `serials` and their routine `reason`. ' +
+    'The host signs no list above the number `floor` without those serials.',
   retry: 'always',
   trust: { oneHost: 'statements' },
   ...REVOKES,

@@ -10,6 +10,21 @@ import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { programWords } from '../terminal/user-program.ts';
 
+const VARIABLES_AND_FILES = `
+Variables (with --hardened, only the first):
+  TEMPORARY_BZZZ_CLUSTER  The cluster's folder. While it is set, bzzz keeps its files there, and
+                          ignores your real login, your own node and the system service.
+  BZZZ_DATA_DIR           The data directory of node1, which gives the owner's rights
+  VAULT_TOKEN             A host token of node1 with every scope. It also works in BZZZ_TOKEN.
+  VAULT_ADDR              The URL of node1's HTTP and transit API
+
+Files in the cluster's folder (the last two rows only with --hardened):
+  node1, node2, node3     The data directories. Pass one in --data-dir to act as that host's owner.
+  node1.pid, node1.log    Each daemon's process ID and log
+  admin.login             The administrator's login file. Use it with another HOME or
+                          XDG_STATE_HOME, or after \`bzzz logout\`.
+  hosts.txt, keys         The recovery list and the recovery keys`;
+
 function parsePort(text: string | undefined): number {
   const port = text === undefined ? 0 : parseInteger('--port', text);
   if (port >= 0 && port <= 65_535) return port;
@@ -36,6 +51,7 @@ export function addDev(program: Command, act: Act): void {
       'Port of the HTTP and transit APIs on 127.0.0.1 (default: a free port)',
     )
     .option('--hardened', 'Set up the cluster as for production, and log in as its administrator')
+    .addHelpText('after', VARIABLES_AND_FILES)
     .action(
       act<{ port?: string; hardened?: boolean }>(async (context, options, args) => {
         const words = programWords(program, 'dev', args);

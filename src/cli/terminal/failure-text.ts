@@ -20,6 +20,6 @@ export function failureLines(error: BzzzError, colour: boolean): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** Returns the error as one JSON object, with every field that docs/reference/cli.md documents. */
+/** Returns the error as one JSON object, with every field that docs/reference/errors.md documents. */
 export const failureJson = (error: BzzzError): string =>
   `${JSON.stringify({ error: { details: {}, why: error.reason, ...error.toShape() } })}\n`;

@@ -7,6 +7,14 @@ import type { Command } from 'commander';
 /** The subcommands under each heading, in the order in which `--help` lists them. */
 export type HelpGroups = Readonly<Record<string, readonly string[]>>;
 
+export type HelpRow = readonly [term: string, text: string];
+
+/** The content of a help topic that is a reference table. */
+export interface HelpTable {
+  readonly sections: readonly (readonly [heading: string, rows: readonly HelpRow[]])[];
+  readonly notes: readonly string[];
+}
+
 export const HELP_COMMAND = ['help [command]', 'Show help for a command'] as const;
 
 /**

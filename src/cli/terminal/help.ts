@@ -131,6 +131,9 @@ const TABLES: Readonly<Record<keyof typeof HELP_TABLES, string>> = {
   errors: 'Error codes, with their exit codes and remedies',
   findings: 'The IDs of doctor findings and warnings',
   prometheus: 'Every Prometheus metric',
+  json: 'The output of commands with --json',
+  'session-events': 'The kinds and fields of session events',
+  'audit-actions': 'The actions in the audit log',
 };
 
 const isTable = (name: string): name is keyof typeof TABLES => Object.hasOwn(TABLES, name);

@@ -130,10 +130,11 @@ function responseOf(route: Route): object {
 
 function operationOf(route: Route): object {
   const octets = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } };
-  const { summary, body, binary } = route.operation;
+  const { summary, description, body, binary } = route.operation;
   return {
     operationId: operationIdOf(route),
     summary,
+    ...(description && { description }),
     ...declarationsOf(route.operation),
     parameters: parametersOf(route),
     ...(body === undefined

@@ -1,4 +1,4 @@
-/** The history of the access list at the twenty-year size of docs/reference/limits.md. */
+/** The history of the access list after twenty years with a change every day. */
 import { expect, it } from 'vitest';
 import { formatHistory, HISTORY_FILE_BYTES } from '../../../src/access/history-file.ts';
 import { nextList } from '../../../src/access/list.ts';

@@ -1,7 +1,8 @@
-/** Tests the events of sessions against docs/reference/session-events.md. */
+/** Tests the events of sessions against `bzzz help session-events` and docs/reference/session-events.md. */
 import { globSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { SESSION_EVENTS } from '../../../src/cli/terminal/help-session-events.ts';
 import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { EVENT_KINDS } from '../../../src/mpc/sessions/events.ts';
@@ -9,18 +10,23 @@ import { readPage } from '../../support/pages.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 import { makeQuick } from './quick-sessions.ts';
 
+const wordsOf = (text: string) => [...text.matchAll(/`(.*?)`/g)].map(([, word = '']) => word);
+
 /** The table of a section. A cell is the list of its words in backticks. */
 function tableOf(heading: string): readonly (readonly string[])[][] {
   const sections = readPage('docs/reference/session-events.md').split('\n## ');
   const lines = sections.find((one) => one.startsWith(heading))?.split('\n') ?? [];
   const cellsOf = (row: string) => row.split('|').slice(1, -1);
-  const wordsOf = (cell: string) => [...cell.matchAll(/`(.*?)`/g)].map(([, word = '']) => word);
   const rows = lines.filter((line) => line.startsWith('|')).slice(2);
   return rows.map((row) => cellsOf(row).map(wordsOf));
 }
 
-const firstColumn = (heading: string) => tableOf(heading).flatMap(([names = []]) => names);
-const KINDS = new Map(tableOf('Kinds').map(([kind, , fields = []]) => [kind?.[0], fields]));
+const rowsOf = (heading: string) =>
+  SESSION_EVENTS.sections.find(([title]) => title.startsWith(heading))?.[1] ?? [];
+const firstColumn = (heading: string) => rowsOf(heading).flatMap(([terms]) => terms.split(', '));
+const KINDS = new Map(
+  rowsOf('Kinds').map(([kind, text]) => [kind, wordsOf(text.split('Fields:')[1] ?? '')]),
+);
 const COMMON = firstColumn('Common fields');
 
 const FORBIDDEN = 'forbidden';
