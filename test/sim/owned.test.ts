@@ -35,6 +35,18 @@ it('does not give the name to an aborted key that is completed later', async () 
   expect(await world.misuse(name, 'shop')).toEqual(['accepted', 'accepted']);
 });
 
+it('creates an interrupted name once its silent holder is removed', async () => {
+  const world = await World.start(3);
+  const [via, other] = world.honest;
+  const silent = await world.join();
+  await world.interrupt(via!, { name }, silent);
+  await expect(world.create(via!, { name, timeoutMs: 200 })).rejects.toThrow('still being created');
+  await world.remove(silent);
+  const { keyId, parties } = await world.create(via!, { name });
+  expect(parties).toHaveLength(3);
+  expect(await world.create(other!, { name })).toMatchObject({ keyId });
+});
+
 it('keeps the guard, and reserves the prefix', async () => {
   const world = await World.start(3);
   const { party } = world.faulty;

@@ -108,7 +108,7 @@ const reviewSession = operation({
 });
 
 const cancelSession = operation({
-  summary: 'Cancel a session that this host proposed',
+  summary: 'Cancel a session that this host proposed, or a stuck key creation',
   scope: 'operate',
   budget: API_BUDGETS.session,
   retry: 'if-unsent',

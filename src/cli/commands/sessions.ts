@@ -133,7 +133,9 @@ async function cancel(context: Context, id: string): Promise<void> {
   const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
   const isOwn = async (): Promise<boolean> =>
     session.initiator === (await client.invoke('GET /v1/status')).peerId;
-  if (session.state !== 'cancelled' && !context.json && !(await isOwn())) {
+  // A key generation needs every holder, so one withdrawal ends it.
+  const isOver = session.state === 'cancelled' || session.kind === 'keygen';
+  if (!isOver && !context.json && !(await isOwn())) {
     const initiator = (await fetchNames(context, client))(session.initiator);
     context.io.err.write(
       `warning: only this host has withdrawn; to stop the request, cancel it on ${initiator}\n`,
@@ -244,7 +246,7 @@ export function addSessions(program: Command, act: Act): void {
   ).action(act<EventFilterOptions>((context, options) => watch(context, options)));
   session
     .command('cancel')
-    .description('Cancel a session that this host started')
+    .description('Cancel a session that this host started, or a stuck key creation')
     .examples('bzzz session cancel 5f0c2b9a41d3e877')
     .argument('<id>', 'Session ID or a unique prefix')
     .action(act((context, _o, [id = '']) => cancel(context, id)));

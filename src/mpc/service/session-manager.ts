@@ -6,11 +6,14 @@
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
+import { pause } from '../../base/pause.ts';
 import type { ReviewResponse, SessionResponse } from '../api/responses.ts';
 import type { ChangeSession } from '../changes/view.ts';
 import { isPerRequest } from '../proposal.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
 import type { DecryptionApprovals } from '../protocols/decrypt/approvals.ts';
+import { KeygenSession } from '../protocols/dkg/keygen-session.ts';
 import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';
 import type { Replacements } from '../replacement/replacements.ts';
 import { requestDetails } from '../review/message.ts';
@@ -23,6 +26,7 @@ import { sessionView } from './views.ts';
 
 /** How long `cancel` waits for the session to end. */
 const CANCEL_TIMEOUT_MS = 5_000;
+const POLL_MS = 20;
 
 /** How long a participant's final event may take to arrive by gossip. */
 const GOSSIP_DELAY_MS = 5_000;
@@ -221,6 +225,7 @@ export class SessionManager {
 
   /**
    * Cancels a running session. If this host's operator has approved it, the approval is revoked.
+   * Also abandons a key generation that has ended but still waits for its certificate.
    * @throws CONFLICT if the session has ended, is not active here or does not stop; DISK_FAILED.
    */
   async cancel(id: string, by = DEFAULT_CALLER): Promise<SessionResponse> {
@@ -237,6 +242,7 @@ export class SessionManager {
     }
     const { registry, deps } = this.#services;
     const session = registry.find(sessionId as SessionId);
+    if (session instanceof KeygenSession && session.pending) return this.#abandon(session, reason);
     if (session === undefined || session.ended) {
       throw new BzzzError(
         'CONFLICT',
@@ -268,6 +274,19 @@ export class SessionManager {
         hint: `check its state with \`bzzz session show ${sessionId.slice(0, 16)}\``,
       },
     );
+  }
+
+  async #abandon(session: KeygenSession, reason: string): Promise<SessionResponse> {
+    const { clock } = this.#services.deps;
+    const deadline = clock.now() + CANCEL_TIMEOUT_MS;
+    session.abandon(reason);
+    while (session.pending && clock.now() < deadline) await pause(clock, POLL_MS);
+    const after = this.get(session.sid);
+    if (after.state === 'completed') throw tooLate(session.sid, 'it has completed');
+    if (!session.pending) return after;
+    throw new BzzzError('DISK_FAILED', `cannot store the cancellation of session ${session.sid}`, {
+      hint: CHECK_DISK,
+    });
   }
 
   /** The entries that are presented as sessions, but are not in the session store. */

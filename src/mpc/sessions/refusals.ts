@@ -83,12 +83,17 @@ export class RefusalStore {
 
   /**
    * Stores a refusal durably.
+   * @param ignoresQuota for a refusal that the proposer alone cannot cause.
    * @throws BUSY if the proposer's quota is exhausted.
    */
-  async put({ sid, proposal }: SignedProposal<DkgProposal>, refusal: Uint8Array): Promise<void> {
+  async put(
+    { sid, proposal }: SignedProposal<DkgProposal>,
+    refusal: Uint8Array,
+    ignoresQuota = false,
+  ): Promise<void> {
     const { proposer } = proposal;
     const known = this.#known.has(sid);
-    if (!known && !this.hasQuota(proposer)) {
+    if (!known && !ignoresQuota && !this.hasQuota(proposer)) {
       throw new BzzzError(
         'BUSY',
         `${proposer} has too many failed key generations and key changes`,

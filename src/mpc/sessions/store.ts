@@ -136,6 +136,8 @@ export class SessionStore {
   readonly #unstored = new WeakSet<OpenedEvent>();
   readonly #added = new Listeners<SignedProposal>();
 
+  #isInUse: (sid: SessionId) => boolean = () => false;
+
   private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
     this.#deps = deps;
     this.refusals = refusals;
@@ -168,6 +170,11 @@ export class SessionStore {
     await store.#loadMeta();
     await store.#repairOwnChains();
     return store;
+  }
+
+  /** Exempts ended sessions from eviction while their records are still needed. */
+  retain(isInUse: (sid: SessionId) => boolean): void {
+    this.#isInUse = isInUse;
   }
 
   get(sid: SessionId): KnownSession | undefined {
@@ -514,8 +521,8 @@ export class SessionStore {
   }
 
   /**
-   * Deletes the oldest sessions above the limit, except those that this node is still running and
-   * those with a valid approval.
+   * Deletes the oldest sessions above the limit, except those that this node is still running or
+   * retains, and those with a valid approval.
    */
   async #evict(): Promise<void> {
     if (this.#entries.size <= MAX_HISTORY) return;
@@ -524,6 +531,7 @@ export class SessionStore {
     for (const [sid, { signed, record, view, chains, meta }] of this.#entries) {
       if (this.#entries.size <= LIMITS.sessionHistory) break;
       if ((record.taking && !isTerminal(view.state)) || approved.has(sid)) continue;
+      if (this.#isInUse(sid)) continue;
       this.#entries.delete(sid);
       ops.push({ type: 'del', key: recordKey(signed) });
       if (meta !== undefined) ops.push({ type: 'del', key: `m/${sid}` });

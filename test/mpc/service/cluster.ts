@@ -393,6 +393,12 @@ export class TestCluster {
     await node.party.stop();
   }
 
+  /** Removes a host from the roster, and notifies the running hosts as the daemon does. */
+  remove({ peerId }: TestNode): void {
+    this.removed.add(peerId);
+    for (const { up, party } of this.nodes) if (up) party.rosterChanged();
+  }
+
   async stop(): Promise<void> {
     for (const node of this.nodes) if (node.up) await this.kill(node);
   }

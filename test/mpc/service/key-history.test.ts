@@ -216,10 +216,11 @@ describe('a holder that withholds its statement', () => {
     };
     await Promise.allSettled(Array.from({ length: 64 }, (_, i) => create(i)));
     await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
+    const others = { name: 'k64', suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) };
+    expect(await a.party.createKey(others, forever())).toMatchObject({ status: 'active' });
     await fixture.cluster.kill(faulty);
     await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
     await converged([a, b], 1);
-    // The same host proposed the reshare, although it may not start other key sessions.
     expect(openLink(entryAt(a).linkBytes, clusterId).signed.proposal.proposer).toBe(a.peerId);
   });
 

@@ -1,7 +1,8 @@
 /**
  * Simulates a program that creates keys while requests are canceled or duplicated, hosts crash, and
- * one host cheats. It checks what the program sees: each name yields one key, the current owner can
- * sign with it, and nobody else can. The services run in real time, so a seed fixes only the events.
+ * one host cheats. It checks what the program sees: each name can be created once the faults have
+ * ended and yields one key, the current owner can sign with it, and nobody else can. The services
+ * run in real time, so a seed fixes only the events.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ed25519 } from '@noble/curves/ed25519.js';
@@ -15,7 +16,7 @@ export async function runSeed(seed: number, steps: number): Promise<void> {
   const rng = createRng(seed);
   const { pick } = rng;
   const world = await World.start(3);
-  const { nodes } = world.cluster;
+  const nodes = world.members;
   const keys = new Map<string, KeyView>();
   const strangers = ['root', 'other'];
 
@@ -49,6 +50,18 @@ export async function runSeed(seed: number, steps: number): Promise<void> {
         await pick(world.honest).deps.keyring.add(certificate);
       };
       await Promise.all([create(name), reveal()]);
+    },
+    async (name) => {
+      const silent = await world.join();
+      const sid = await world.interrupt(pick(nodes), { name }, silent);
+      await world.cluster.kill(silent);
+      if (rng.below(2) === 0) await pick(nodes).party.sessions.cancel(sid);
+      if (rng.below(2) === 0) await world.restart(pick(nodes));
+      await world.remove(silent);
+      if (rng.below(2) === 0) await world.restart(pick(nodes));
+      await until(`${name} is released`, () =>
+        nodes.every(({ party }) => party.keys().every(({ sessionId }) => sessionId !== sid)),
+      );
     },
     async (name) => {
       strangers.push(world.owner);

@@ -77,7 +77,7 @@ export class World {
   /** The user who has the prefix now. */
   owner = 'shop';
   readonly cluster: TestCluster;
-  #list = firstList(usersWith(this.owner));
+  readonly #lists = [firstList(usersWith(this.owner))];
 
   private constructor(cluster: TestCluster) {
     this.cluster = cluster;
@@ -94,7 +94,7 @@ export class World {
     onTestFinished(() => cluster.stop());
     const world = new World(cluster);
     for (const node of cluster.nodes) listsOf(node).start();
-    for (const node of cluster.nodes) await listsOf(node).install(world.#list);
+    for (const node of cluster.nodes) await listsOf(node).install(world.#lists[0]!);
     return world;
   }
 
@@ -102,8 +102,12 @@ export class World {
     return this.cluster.node(0);
   }
 
+  get members(): readonly TestNode[] {
+    return this.cluster.nodes.filter(({ peerId }) => !this.cluster.removed.has(peerId));
+  }
+
   get honest(): readonly TestNode[] {
-    return this.cluster.nodes.slice(1);
+    return this.members.slice(1);
   }
 
   #request(via: TestNode, options: OwnedKeyRequest, signer = this.owner, change = {}) {
@@ -177,6 +181,43 @@ export class World {
     return certificate;
   }
 
+  /** Adds an honest host. */
+  async join(): Promise<TestNode> {
+    const node = await this.cluster.admit();
+    await this.cluster.boot(node);
+    listsOf(node).start();
+    await listsOf(node).install(this.#lists[0]!);
+    for (const list of this.#lists.slice(1)) await listsOf(node).submit(list);
+    return node;
+  }
+
+  /**
+   * Interrupts a creation after every holder except `silent` has confirmed. The disk of that holder
+   * hangs until it restarts.
+   */
+  async interrupt(via: TestNode, options: OwnedKeyRequest, silent: TestNode): Promise<string> {
+    silent.deps.keystore.putPending = () => new Promise(() => {});
+    const client = new AbortController();
+    const running = this.create(via, options, client.signal).catch(() => {});
+    const holders = this.members.filter(
+      (node) => node !== silent && (options.participants?.includes(node.peerId) ?? true),
+    );
+    const sessions = () =>
+      holders.map(({ party }) => party.keys().find(({ name }) => name === options.name)?.sessionId);
+    await until('the others have confirmed', () => sessions().every(Boolean));
+    const [sid] = sessions();
+    client.abort();
+    await running;
+    await until('it has ended', () => holders.every(({ party }) => party.runningSessions === 0));
+    return sid!;
+  }
+
+  async remove(node: TestNode): Promise<void> {
+    if (node.up) await this.cluster.kill(node);
+    await listsOf(node).stop();
+    this.cluster.remove(node);
+  }
+
   async restart(node: TestNode, meanwhile?: () => void): Promise<void> {
     await this.cluster.kill(node);
     await listsOf(node).stop();
@@ -187,8 +228,9 @@ export class World {
 
   /** Gives the prefix to a new user, and removes the old one. */
   async handOver(owner: string): Promise<void> {
-    this.#list = signedBy(nextList([this.#list], { users: usersWith(owner) }), 'root');
-    for (const node of this.cluster.nodes) await listsOf(node).submit(this.#list);
+    const list = signedBy(nextList(this.#lists.slice(-1), { users: usersWith(owner) }), 'root');
+    this.#lists.push(list);
+    for (const node of this.members) await listsOf(node).submit(list);
     this.owner = owner;
   }
 }

@@ -163,9 +163,9 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/refusal.ts',
-        snippet: "  effects.push({ type: 'store', name: 'refusal', refusal });",
+        snippet: "  effects.push({ type: 'store', name: 'refusal', refusal, abandons });",
         replacement: `  sendAll(context, pack('refusal', refusal));
-  effects.push({ type: 'store', name: 'refusal', refusal });`,
+  effects.push({ type: 'store', name: 'refusal', refusal, abandons });`,
       },
     ],
     expects: ['K4'],

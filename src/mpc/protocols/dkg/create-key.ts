@@ -18,7 +18,7 @@ import { planWithRetry } from '../../runtime/presence.ts';
 import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
-import { admitOwnership } from './admit.ts';
+import { admitOwnership, checkUnfinished } from './admit.ts';
 import type { DkgContext } from './context.ts';
 import { enrollmentRequest, hasMembersFor } from './enrollments.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
@@ -85,6 +85,7 @@ export async function runKeygen(
   else if (hasInheritedList(context.deps)) await requireListsToReceive(parties, context.deps);
   await admitOwnership(proposal, plan.body.evidence, context.deps);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
+  checkUnfinished(proposal, false, context);
   const session = new KeygenSession(context, plan.signed, plan.body, scalar?.copy());
   scalar?.wipe();
   await openDkgSession(session, context);

@@ -65,7 +65,7 @@ export async function importKey(
     // files.
     imports.drop(groupKey);
     for (const session of attempts()) {
-      session.abandon({ code: 'CANCELLED', message: 'an operator restarted the import' });
+      session.supersede({ code: 'CANCELLED', message: 'an operator restarted the import' });
     }
     await shares.clearImportsOf(groupKey);
     imports.add(config, read);

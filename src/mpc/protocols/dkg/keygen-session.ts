@@ -12,7 +12,7 @@ import { dkgPeers, importsKey, importsPrivateKey } from '../../proposal.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { importDealing, privateKeyDealing } from './machine/index.ts';
+import { importDealing, type PersistedKeygen, privateKeyDealing } from './machine/index.ts';
 import { DkgSession, type DkgVariant } from './session.ts';
 
 export class KeygenSession extends DkgSession<KeygenProposal> {
@@ -45,6 +45,22 @@ export class KeygenSession extends DkgSession<KeygenProposal> {
     const { proposal } = this.signed;
     const key = importsPrivateKey(proposal) ? this.state.attestation?.public : proposal.imported;
     return key !== undefined && equalBytes(key.groupKey, groupKey);
+  }
+
+  override resume(persisted: PersistedKeygen): void {
+    super.resume(persisted);
+    this.onRosterChanged();
+  }
+
+  onRosterChanged(): void {
+    const roster = this.context.deps.roster();
+    const peers = this.parties.filter((peer) => roster.statusOf(peer) === 'removed');
+    this.feed({ type: 'removed', peers });
+  }
+
+  /** Stops waiting for the certificate and releases the name. See machine/abandon.ts. */
+  abandon(reason: string): void {
+    this.feed({ type: 'abandon', reason });
   }
 
   override close(): void {
@@ -105,7 +121,7 @@ export async function clearEarlierImports(
     });
   }
   for (const session of earlier.filter(({ pending }) => pending))
-    session.abandon({ code: 'CANCELLED', message: 'an operator restarted the import' });
+    session.supersede({ code: 'CANCELLED', message: 'an operator restarted the import' });
   await shares.clearImportsOf(groupKey);
 }
 

@@ -101,5 +101,5 @@ async function generate(
 const undecided = (name: string): BzzzError =>
   new BzzzError('SESSION_EXPIRED', `key ${name} is still being created`, {
     why: 'a new key needs all of its holders',
-    hint: 'start any host that is offline, and repeat the request',
+    hint: 'start any host that is offline, or remove it if it is lost, and repeat the request',
   });

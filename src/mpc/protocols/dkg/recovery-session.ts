@@ -80,7 +80,7 @@ export class RecoverySession extends DkgSession<ReshareProposal> {
     const { keyId, keyEpoch } = this.signed.proposal;
     const { key } = entry;
     if (key.keyId === keyId && key.epoch > keyEpoch && key.sid !== this.sid)
-      this.abandon({ code: 'STALE_EPOCH', message: 'superseded by another key change' });
+      this.supersede({ code: 'STALE_EPOCH', message: 'superseded by another key change' });
   }
 
   override close(): void {

@@ -72,7 +72,7 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
     // The key may be several epochs ahead, with this session's link in its history.
     const own = state.links.find(({ signed }) => signed.sid === this.sid);
     if (own === undefined) {
-      this.abandon({ code: 'STALE_EPOCH', message: 'superseded by another key change' });
+      this.supersede({ code: 'STALE_EPOCH', message: 'superseded by another key change' });
     } else if (!this.ended || this.pending) {
       this.certify(own.bytes);
     }

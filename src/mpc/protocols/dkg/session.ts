@@ -94,7 +94,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   readonly #variant: DkgVariant;
   readonly #deps: KeygenDeps;
   #pending = false;
-  #isAbandoned = false;
+  #isSuperseded = false;
   /**
    * Whether this instance has started to write a share, or only its attestation if it keeps no
    * share on disk.
@@ -123,6 +123,12 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
 
   override get pending(): boolean {
     return this.#pending;
+  }
+
+  /** The participants whose statement this host lacks. */
+  get awaited(): readonly PeerId[] {
+    const { dealing, statements } = this.state;
+    return dealing.participants.filter((_, i) => !statements.has(i + 1));
   }
 
   /** This host's attestation, while it waits for the certificate. */
@@ -173,12 +179,13 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   }
 
   /**
-   * Stops waiting for the certificate. If this host has attested, its share stays on disk, because
-   * the certificate may exist elsewhere and still take effect.
+   * Ends a session that a later operation has made obsolete, without a refusal. If this host has
+   * attested, its share stays on disk, because the certificate may exist elsewhere and still take
+   * effect.
    */
-  abandon(error: ErrorShape): void {
+  supersede(error: ErrorShape): void {
     const waits = !this.ended || this.#pending;
-    this.#isAbandoned = true;
+    this.#isSuperseded = true;
     this.close();
     this.context.background(
       'delete session state',
@@ -254,9 +261,9 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     this.#hasWritten ||= isAttesting;
     try {
       await this.#write(effect);
-      // If the session was abandoned during the write, no statement is sent and no certificate can
+      // If the session was superseded during the write, no statement is sent and no certificate can
       // need the share.
-      if (isAttesting && this.#isAbandoned) await this.#wipePending();
+      if (isAttesting && this.#isSuperseded) await this.#wipePending();
       return { type: 'stored', name };
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
@@ -280,7 +287,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
         this.#attestation = effect.attestation;
         return;
       case 'refusal':
-        await sessions.refusals.put(this.signed, effect.refusal);
+        await sessions.refusals.put(this.signed, effect.refusal, effect.abandons);
         return;
       case 'certificate':
         await this.#variant.certified(effect.certificate, effect.keyInfo);

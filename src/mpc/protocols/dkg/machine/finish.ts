@@ -6,7 +6,7 @@
  * runs this pure state machine (the shell).
  *
  * A participant never attests before its share is on disk (invariant K1 in src/INVARIANTS.md), and
- * never refuses once its statement may have been sent (invariant K4).
+ * never wipes that share once its statement may have been sent (invariant K4).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -108,7 +108,7 @@ export function onShareStored(context: StepContext): void {
   if (state.phase === 'storing') attest(context);
 }
 
-/** Signs and sends our statement. After this, we can no longer refuse. */
+/** Signs and sends our statement. After this, we must keep the share. */
 export function attest(context: StepContext): void {
   const { state } = context;
   if (state.attestation === undefined) {
@@ -141,6 +141,7 @@ export function onStatement(context: StepContext, message: OpenedMessage<'statem
   const { state } = context;
   const author = indexOf(context, message.author);
   if (author === 0 || author === state.index) return;
+  state.responded.add(author);
   const known = state.statements.get(author);
   if (known !== undefined) {
     if (equalBytes(known.bytes, message.bytes)) return;

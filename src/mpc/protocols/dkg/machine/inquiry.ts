@@ -4,7 +4,8 @@
  * The statements of all participants form the key's certificate.
  *
  * A participant that has attested but has no certificate sends inquiries, which ask the others how
- * the session ended. It retries until it gets the certificate or another participant's refusal.
+ * the session ended. It retries until it gets the certificate or another participant's refusal, or
+ * abandons the session (abandon.ts).
  * While it waits, it may neither use nor destroy its share (invariant K4 in src/INVARIANTS.md).
  * @module
  */
@@ -21,6 +22,7 @@ import { header, indexOf, type StepContext, sendParties, sendTo, sign } from './
 /** Resends our statement, asks all other participants and schedules the next inquiry. */
 export function inquire(context: StepContext): void {
   const { state, effects } = context;
+  state.responded.clear();
   for (const packet of inquiryPackets(context)) sendParties(context, packet);
   effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
   state.inquireMs = Math.min(state.inquireMs * 2, INQUIRE_MAX_MS);

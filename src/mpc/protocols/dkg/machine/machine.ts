@@ -14,6 +14,7 @@ import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
 import { importsPrivateKey, isKeygen } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
+import { abandon, abandonIfOrphaned, onRemoved } from './abandon.ts';
 import { missingCommits, onCommit, reveal } from './commit.ts';
 import { onComplaint } from './complaint.ts';
 import { type Dealing, keygenDealing } from './dealing.ts';
@@ -106,6 +107,8 @@ export const createKeygen = (
     ended: undefined,
     pending: false,
     inquireMs: INQUIRE_MIN_MS,
+    responded: new Set(),
+    removed: new Set(),
     reportedSenders: new Set(),
   };
 };
@@ -135,7 +138,8 @@ export function stepKeygen(state: KeygenState, input: KeygenInput, deps: KeygenD
 /**
  * Recovers a session from disk after a restart. The rounds cannot continue, because their secrets
  * are lost. If this participant had attested, it asks the others for the outcome. If it had
- * refused, it resends its refusal. Otherwise it refuses now.
+ * refused, it resends its refusal, and keeps any share because it may have attested first.
+ * Otherwise it refuses now.
  */
 export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): KeygenStep {
   const context = beginStep(createKeygen(persisted.signed, deps), deps);
@@ -153,7 +157,6 @@ export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): Keyg
     const failure = failureOfRefusal(context, message);
     state.refusal = refusal;
     sendAll(context, pack('refusal', refusal));
-    if (message.author === deps.self) context.effects.push({ type: 'wipe' });
     closeSession(context);
     reportEnd(context, failure, false);
   } else if (state.index === 0) {
@@ -174,7 +177,6 @@ export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): Keyg
 }
 
 function handle(context: StepContext, input: KeygenInput): void {
-  const { state } = context;
   switch (input.type) {
     case 'start':
       start(context);
@@ -201,10 +203,16 @@ function handle(context: StepContext, input: KeygenInput): void {
       return;
     case 'timer':
       if (input.name === 'phase') onDeadline(context);
-      else if (state.phase === 'attested' || state.phase === 'watching') inquire(context);
+      else onInquiryDue(context);
       return;
     case 'connected':
       onConnected(context, input.peer);
+      return;
+    case 'removed':
+      onRemoved(context, input.peers);
+      return;
+    case 'abandon':
+      abandon(context, { code: 'CANCELLED', message: input.reason });
       return;
     case 'cancel':
       onCancel(context, input.by, input.reason);
@@ -314,6 +322,12 @@ function silent(context: StepContext): readonly number[] {
   if (state.phase === 'echo') return disagreeing(context);
   if (state.phase === 'round2') return missingRound2(context);
   return state.phase === 'attested' ? missingStatements(context) : [];
+}
+
+function onInquiryDue(context: StepContext): void {
+  abandonIfOrphaned(context);
+  const { phase } = context.state;
+  if (phase === 'attested' || phase === 'watching') inquire(context);
 }
 
 function onDeadline(context: StepContext): void {

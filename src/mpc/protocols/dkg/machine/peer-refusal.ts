@@ -25,8 +25,11 @@ export function onRefusal(context: StepContext, message: OpenedMessage<'refusal'
   // missed.
   if (complaint !== null) onComplaint(context, complaint);
   if (state.phase === 'refusing' || state.phase === 'over') return;
-  if (state.attested && state.statements.has(author)) {
-    // We have the refuser's statement, so the refusal is a lie and a certificate may already exist.
+  state.responded.add(author);
+  const mayHaveAbandoned =
+    state.phase === 'attested' && state.pending && state.signed.proposal.kind === 'keygen';
+  if (state.attested && state.statements.has(author) && !mayHaveAbandoned) {
+    // We have the refuser's statement, so a certificate may already exist.
     emit(context, 'contradiction', { party: message.author });
     return;
   }

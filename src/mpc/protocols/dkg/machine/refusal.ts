@@ -56,7 +56,12 @@ export function abort(
  * Emits the effect that stores a refusal. Nothing is sent, and no share is wiped, until the input
  * `stored` confirms the write.
  */
-export function refuse(context: StepContext, failure: Failure, refusal: Uint8Array): void {
+export function refuse(
+  context: StepContext,
+  failure: Failure,
+  refusal: Uint8Array,
+  abandons = false,
+): void {
   const { state, effects } = context;
   state.phase = 'refusing';
   state.failure = failure;
@@ -64,13 +69,12 @@ export function refuse(context: StepContext, failure: Failure, refusal: Uint8Arr
   if (state.secret !== undefined) state.dealing.wipe(state.secret);
   state.secret = undefined;
   for (const name of ['phase', 'inquire']) effects.push({ type: 'clearTimer', name });
-  effects.push({ type: 'store', name: 'refusal', refusal });
+  effects.push({ type: 'store', name: 'refusal', refusal, abandons });
 }
 
 /**
- * Broadcasts the stored refusal, which is ours or another participant's, and ends the session. Only
- * our own refusal allows us to wipe the share, because no certificate can exist without our
- * statement.
+ * Broadcasts the stored refusal, which is ours or another participant's, and ends the session. We
+ * wipe the share only if we have not attested, because then no certificate can exist.
  */
 export function onRefusalStored(context: StepContext): void {
   const { state } = context;

@@ -41,6 +41,7 @@ export const beginStep = (state: KeygenState, deps: KeygenDeps): StepContext => 
     round2: new Map(state.round2),
     statements: new Map(state.statements),
     culprits: new Set(state.culprits),
+    responded: new Set(state.responded),
     reportedSenders: new Set(state.reportedSenders),
   },
 });

@@ -23,14 +23,14 @@
  *
  * With a commitment round, `accepting` sends Commit and leads to `commit` instead (commit.ts).
  *
- * Before `attested`, every failure leads to `refusing`. A participant that has attested never
- * refuses. If its session fails, the session ends with `pending: true`, and the participant keeps
- * its share unused until it receives one of:
+ * Before `attested`, every failure leads to `refusing`. After it, a failure ends the session with
+ * `pending: true`, and the participant keeps its share unused until it receives one of:
  *
  * - The certificate, which completes the session.
  * - Another participant's refusal, which it stores and forwards. It keeps the share even then,
  *   because the refuser may have sent a statement to others, so a certificate could still appear
  *   (invariant K4 in src/INVARIANTS.md).
+ * - A reason to abandon a key generation (abandon.ts). It then refuses, and keeps the share too.
  *
  * While it waits, it sends inquiries, which ask the others how the session ended. It does so
  * periodically and whenever a participant reconnects.
@@ -108,7 +108,11 @@ export type KeygenInput =
    * A peer connected. If this participant is waiting for the outcome, it asks that peer
    * immediately.
    */
-  | { readonly type: 'connected'; readonly peer: PeerId };
+  | { readonly type: 'connected'; readonly peer: PeerId }
+  /** All participants that the roster lists as removed. */
+  | { readonly type: 'removed'; readonly peers: readonly PeerId[] }
+  /** The operator has decided to stop waiting for the certificate. */
+  | { readonly type: 'abandon'; readonly reason: string };
 
 export type KeygenOutcome =
   | {
@@ -144,7 +148,13 @@ export type KeygenEffect =
    */
   | { readonly type: 'store'; readonly name: 'attestation'; readonly attestation: Attestation }
   /** Write and sync. Keep the refusal for as long as participants may send inquiries. */
-  | { readonly type: 'store'; readonly name: 'refusal'; readonly refusal: Uint8Array }
+  | {
+      readonly type: 'store';
+      readonly name: 'refusal';
+      readonly refusal: Uint8Array;
+      /** True if this participant abandons the session, which the proposer alone cannot cause. */
+      readonly abandons: boolean;
+    }
   /** Write and sync. */
   | {
       readonly type: 'store';
@@ -154,7 +164,7 @@ export type KeygenEffect =
     }
   /**
    * Destroy the share that this session stored, if any. Emitted only after our own refusal is on
-   * disk.
+   * disk, and only if we have not attested.
    */
   | { readonly type: 'wipe' }
   /**
@@ -196,7 +206,7 @@ export interface KeygenState {
   /** This participant's index, or 0 for a proposer that only watches. */
   readonly index: number;
   readonly phase: KeygenPhase;
-  /** True once our statement may have been sent. From then on we never refuse. */
+  /** True once our statement may have been sent. From then on we never wipe the share. */
   readonly attested: boolean;
   readonly secret: DkgSecret | undefined;
   /** The other dealers' messages of the commitment round. */
@@ -222,6 +232,10 @@ export interface KeygenState {
   readonly pending: boolean;
   /** Delay before the next inquiry. */
   readonly inquireMs: number;
+  /** The participants that have sent a statement or a refusal since our last inquiry. */
+  readonly responded: ReadonlySet<number>;
+  /** The participants that have been removed from the roster. */
+  readonly removed: ReadonlySet<number>;
   /** Peers that have already been reported for an invalid packet. */
   readonly reportedSenders: ReadonlySet<PeerId>;
 }
