@@ -23,12 +23,17 @@ function isCheckoutPrivate(): boolean {
 export const ALLOWED_SKIPS: readonly AllowedSkips[] = [
   {
     reason: 'the public test vectors are not installed',
-    applies: () => !hasVectors,
+    applies: () => !hasVectors(),
     tests: {
       'test/threshold/vectors.test.ts': 'vectors',
       'test/mpc/keys/key-package.test.ts': "the library's snapshots",
       'test/threshold/sharing/repairing.test.ts': 'matches the test vectors',
     },
+  },
+  {
+    reason: 'the test vectors of BIP 32, 86 and 341 are not installed',
+    applies: () => !hasVectors('bips'),
+    tests: { 'test/threshold/derivation.test.ts': 'the vectors of' },
   },
   {
     reason: 'this machine has no loop devices',

@@ -69,6 +69,12 @@ describe('bzzz mcp', () => {
     ]);
   });
 
+  it('exports the address at a path', async () => {
+    const query = { format: 'taproot', path: 'm/0/7', network: 'signet' };
+    await ask('tools/call', { name: 'export', arguments: { key: 'deposits', ...query } });
+    expect(calls.at(-1)).toMatchObject(['GET', '/v1/keys/deposits/export', { query }]);
+  });
+
   it('returns the reason for a tool failure', async () => {
     const body = { key: 'lost', message: 'm', signature: 'ab' };
     const failed = await ask('tools/call', { name: 'verify', arguments: body });

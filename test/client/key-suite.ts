@@ -3,6 +3,7 @@ import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { keccak_256 } from '@noble/hashes/sha3.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Connector, CreateKeyOptions, ListKeysOptions } from '../../src/client/types.ts';
+import { deriveAddress } from '../../src/client/wallets/addresses.ts';
 
 const fails = (call: Promise<unknown>, code: string) =>
   expect(call).rejects.toMatchObject({ code });
@@ -97,6 +98,23 @@ export function keySuite(title: string, begin: () => Connector): void {
       expect(await bzzz.verify(name, 'pay', signature, { hash: 'keccak256' })).toBe(false);
       for (const size of [0, 2 ** 20])
         expect(await bzzz.verify(name, new Uint8Array(size), signature, options)).toBe(false);
+    });
+
+    it('exports the addresses that a client derives by itself', async () => {
+      const path = 'm/0/7';
+      const solana = await bzzz.createKey('lib-solana');
+      expect(await bzzz.exportKey(solana.name, 'solana', { path })).toBe(
+        deriveAddress('solana', solana, path),
+      );
+      const key = await bzzz.createKey('lib-taproot', { suite: 'secp256k1-tr' });
+      const address = await bzzz.exportKey(key.name, 'taproot', { path, network: 'regtest' });
+      expect(address).toMatch(/^bcrt1p/);
+      for (const one of [key, await bzzz.exportKey(key.name, 'xpub')])
+        expect(deriveAddress('taproot', one, path, { network: 'regtest' })).toBe(address);
+      await fails(
+        bzzz.exportKey(key.name, 'taproot', { network: 'main' as 'mainnet' }),
+        'BAD_REQUEST',
+      );
     });
 
     it('decrypts only with the same key, label and associated data', async () => {

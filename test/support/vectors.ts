@@ -5,10 +5,11 @@ import { resolve } from 'node:path';
 export const VECTORS =
   process.env.TEST_VECTORS ?? resolve(import.meta.dirname, '../../../shared/vectors');
 
-export const hasVectors = existsSync(VECTORS);
+export const hasVectors = (folder = ''): boolean => existsSync(resolve(VECTORS, folder));
 
-/** Whether the vectors are missing. If so, prints why the tests that need them are skipped. */
-export function lacksVectors(): boolean {
-  if (!hasVectors) console.warn(`skipped: there are no test vectors in ${VECTORS}`);
-  return !hasVectors;
+/** Whether the vectors, or one folder of them, are missing. If so, prints why tests are skipped. */
+export function lacksVectors(folder = ''): boolean {
+  const isMissing = !hasVectors(folder);
+  if (isMissing) console.warn(`skipped: there are no test vectors in ${resolve(VECTORS, folder)}`);
+  return isMissing;
 }

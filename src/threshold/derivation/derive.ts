@@ -22,7 +22,7 @@ import {
   signingKeyOf,
 } from './schemes.ts';
 
-const CURVES: Curves = {
+export const CURVES: Curves = {
   secp256k1: (point, scalar) => libsecp256k1().pointAddScalar(point, scalar, true),
   ed25519: (point, scalar) =>
     encodedEd25519.combine([point, encodedEd25519.multiplyBase(scalar)], []),

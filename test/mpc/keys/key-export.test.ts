@@ -128,10 +128,41 @@ describe('key export', () => {
     ['x25519', 'pem'],
     ['x25519', 'minisign'],
     ['tdh2', 'age'],
+    ['ed25519', 'xpub'],
+    ['ecdsa-secp256k1', 'taproot'],
+    ['secp256k1', 'taproot'],
+    ['x25519', 'solana'],
   ] as const)('refuses a %s key in %s format', async (suite, format) => {
     await expect(exported({ ...key, suite }, format)).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
     });
+  });
+
+  const solana = keyOf('ed25519', ed25519.getPublicKey(secret));
+  const taproot = keyOf('secp256k1-tr', wallet.groupKey);
+
+  it.each(['pem', 'jwk', 'jwks', 'solana'] as const)(
+    'derives an Ed25519 key as %s',
+    async (format) => {
+      const derived = { ...solana, groupKey: deriveKey(solana, [0, 7]).publicKey };
+      expect(await exported(solana, format, 'm/0/7')).toBe(await exported(derived, format));
+    },
+  );
+
+  it.each(['ssh', 'minisign', 'signify', 'zf-json'] as const)(
+    'refuses a path for %s',
+    async (format) => {
+      await expect(exported(solana, format, 'm/0')).rejects.toThrow('cannot export a derived key');
+    },
+  );
+
+  it('refuses options that the format would ignore, and an address that cannot pay', async () => {
+    await expect(exported(taproot, 'taproot-internal')).rejects.toThrow('only a derived key');
+    expect(() => exportKey(solana, 'solana', suiteOf('ed25519'), { network: 'testnet' })).toThrow(
+      'does not depend on the network',
+    );
+    const limited = { ...solana, allow: [{ form: 'jws', limits: [] }] };
+    await expect(exported(limited, 'solana')).rejects.toThrow('not allowed to create solana');
   });
 
   it('writes the public key package of the Zcash Foundation library', async () => {
@@ -145,8 +176,8 @@ describe('key export', () => {
       verifying_key: toHex(key.groupKey),
       min_signers: 2,
     });
-    const taproot = exportKey({ ...key, suite: 'secp256k1-tr' }, 'zf-json', suiteOf('ed25519'));
-    expect(Object.keys(JSON.parse(taproot).verifying_shares)).toEqual([
+    const other = exportKey({ ...key, suite: 'secp256k1-tr' }, 'zf-json', suiteOf('ed25519'));
+    expect(Object.keys(JSON.parse(other).verifying_shares)).toEqual([
       `${'00'.repeat(31)}01`,
       `${'00'.repeat(31)}02`,
     ]);

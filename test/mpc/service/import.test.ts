@@ -171,6 +171,8 @@ describe('an imported key', () => {
     }
     expect(last).toMatchObject({ state: 'done', key: { publicKey: made.publicKey } });
     await until('known here', () => cluster.node(0).deps.keyring.byName('again').length > 0);
+    const addressOf = (name: string) => party.exportKey(name, 'taproot', { path: 'm/0/7' });
+    expect(await addressOf('again')).toBe(await addressOf('native'));
     const message = utf8Bytes('same key');
     const signed = await party.sign({ key: 'again', message, fresh: false }, forever());
     expect(party.verify('native', message, fromHex(signed.signature)!)).toBe(true);
