@@ -101,8 +101,11 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
   });
 
   it('still verify after their key was replaced and retired', async () => {
-    await type(n1, steps('commits:new-key', TYPED));
-    await type(n2, steps('commits:trust-new'));
+    await type(n1, steps('commits:key', { ...TYPED, ada: 'ada-2' }));
+    await type(
+      n2,
+      steps('commits:trust', { 'ada ben': 'ada ada-2', '$name@lab.example': 'ada@lab.example' }),
+    );
     await retire('ada', n1, n2);
     await type(
       n1,
@@ -127,7 +130,7 @@ describe.skipIf(sshIsMissing)('a login key', () => {
     sshd = await Sshd.start(authorized());
     const { socket } = await n1.json<{ socket: string }>(['agent']);
     const login = async () => (await sshd.login(socket, 'true')).code;
-    await type(n1, `${steps('ssh:new-key')}\nbzzz key stop desk`);
+    await type(n1, `${steps('ssh:begin', { desk: 'desk-2' })}\nbzzz key stop desk`);
     expect(await login(), 'a server that lacks the new key').toBe(255);
     await type(n1, 'bzzz key start desk');
     expect(await login()).toBe(0);

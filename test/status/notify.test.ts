@@ -1,12 +1,12 @@
 /** Tests when notifications are due, what their text can contain, and how they are delivered. */
 
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Warning, warning } from '../../src/base/warning.ts';
 import { WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
+import { EVENTS_HELP } from '../../src/cli/commands/texts/notify-help.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type BodyFormat, encodeBody, formatFor } from '../../src/status/notify/formats.ts';
 import {
@@ -103,15 +103,11 @@ describe('warnings', () => {
   });
 
   it.each([
-    ['Each affected host', 'each'],
-    ['One host', 'one'],
-  ])('the manual lists what is sent by: %s', (who, notify) => {
-    const page = readFileSync(
-      new URL('../../docs/how-to/notifications.md', import.meta.url),
-      'utf8',
-    );
-    const rows = page.split('\n').filter((line) => line.startsWith(`| ${who} |`));
-    const listed = [...rows.join().matchAll(/`([a-z-]+)`/g)].map(([, id]) => id);
+    ['each affected host', 'each'],
+    ['one host', 'one'],
+  ])('the help lists what is sent by: %s', (who, notify) => {
+    const sections = EVENTS_HELP.split('\nSent by ').filter((text) => text.startsWith(who));
+    const listed = sections.flatMap((text) => text.split(':')[1]?.match(/[a-z-]+/g) ?? []);
     const sent = WARNING_IDS.filter((id) => WARNINGS[id].notify === notify);
     expect(listed.sort()).toEqual(sent.sort());
   });

@@ -196,6 +196,12 @@ export function addRecords(program: Command, act: Act): void {
     .option(...CONSISTENT)
     .option('--fast', 'Return the first valid replica (immutable records are always read this way)')
     .option('--sealed', 'Print the stored bytes without decrypting them')
+    .addHelpText(
+      'after',
+      `
+For a directory, --at TIME copies the files as they were at that time, even after \`bzzz rm -r\`.
+The command refuses to write through a symbolic link inside the target directory.`,
+    )
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
   program
     .command('rm')

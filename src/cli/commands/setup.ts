@@ -502,6 +502,7 @@ export function addSetup(program: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nKeep the daemon running until the command ends. If you interrupt it, the host stays a member.\n' +
+        'It skips hosts that are offline, full or stalled for 15 seconds, and fails if none is left.\n' +
         'Without a terminal, there is no confirmation prompt.',
     )
     .option(...YES)

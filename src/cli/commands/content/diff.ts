@@ -155,6 +155,12 @@ export function addDiff(program: Command, act: Act): void {
     .argument('<path>', FILE_ARGUMENT)
     .option('--from <version>', `Older version: ${VERSION_FORMS} (default: the one before --to)`)
     .option('--to <version>', 'Newer version (default: latest)')
+    .addHelpText(
+      'after',
+      `
+The command needs GNU diffutils, and exits with 0 even if the versions differ. For binary files
+and files over 8 MiB, it prints only the sizes.`,
+    )
     .action(
       act<DiffFlags>(async (context, options, [path = '']) => {
         const client = await context.client({ waitForStart: true });

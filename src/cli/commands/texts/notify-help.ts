@@ -1,0 +1,54 @@
+/**
+ * The help of `bzzz notify test`: the events that a webhook receives.
+ * @module
+ */
+
+export const EVENTS_HELP = `
+A json or teams body has the fields event, text, id, time, cluster, sender and count.
+Simultaneous events share a notification, and one of these fields lists the first 20:
+  requests  sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, any
+            warning, and hosts for a replacement. For roster.pending: change, host, approvedBy
+            and waitingFor.
+  hosts     peerId and name
+  users     name and expiresAt
+  tokens    id, name and expiresAt
+  warnings  id, severity, text, remedy and any command
+  keys      name, keyId, threshold, spare, verified and any remedy
+Names are escaped in text, so programs should read the other fields.
+
+Events without a delay:
+  approval.pending      A request of the kind sign, decrypt, change or replacement waits.
+  token.expiring, token.expired, test
+After 6 seconds:
+  roster.pending        A change of the members waits for a second host's approval.
+After notify.delay:
+  host.down, host.back  A host is unreachable, or reachable again.
+  key.cannot-sign       A key has too few usable shares online.
+  key.bad-share         A share is damaged, missing or outdated.
+  identity.copied, key.no-spare, user.expiring, user.expired, access.fork, recovery.mismatch
+After 10 minutes:
+  access.missing, access.suspended, access.no-listener, access.stale-key, snapshot.old,
+  snapshot.failed, ca.certificate, ca.constraints, ca.restored, ca.list, ca.full, ca.listener,
+  ca.overdue
+After an hour:
+  key.no-backup         The newest backups could not restore a key.
+  key.old-shares        A host retains old shares.
+  snapshot.missing      A cluster with recovery keys has no snapshot of its current keys.
+  recovery.unprotected  A holder is not on the recovery list, or has not sealed its share.
+
+Events without a description report the finding of the same name in \`bzzz help findings\`.
+
+The findings below are sent as warning.raised once they have lasted for the delay, and as
+warning.cleared once they have been absent for as long.
+Sent by each affected host after notify.delay:
+  open-files, disk, election-stopped, clock, roster-fork, terms-exhausted, policy-program,
+  self-accused, key-overdue, audit-lost, audit-unwritable
+Sent by each affected host after 10 minutes:
+  file-missing, address-missing, slow-disk, snapshot-tokens, http-listener, user-listener,
+  tls-reload, tls-expiry, local-backend, roster-recovery-refused, key-expiring, key-conflict,
+  key-unconfirmed, key-unreviewed, key-duplicate, storage-full, quota-full, files-below-quorum,
+  audit-full, audit-dropped, peer-violations, empty-setting, log-lost, record-store-full,
+  no-leader, election-term, sole-endorser, key-holder-removed, key-refresh-due,
+  key-reshare-undecided
+Sent by one host after 10 minutes:
+  files-unreadable, settings-differ, leader-program, key-history-full`;
