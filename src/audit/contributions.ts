@@ -28,7 +28,7 @@ export interface SignedContent extends Attribution {
   readonly key: string;
   readonly keyId: string;
   readonly messageHash: string;
-  /** The hash and derivation path of an ECDSA request. */
+  /** The hash of an ECDSA request, and the derivation path. */
   readonly hash?: string;
   readonly path?: string;
   readonly what: ParsedMessage;

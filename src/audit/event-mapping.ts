@@ -32,7 +32,7 @@ export interface SessionMetadata extends Attribution {
   readonly keyId?: string | undefined;
   readonly purpose?: string | undefined;
   readonly messageHash?: string | undefined;
-  /** The hash and derivation path of an ECDSA request. */
+  /** The hash of an ECDSA request, and the derivation path. */
   readonly hash?: string;
   readonly path?: string;
   readonly meta?: string | undefined;

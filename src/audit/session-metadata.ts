@@ -8,9 +8,9 @@ import { toHex } from '../base/bytes.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { SessionResponse } from '../mpc/api/responses.ts';
 import type { Keyring } from '../mpc/keys/keyring.ts';
-import { ecdsaFields } from '../mpc/policy/ecdsa-request.ts';
 import { isSigning, keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';
+import { optionFields, optionsOf } from '../mpc/signing-options.ts';
 import type { Proposal } from '../mpc/types.ts';
 import type { SessionMetadata } from './event-mapping.ts';
 import type { KeyDirectory } from './key-references.ts';
@@ -41,7 +41,7 @@ export const sessionMetadata =
       keyId,
       purpose: purpose === '' ? undefined : purpose,
       messageHash: messageHash && toHex(messageHash),
-      ...(isSigning(known.signed) && ecdsaFields(known.signed.proposal.ecdsa)),
+      ...(isSigning(known.signed) && optionFields(optionsOf(known.signed.proposal))),
       meta: known.meta,
       ...known.client,
     };

@@ -92,10 +92,14 @@ class WebKeys implements KeyBackend {
 
   async sign(key: string, message: Uint8Array, { hash, path }: VerifyOptions): Promise<Signed> {
     if ((hash ?? path) !== undefined) {
-      throw new BzzzError('NOT_SUPPORTED', 'the mock backend does not support ECDSA in browsers', {
-        why: 'only ECDSA keys accept a hash or a derivation path',
-        hint: 'use the real or hybrid backend',
-      });
+      throw new BzzzError(
+        'NOT_SUPPORTED',
+        'the mock backend does not support ECDSA or derivation paths in browsers',
+        {
+          why: 'it signs with the Ed25519 keys of Web Crypto',
+          hint: 'use the real or hybrid backend',
+        },
+      );
     }
     const generated =
       this.#pairs.get(key) ?? crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']);

@@ -61,7 +61,7 @@ export interface SignOptions extends CallOptions {
    * @default sha256
    */
   readonly hash?: 'sha256' | 'keccak256' | 'none' | undefined;
-  /** `ecdsa-secp256k1` keys only: a non-hardened BIP 32 path, such as `m/0/7`. */
+  /** A non-hardened path such as `m/0/7`, for `ed25519`, `secp256k1-tr` and `ecdsa-secp256k1` keys. */
   readonly path?: string | undefined;
   /** The content whose hash is in the message, such as EIP-712 typed data, for holders to review. */
   readonly shown?: Uint8Array | undefined;

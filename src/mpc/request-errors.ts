@@ -165,3 +165,10 @@ export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: stri
   const hint = REFUSAL_HINTS.get(rule)?.(key);
   return hint === undefined ? {} : { hint };
 }
+
+/** @param outdated the holders that lack the tag of a feature of release 0.7. */
+export const needsUpgrade = (message: string, outdated: readonly PeerId[]): BzzzError =>
+  new BzzzError('NOT_SUPPORTED', message, {
+    why: `these holders are not known to run bzzz 0.7 or later: ${outdated.join(', ')}`,
+    hint: 'upgrade them, and check that they are online',
+  });

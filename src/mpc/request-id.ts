@@ -6,23 +6,24 @@
 
 import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
 import { taggedHashHex } from '../base/bytes.ts';
-import type { EcdsaOptions } from './types.ts';
+import { optionsOf } from './signing-options.ts';
+import type { WireOptions } from './types.ts';
 
 /** The values that identify a signing request. */
-export interface RequestParts {
+export interface RequestParts extends WireOptions {
   readonly clusterId: ClusterId;
   readonly keyId: KeyId;
   readonly purpose: string;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
-  /** Only for ECDSA keys. */
-  readonly ecdsa?: EcdsaOptions | undefined;
 }
 
 /** Returns the tagged SHA-256 of the parts, in hex. */
 export function requestIdOf(request: RequestParts): RequestId {
-  const { clusterId, keyId, purpose, messageHash, ecdsa } = request;
-  const parts = [clusterId, keyId, purpose, messageHash];
-  if (ecdsa === undefined) return taggedHashHex('bzzz/request/1', ...parts) as RequestId;
-  return taggedHashHex('bzzz/request/2', ...parts, ecdsa.hash, ecdsa.path.join('/')) as RequestId;
+  const { clusterId, keyId, purpose, messageHash } = request;
+  const { hash, path } = optionsOf(request);
+  const id = (domain: string, ...options: readonly string[]): RequestId =>
+    taggedHashHex(domain, clusterId, keyId, purpose, messageHash, ...options) as RequestId;
+  if (hash !== undefined) return id('bzzz/request/2', hash, path.join('/'));
+  return path.length === 0 ? id('bzzz/request/1') : id('bzzz/request/3', path.join('/'));
 }

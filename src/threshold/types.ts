@@ -33,6 +33,14 @@ export interface SigningKey {
   readonly verifyingShares: readonly Uint8Array[];
 }
 
+/** A derived key and its relation to the group key. Compute it from the path, with `deriveKey`. */
+export interface Derivation {
+  /** The point `(negate ? -groupKey : groupKey) + tweak * G`. */
+  readonly publicKey: Uint8Array;
+  readonly negate: boolean;
+  readonly tweak: bigint;
+}
+
 /** One party's secret share. The owner of the object must wipe `signingShare` after use. */
 export interface KeyShare {
   readonly index: number;
@@ -101,7 +109,7 @@ export interface HashedMessage {
   /** H4 of the message, an input of the binding factors (RFC 9591 §4.4). */
   readonly h4: Uint8Array;
   /**
-   * Digests from `StreamingHashes.challenge`, keyed by group commitment in hex. Suite functions
+   * Digests from `StreamingHashes.challenge`, keyed by `challengeName`. Suite functions
    * throw INTERNAL if the digest that they need is missing.
    */
   readonly challenges: ReadonlyMap<string, Uint8Array>;
@@ -300,6 +308,10 @@ export interface FrostSuite extends Sharing {
    */
   readonly streaming?: StreamingHashes;
 
+  /** Returns this party's share of a derived key. It reveals `share`, so the caller must wipe it. */
+  deriveShare(share: KeyShare, derivation: Derivation): KeyShare;
+  /** Returns the public data of a derived key, for the functions below. */
+  derivePublic(key: SigningKey, derivation: Derivation): SigningKey;
   /** Generates a nonce pair and its commitment (RFC 9591 §5.1). */
   commit(
     share: KeyShare,

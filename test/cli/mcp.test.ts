@@ -270,28 +270,40 @@ describe('a slow signature', () => {
 
   it('is requested once, and its result is kept until a call collects it', async () => {
     const { requests, signing } = daemon();
-    expect(await signing.sign('k', 'm', NEVER)).toMatchObject({ status: 'pending' });
-    expect(await signing.sign('k', 'm', NEVER)).toMatchObject({ status: 'pending' });
+    expect(await signing.sign({ key: 'k', message: 'm' }, NEVER)).toMatchObject({
+      status: 'pending',
+    });
+    expect(await signing.sign({ key: 'k', message: 'm' }, NEVER)).toMatchObject({
+      status: 'pending',
+    });
     requests[0]?.resolve({ signature: 'ab' });
-    expect(await signing.sign('other', 'm', NEVER)).toMatchObject({ status: 'pending' });
-    expect(await signing.sign('k', 'm', NEVER)).toEqual({ signature: 'ab' });
+    expect(await signing.sign({ key: 'other', message: 'm' }, NEVER)).toMatchObject({
+      status: 'pending',
+    });
+    expect(await signing.sign({ key: 'k', message: 'm' }, NEVER)).toEqual({ signature: 'ab' });
     expect(requests).toHaveLength(2);
   });
 
   it('reports a denial once, without asking the operators again', async () => {
     const { requests, signing } = daemon();
-    await signing.sign('k', 'm', NEVER);
+    await signing.sign({ key: 'k', message: 'm' }, NEVER);
     requests[0]?.reject(new BzzzError('REFUSED_BY_POLICY', 'denied'));
-    await expect(signing.sign('k', 'm', NEVER)).rejects.toThrow('denied');
+    await expect(signing.sign({ key: 'k', message: 'm' }, NEVER)).rejects.toThrow('denied');
     expect(requests).toHaveLength(1);
-    expect(await signing.sign('k', 'm', NEVER)).toMatchObject({ status: 'pending' });
+    expect(await signing.sign({ key: 'k', message: 'm' }, NEVER)).toMatchObject({
+      status: 'pending',
+    });
   });
 
   it('is withdrawn by cancelling the first call, or at the end, but not by a later call', async () => {
     const { requests, signing } = daemon();
-    await expect(signing.sign('k', 'first', AbortSignal.abort())).rejects.toThrow('interrupted');
-    await signing.sign('k', 'second', NEVER);
-    await expect(signing.sign('k', 'second', AbortSignal.abort())).rejects.toThrow('interrupted');
+    await expect(signing.sign({ key: 'k', message: 'first' }, AbortSignal.abort())).rejects.toThrow(
+      'interrupted',
+    );
+    await signing.sign({ key: 'k', message: 'second' }, NEVER);
+    await expect(
+      signing.sign({ key: 'k', message: 'second' }, AbortSignal.abort()),
+    ).rejects.toThrow('interrupted');
     expect(requests.map(({ signal }) => signal.aborted)).toEqual([true, false]);
     signing.close();
     expect(requests[1]?.signal.aborted).toBe(true);
@@ -300,32 +312,38 @@ describe('a slow signature', () => {
   it('is refused while too many others are pending', async () => {
     const { requests, signing } = daemon();
     await Promise.all(
-      Array.from({ length: MAX_PENDING }, (_, i) => signing.sign('k', `${i}`, NEVER)),
+      Array.from({ length: MAX_PENDING }, (_, i) =>
+        signing.sign({ key: 'k', message: `${i}` }, NEVER),
+      ),
     );
-    await expect(signing.sign('k', 'more', NEVER)).rejects.toMatchObject({ code: 'BUSY' });
+    await expect(signing.sign({ key: 'k', message: 'more' }, NEVER)).rejects.toMatchObject({
+      code: 'BUSY',
+    });
     requests[0]?.resolve({});
-    await signing.sign('k', '1', NEVER);
-    expect(await signing.sign('k', 'more', NEVER)).toMatchObject({ status: 'pending' });
+    await signing.sign({ key: 'k', message: '1' }, NEVER);
+    expect(await signing.sign({ key: 'k', message: 'more' }, NEVER)).toMatchObject({
+      status: 'pending',
+    });
   });
 
   it('is refused beyond that limit in a burst too, and is not sent later', async () => {
     const { requests, signing } = daemon();
     const results = await Promise.allSettled(
-      Array.from({ length: 300 }, (_, i) => signing.sign('k', `${i}`, NEVER)),
+      Array.from({ length: 300 }, (_, i) => signing.sign({ key: 'k', message: `${i}` }, NEVER)),
     );
     expect(requests).toHaveLength(MAX_PENDING);
     expect(results.slice(MAX_PENDING)).toMatchObject(
       Array.from({ length: 300 - MAX_PENDING }, () => ({ reason: { code: 'BUSY' } })),
     );
     requests[0]?.resolve({});
-    await signing.sign('k', '1', NEVER);
+    await signing.sign({ key: 'k', message: '1' }, NEVER);
     expect(requests).toHaveLength(MAX_PENDING);
   });
 
   it('is queued in a burst of quick signatures', async () => {
     const { requests, signing } = daemon(60_000);
     const burst = Array.from({ length: MAX_PENDING + 1 }, (_, i) =>
-      signing.sign('k', `${i}`, NEVER),
+      signing.sign({ key: 'k', message: `${i}` }, NEVER),
     );
     await vi.waitFor(() => expect(requests).toHaveLength(MAX_PENDING));
     for (const { resolve } of requests) resolve({ signature: 'ab' });

@@ -38,7 +38,7 @@ export function request(
     message: toBytes(message),
     shown: typeof shown === 'string' ? utf8Bytes(shown) : shown,
   };
-  return hashRequest(signer, { ...content, ecdsa: { hash, path: [] } }, '22' as ClusterId);
+  return hashRequest(signer, { ...content, options: { hash, path: [] } }, '22' as ClusterId);
 }
 export const parse = (...args: Parameters<typeof request>) => request(...args).parsed();
 export const rows = (...args: Parameters<typeof request>) =>

@@ -25,6 +25,7 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
   'src/threshold/decrypt/partials.ts': 'multiplies a point by the share',
   'src/threshold/dkls/signer.ts': 'computes ECDSA nonces and fragments',
+  'src/threshold/frost/derived.ts': 'adds a tweak to the share',
   'src/threshold/frost/rounds.ts': 'computes FROST nonces and signature shares',
   'src/threshold/sharing/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
   'src/threshold/sharing/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',

@@ -26,7 +26,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/mpc/certificate/',
     'src/mpc/keys/',
     'src/mpc/proposal.ts',
-    'src/mpc/ecdsa-options.ts',
+    'src/mpc/signing-options.ts',
     'src/mpc/key-config.ts',
     'src/roster/entry.ts',
     'src/roster/genesis.ts',

@@ -3,12 +3,13 @@
  * element is its own discrete logarithm modulo a prime, so Feldman's equations hold but nothing is
  * secret. This suite cannot sign.
  */
+
 import { equalBytes, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
 import { reveal, Secret } from '../../src/threshold/secret.ts';
 import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/threshold/types.ts';
-import { inverse, scalarBytes, toyShareProofs } from './toy-suite.ts';
+import { inverse, scalarBytes, TOY_DERIVATION, toyShareProofs } from './toy-suite.ts';
 
 /** 2^127 - 1. */
 const Q = (1n << 127n) - 1n;
@@ -69,6 +70,7 @@ export function toyDkg(): FrostSuite {
     use: 'frost',
     name: 'ed25519',
     pointBytes: 32,
+    ...TOY_DERIVATION,
     dkgRound1(index, threshold, _parties, random) {
       const c = Array.from({ length: threshold }, () => randomScalar(random));
       const commitments = c.map(scalarBytes);

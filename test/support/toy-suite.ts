@@ -6,10 +6,12 @@
  * `sign` deliberately accepts used nonces. Only the state machine then prevents nonce reuse,
  * and {@link ToySuite.violations} records any failure to do so.
  */
+
 import { sha256, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
+import { challengeName } from '../../src/threshold/frost/hashed.ts';
 import { reveal, Secret } from '../../src/threshold/secret.ts';
 import type {
   FrostSuite,
@@ -60,6 +62,15 @@ const lambda = (index: number, indexes: readonly number[]): bigint =>
     .filter((other) => other !== index)
     .reduce((l, other) => mod(l * BigInt(other) * inverse(BigInt(other - index))), 1n);
 
+/** Toy keys sign only at the empty path. */
+export const TOY_DERIVATION: Pick<FrostSuite, 'deriveShare' | 'derivePublic'> = {
+  deriveShare: ({ index, signingShare }) => ({ index, signingShare: signingShare.copy() }),
+  derivePublic(key, { tweak }) {
+    if (tweak !== 0n) throw new BzzzError('INTERNAL', 'toy keys have no derivation');
+    return key;
+  },
+};
+
 /** Adapts a one-shot hash function to the incremental interface. */
 const incrementalHash = (finish: (bytes: Uint8Array) => Uint8Array): IncrementalHash => {
   const parts: Uint8Array[] = [];
@@ -74,7 +85,7 @@ const boundOf = (message: Message): Uint8Array =>
 
 function challengeOf(r: Uint8Array, groupKey: Uint8Array, message: Message): bigint {
   if (message instanceof Uint8Array) return hashScalar('challenge', r, groupKey, message);
-  const digest = message.challenges.get(toHex(r));
+  const digest = message.challenges.get(challengeName(r, groupKey));
   if (digest === undefined) throw new BzzzError('INTERNAL', 'an unknown challenge');
   return mod(BigInt(`0x${toHex(digest)}`));
 }
@@ -193,6 +204,7 @@ export function toySuite(): ToySuite {
     checkPublic: unsupported,
     ...toyShareProofs,
     verifyingShareOf: ({ signingShare }) => reveal(signingShare).slice(),
+    ...TOY_DERIVATION,
     commit(share, random) {
       const nonces: SigningNonces = { secret: 'nonces' };
       const pair = { hiding: randomScalar(random), binding: randomScalar(random) };

@@ -2,11 +2,13 @@
  * Runs published FROST test vectors through the `FrostSuite` interface. The vector files are not in the
  * repository, and the tests are skipped without them.
  */
+
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { fromHex, sha256, toHex } from '../../src/base/bytes.ts';
 import type { Random } from '../../src/base/ports.ts';
+import { challengeName } from '../../src/threshold/frost/hashed.ts';
 import { reveal, Secret } from '../../src/threshold/secret.ts';
 import { FROST_SUITES, type FrostSuiteName } from '../../src/threshold/suite-names.ts';
 import { frostSuiteOf } from '../../src/threshold/suites/index.ts';
@@ -93,7 +95,7 @@ function hashed(
   const h4 = hash(streaming.h4());
   const nonce = streaming.groupCommitment(key, list, h4);
   const challenge = hash(streaming.challenge(nonce, key.groupKey));
-  const challenges = new Map([[toHex(nonce), challenge]]);
+  const challenges = new Map([[challengeName(nonce, key.groupKey), challenge]]);
   return {
     length: message.length / 2,
     sha256: sha256(hex(message)),

@@ -23,7 +23,7 @@ import { isPaged, MAX_PAGE_NAMES } from '../../base/key-page.ts';
 import { LIMITS } from '../../base/limits.ts';
 import * as r from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
-import type { EcdsaFields } from '../../mpc/policy/ecdsa-request.ts';
+import type { OptionFields } from '../../mpc/policy/request-options.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
 import type { Node } from '../../node/node.ts';
 import { Secret } from '../../threshold/secret.ts';
@@ -37,7 +37,7 @@ import { evidenceField, useEvidence } from './approvals.ts';
 const signQuery = z.strictObject({
   key: reference.optional(),
   fresh: flagParam,
-  ...r.ecdsaFields,
+  ...r.optionFields,
   meta: r.meta,
   timeoutMs: countParam(LIMITS.signRequestMs).optional(),
   evidence: evidenceField,
@@ -47,8 +47,8 @@ const signBody = r.signRequest.extend({ evidence: evidenceField });
 
 type SignCall = Call<z.output<typeof signQuery>, z.output<typeof signBody> | undefined>;
 
-/** Returns the ECDSA options of a request, from the body or else the query. */
-const ecdsaFieldsOf = (body: EcdsaFields | undefined, query: EcdsaFields): EcdsaFields => ({
+/** Returns the hash and path of a request, from the body or else the query. */
+const optionFieldsOf = (body: OptionFields | undefined, query: OptionFields): OptionFields => ({
   hash: body?.hash ?? query.hash,
   path: body?.path ?? query.path,
 });
@@ -86,7 +86,7 @@ function describeSignature(
   // A streamed message may not have been read completely, so its hash is unknown.
   if (result === undefined && call.stream !== undefined) return {};
   const messageHash = result?.messageHash ?? toHex(sha256(messageOf(call, call.body)));
-  const { hash, path } = result ?? ecdsaFieldsOf(call.body, call.query);
+  const { hash, path } = result ?? optionFieldsOf(call.body, call.query);
   const options = { ...(hash && { hash }), ...(path && { path }) };
   const approvedBy = result?.decisions && approversOf(result.decisions);
   const outcome = {
@@ -325,7 +325,7 @@ export const verify = operation({
     action: 'key.verify',
     describe: (_call, result) => (result?.valid === false ? { outcome: 'failed' } : undefined),
   },
-  query: z.strictObject({ signature: z.string().max(1_024).optional(), ...r.ecdsaFields }),
+  query: z.strictObject({ signature: z.string().max(1_024).optional(), ...r.optionFields }),
   body: r.verifyRequest,
   binary: 'buffer',
   response: s.verified,
@@ -333,7 +333,7 @@ export const verify = operation({
     const { params, query } = call;
     const body = call.bytes === undefined ? call.body : undefined;
     const signature = decodeField('signature', body?.signature ?? query.signature ?? '', 'hex');
-    const options = ecdsaFieldsOf(body, query);
+    const options = optionFieldsOf(body, query);
     return {
       valid: node.party.verify(params.name ?? '', messageOf(call, body), signature, options),
     };
@@ -371,7 +371,7 @@ export const sign = operation({
       message: call.stream ? withHeartbeat(call.stream, call) : messageOf(call, body),
       shown:
         body?.shown === undefined ? undefined : decodeField('shown', body.shown, body.encoding),
-      ...ecdsaFieldsOf(body, query),
+      ...optionFieldsOf(body, query),
       fresh: (body?.fresh ?? false) || query.fresh,
       share: body?.share,
       meta: body?.meta ?? query.meta,

@@ -46,7 +46,7 @@ async function serve(context: Context, given: readonly string[] | undefined): Pr
     client,
     systemClock,
     context.timeoutMs ?? SIGN_WAIT_MS,
-    (key, hash) => ownRequest(context, isSigning(key, hash), context.signal),
+    (key, hash, path) => ownRequest(context, isSigning(key, hash, path), context.signal),
   );
   const send = (line: string): void => context.data(`${line}\n`);
   const server = new McpServer({

@@ -36,6 +36,12 @@ const SLACK_MS = 5_000;
 const CALL_AGAIN =
   'call sign again with the same key and message; the request stays open, and operators are not asked twice';
 
+interface Arguments {
+  readonly key: string;
+  readonly message: string;
+  readonly path?: string | undefined;
+}
+
 interface Request {
   readonly outcome: Promise<SignResponse>;
   readonly withdraw: AbortController;
@@ -65,14 +71,18 @@ const tooMany = (): BzzzError =>
   });
 
 /** Finds a request that waits for approval by users, and so has no session on a host yet. */
-type FindPending = (key: string, messageHash: string) => Promise<SessionResponse | undefined>;
+type FindPending = (
+  key: string,
+  messageHash: string,
+  path: string,
+) => Promise<SessionResponse | undefined>;
 
 export class McpSignRequests {
   readonly #findPending: FindPending | undefined;
   readonly #client: ControlClient;
   readonly #clock: Clock;
   readonly #waitMs: number;
-  /** Keyed by message hash and key name, oldest first. */
+  /** Keyed by message hash, key name and path, oldest first. */
   readonly #requests = new Map<string, Request>();
   readonly #connections = new Semaphore(MAX_PENDING, MAX_QUEUED);
 
@@ -90,14 +100,11 @@ export class McpSignRequests {
    * @throws BUSY, INTERRUPTED, or the error of the request. A failed request is forgotten, so a
    * later call starts a new one.
    */
-  async sign(
-    key: string,
-    message: string,
-    cancelled: AbortSignal,
-  ): Promise<SignResponse | PendingSignature> {
+  async sign(input: Arguments, cancelled: AbortSignal): Promise<SignResponse | PendingSignature> {
+    const { key, message, path = 'm' } = input;
     const messageHash = sha256(message);
-    const id = `${messageHash} ${key}`;
-    const request = this.#requests.get(id) ?? this.#start(id, key, message);
+    const id = JSON.stringify([messageHash, key, path]);
+    const request = this.#requests.get(id) ?? this.#start(id, input);
     const done = new AbortController();
     request.callers++;
     await Promise.race([
@@ -118,7 +125,11 @@ export class McpSignRequests {
       return request.outcome;
     }
     request.isReported = true;
-    return { status: 'pending', ...(await this.#progressOf(key, messageHash)), next: CALL_AGAIN };
+    return {
+      status: 'pending',
+      ...(await this.#progressOf(key, messageHash, path)),
+      next: CALL_AGAIN,
+    };
   }
 
   /** Withdraws all open requests. */
@@ -127,7 +138,7 @@ export class McpSignRequests {
     this.#requests.clear();
   }
 
-  #start(id: string, key: string, message: string): Request {
+  #start(id: string, input: Arguments): Request {
     const reported = [...this.#requests].filter(([, { isReported }]) => isReported);
     const uncollected = reported.filter(([, { isSettled }]) => isSettled);
     if (reported.length - uncollected.length >= MAX_PENDING) throw tooMany();
@@ -138,7 +149,7 @@ export class McpSignRequests {
       request.isSent = true;
       try {
         return await this.#client.until(withdraw.signal).invoke('POST /v1/sign', {
-          json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
+          json: { ...input, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
           timeoutMs: LIMITS.signRequestMs + SLACK_MS,
         });
       } finally {
@@ -164,10 +175,11 @@ export class McpSignRequests {
   async #progressOf(
     key: string,
     messageHash: string,
+    path: string,
   ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
     let sessions: readonly SessionResponse[];
     try {
-      const pending = await this.#findPending?.(key, messageHash);
+      const pending = await this.#findPending?.(key, messageHash, path);
       if (pending !== undefined) {
         const { sessionId, waitingFor = [] } = pending;
         const reason = `pending approval: approvers must run \`bzzz session approve ${sessionId}\``;
@@ -184,6 +196,7 @@ export class McpSignRequests {
       (one) =>
         one.endedAt === undefined &&
         one.messageHash === messageHash &&
+        (one.path ?? 'm') === path &&
         (one.key === key || one.keyId?.startsWith(key) === true),
     );
     if (session === undefined) return { reason: 'the signature is not ready yet' };

@@ -46,6 +46,10 @@ const address = unicode.describe(
   'File path, such as handbook/page.md, or record address, such as ucxl://shared:notes@PROJECT:handbook/page.md, where PROJECT is any project name',
 );
 const message = unicode.describe('Message as text');
+const path = z
+  .string()
+  .optional()
+  .describe('Derivation path, such as m/0/7; by default, the key itself');
 const pending = z.looseObject({ status: z.literal('pending') });
 
 interface ContentResponse {
@@ -110,7 +114,12 @@ export const TOOLS: readonly Tool[] = [
     name: 'verify',
     kind: 'read',
     doc: 'Verify a signature of a message with a key',
-    input: z.strictObject({ key, message, signature: z.string().describe('Signature in hex') }),
+    input: z.strictObject({
+      key,
+      message,
+      path,
+      signature: z.string().describe('Signature in hex'),
+    }),
     call: (client, { key: name, ...body }) =>
       client.invoke('POST /v1/keys/:name/verify', {
         params: { name },
@@ -159,8 +168,8 @@ export const TOOLS: readonly Tool[] = [
     doc:
       'Sign a message with a threshold key. If the request needs approval, the result can be ' +
       '{"status":"pending"}. Call sign again with the same arguments to get the signature',
-    input: z.strictObject({ key, message }),
-    call: (_client, input, { signing, signal }) => signing.sign(input.key, input.message, signal),
+    input: z.strictObject({ key, message, path }),
+    call: (_client, input, { signing, signal }) => signing.sign(input, signal),
     // Mark "pending" as an error, because programs expect a signature in every successful result.
     isError: (result) => pending.safeParse(result).success,
   }),

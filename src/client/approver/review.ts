@@ -13,8 +13,8 @@ import { describeRaw, rawMessage } from '../../formats/raw.ts';
 import type { RequestSummary } from '../../formats/types.ts';
 import { ECDSA_HASHES } from '../../formats/types.ts';
 import { pendingContent } from '../../mpc/api/approval-schemas.ts';
-import { parseEcdsaOptions } from '../../mpc/policy/ecdsa-request.ts';
 import { hashRequest } from '../../mpc/policy/request.ts';
+import { parseOptions } from '../../mpc/policy/request-options.ts';
 import { decryptionSummary } from '../../mpc/review/decryption.ts';
 import { type Detail, listRow, row } from '../../mpc/review/detail.ts';
 import { requestDetails } from '../../mpc/review/message.ts';
@@ -59,21 +59,22 @@ function signingDisplay(
   subject: SignSubject,
   { message, shown }: Content,
 ): Display {
+  const path = subject.path === undefined ? [] : [row('path', escapeText(subject.path))];
   if (message === undefined) {
     const text = `message with SHA-256 ${toHex(subject.messageHash)}`;
     const warning = 'the host has not sent the message; to approve it, supply a copy with --file';
-    return { what: { form: 'raw', text, fields: {} }, details: [row('warning', warning)] };
+    return { what: { form: 'raw', text, fields: {} }, details: [row('warning', warning), ...path] };
   }
   if (message.length > LIMITS.signMessageBytes) {
     const what = describeRaw(rawMessage(message, subject.messageHash));
-    return { what, details: [row('note', 'the message is identical to your copy')] };
+    return { what, details: [row('note', 'the message is identical to your copy'), ...path] };
   }
   const hash = ECDSA_HASHES.find((name) => name === subject.hash);
   if (hash !== subject.hash) throw falseResponse(host, 'sent a request with an unknown hash');
   const groupKey = new Uint8Array(Buffer.from(view.key.groupKey, 'hex'));
   const key = { ...view.key, keyId: view.key.keyId as KeyId, groupKey, purpose: '' };
-  const ecdsa = parseEcdsaOptions(key, { hash, path: subject.path });
-  const request = hashRequest(key, { message, shown, ecdsa }, clusterId);
+  const options = parseOptions(key, { hash, path: subject.path });
+  const request = hashRequest(key, { message, shown, options }, clusterId);
   return { what: request.parsed(), details: requestDetails(request) };
 }
 

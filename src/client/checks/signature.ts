@@ -6,10 +6,11 @@
 import type { KeyId } from '../../base/brands.ts';
 import { sha256, toBase32, toHex } from '../../base/bytes.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../base/errors.ts';
+import { parseOptions } from '../../mpc/policy/request-options.ts';
 import { examineSignature } from '../../mpc/protocols/sign/signed-request.ts';
 import { requestIdOf } from '../../mpc/request-id.ts';
-import { parsePath } from '../../threshold/derivation/path.ts';
-import { isDecryptionSuite, isEcdsaSuite } from '../../threshold/suite-names.ts';
+import { wireOptions } from '../../mpc/signing-options.ts';
+import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import { messageDigest } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
@@ -25,20 +26,18 @@ export interface SignRequest extends Pick<SignOptions, 'hash' | 'path' | 'fresh'
 function isGenuine(
   { link: { clusterId, clusterName } }: LoginState,
   key: SigningKey,
-  { message, hash = 'sha256', path }: SignRequest,
+  { message, hash, path }: SignRequest,
   signed: Signature,
 ): boolean {
   const { suite, purpose } = key;
   if (isDecryptionSuite(suite)) return false;
-  const ecdsa = isEcdsaSuite(suite)
-    ? { hash, path: path === undefined ? [] : parsePath(suite, path) }
-    : undefined;
+  const options = parseOptions(key, { hash, path });
   const request = {
     clusterId,
     keyId: key.keyId as KeyId,
     purpose,
     messageHash: sha256(message),
-    ecdsa,
+    ...wireOptions(options),
   };
   const signature = Buffer.from(String(signed?.signature), 'hex');
   const { isValid, fields } = examineSignature(key, { ...request, signature }, message);
@@ -48,7 +47,7 @@ function isGenuine(
     signed.address === null
       ? null
       : `ucxl://mpc:sign@${clusterName}:${toBase32(Buffer.from(requestId, 'hex'))}/result`;
-  const digest = ecdsa && toHex(messageDigest(hash, message));
+  const digest = options.hash && toHex(messageDigest(options.hash, message));
   return Object.entries({
     hash: undefined,
     path: undefined,

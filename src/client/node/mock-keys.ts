@@ -13,15 +13,15 @@ import { createKeyRequest, verifyRequest } from '../../mpc/api/requests.ts';
 import { exportQuery } from '../../mpc/api/responses.ts';
 import { checkComposition } from '../../mpc/composition.ts';
 import { exportPublicKey } from '../../mpc/keys/public-export.ts';
-import {
-  ecdsaFields,
-  parseEcdsaOptions,
-  prepareEcdsa,
-  verifyAnyEncoding,
-} from '../../mpc/policy/ecdsa-request.ts';
 import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import {
+  parseOptions,
+  prepareSigning,
+  verifyWithOptions,
+} from '../../mpc/policy/request-options.ts';
 import { checkSuiteOptions, withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
 import { KEY_NAME } from '../../mpc/proposal.ts';
+import { optionFields } from '../../mpc/signing-options.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import { RISTRETTO } from '../../threshold/decrypt/groups.ts';
 import {
@@ -39,7 +39,7 @@ import { hostRandom } from '../host-clock.ts';
 import { pageOf } from '../key-pages.ts';
 import { type KeyBackend, PEER, type Signed } from '../mock.ts';
 import type { Key, Routes } from '../types.ts';
-import { newKeyPair, SCHNORR, signEcdsa } from './mock-signers.ts';
+import { newKeyPair, signEcdsa, signSchnorr } from './mock-signers.ts';
 
 interface Entry extends Pick<Key, 'name' | 'suite'> {
   readonly keyId: KeyId;
@@ -49,7 +49,7 @@ interface Entry extends Pick<Key, 'name' | 'suite'> {
 }
 
 const HOSTS = 3;
-const ecdsaOptions = verifyRequest.pick({ hash: true, path: true }).strip();
+const signOptions = verifyRequest.pick({ hash: true, path: true }).strip();
 
 /** A key may have more holders than the mock has hosts. */
 const peerAt = (i: number): string =>
@@ -64,9 +64,6 @@ const MEMBERS = Array.from({ length: HOSTS }, (_, i) => ({
 }));
 
 const idOf = (host: string): string => resolveMember(MEMBERS, host);
-
-const ecdsaOf = (key: Entry, message: Uint8Array, fields: object) =>
-  prepareEcdsa(key, message, parseEcdsaOptions(key, validate('query', ecdsaOptions, fields)));
 
 function newKey(body: unknown): Entry {
   const request = validate('body', createKeyRequest, body);
@@ -117,20 +114,22 @@ export class MockKeys implements KeyBackend {
     return this.#keys.size;
   }
 
-  sign(name: string, message: Uint8Array, options: object): Signed {
+  sign(name: string, message: Uint8Array, fields: object): Signed {
     const key = this.#find(name) ?? firstUseKey(name);
-    const ecdsa = ecdsaOf(key, message, options);
+    const options = parseOptions(key, validate('query', signOptions, fields));
+    const { derived, ecdsa } = prepareSigning(key, message, options);
     const signature = ecdsa
       ? signEcdsa(ecdsa, key.secret)
-      : SCHNORR[frostSuiteOf(key.suite).name].sign(message, key.secret);
+      : signSchnorr(frostSuiteOf(key.suite).name, message, key.secret, derived);
     this.#keys.set(key.name, key);
     return {
       key: key.name,
       keyId: key.keyId,
       signature: toHex(signature),
       suite: key.suite,
-      publicKey: ecdsa ? toHex(ecdsa.publicKey) : key.view.publicKey,
-      ...(ecdsa && { ...ecdsaFields(ecdsa), digest: toHex(ecdsa.digest) }),
+      publicKey: toHex(suiteOf(key.suite).publicKeyBytes(derived.publicKey)),
+      ...optionFields(options),
+      ...(ecdsa && { digest: toHex(ecdsa.digest) }),
     };
   }
 
@@ -229,9 +228,7 @@ function verify(key: Entry, body: unknown): boolean {
   const request = validate('body', verifyRequest, body);
   const message = decodeField('message', request.message, request.encoding);
   const signature = decodeField('signature', request.signature, 'hex');
-  const ecdsa = ecdsaOf(key, message, request);
-  if (ecdsa !== undefined) return verifyAnyEncoding(ecdsa, message, signature);
-  return frostSuiteOf(key.suite).verify(key.groupKey, message, signature);
+  return verifyWithOptions(key, message, signature, request);
 }
 
 function encrypt(key: Entry, body: unknown): Routes['POST /v1/keys/{name}/encrypt']['result'] {

@@ -3,13 +3,17 @@
  * same format as a cluster's.
  * @module
  */
+
 import { ed25519, ristretto255_FROST } from '@noble/curves/ed25519.js';
 import { p256, p256_FROST } from '@noble/curves/nist.js';
 import { schnorr, secp256k1, secp256k1_FROST } from '@noble/curves/secp256k1.js';
+import { bytesToNumberLE } from '@noble/curves/utils.js';
+import { sha512 } from '../../base/bytes.ts';
 import type { EcdsaRequest } from '../../mpc/policy/ecdsa-request.ts';
 import { EDWARDS, hashToScalar, RISTRETTO } from '../../threshold/decrypt/groups.ts';
 import type { FrostSuiteName, SuiteName } from '../../threshold/suite-names.ts';
 import { encodeSignature } from '../../threshold/suites/ecdsa-encoding.ts';
+import type { Derivation } from '../../threshold/types.ts';
 import { hostRandom } from '../host-clock.ts';
 
 const PUBLIC_KEYS: Readonly<Record<SuiteName, (secret: Uint8Array) => Uint8Array>> = {
@@ -30,7 +34,7 @@ export function newKeyPair(suite: SuiteName): { secret: Uint8Array; groupKey: Ui
   return { secret, groupKey: PUBLIC_KEYS[suite](secret) };
 }
 
-export const SCHNORR: Readonly<
+const SCHNORR: Readonly<
   Record<FrostSuiteName, { sign(message: Uint8Array, secret: Uint8Array): Uint8Array }>
 > = {
   ed25519,
@@ -39,6 +43,34 @@ export const SCHNORR: Readonly<
   p256: p256_FROST,
   ristretto255: ristretto255_FROST,
 };
+
+/** RFC 8032 §5.1.6 with a derived scalar, which has no seed. */
+function signEd25519(message: Uint8Array, seed: Uint8Array, derived: Derivation): Uint8Array {
+  const { BASE, Fn } = ed25519.Point;
+  const hash = (...parts: Uint8Array[]): bigint =>
+    Fn.create(bytesToNumberLE(sha512(Buffer.concat(parts))));
+  const { scalar, prefix } = ed25519.utils.getExtendedPublicKey(seed);
+  const nonce = hash(prefix, derived.publicKey, message);
+  const commitment = BASE.multiply(nonce).toBytes();
+  const challenge = hash(commitment, derived.publicKey, message);
+  const response = Fn.create(nonce + challenge * (scalar + derived.tweak));
+  return Buffer.concat([commitment, Fn.toBytes(response)]);
+}
+
+export function signSchnorr(
+  suite: FrostSuiteName,
+  message: Uint8Array,
+  secret: Uint8Array,
+  derived: Derivation,
+): Uint8Array {
+  if (derived.tweak === 0n) return SCHNORR[suite].sign(message, secret);
+  if (suite === 'ed25519') return signEd25519(message, secret, derived);
+  const { Fn } = secp256k1.Point;
+  // The group key is the even one of the secret's point and its negation.
+  const isOdd = secp256k1.getPublicKey(secret)[0] === 3;
+  const root = isOdd === derived.negate ? Fn.fromBytes(secret) : Fn.neg(Fn.fromBytes(secret));
+  return schnorr.sign(message, Fn.toBytes(Fn.add(root, derived.tweak)));
+}
 
 export function signEcdsa({ suite, digest, tweak }: EcdsaRequest, secret: Uint8Array): Uint8Array {
   const curve = suite === 'ecdsa-p256' ? p256 : secp256k1;

@@ -200,14 +200,15 @@ export const forgetRequest = z.strictObject({
 });
 export type ForgetKeysRequest = ViewOf<typeof forgetRequest>;
 
-/** The fields of signing and verification requests that only ECDSA keys accept. */
-export const ecdsaFields = {
+/** The fields of signing and verification requests that only some suites accept. */
+export const optionFields = {
   hash: z.enum(ECDSA_HASHES).optional().meta({
     description:
       'ECDSA keys only: hash to apply to the message (default: sha256). With `none`, the message is a 32-byte digest.',
   }),
   path: z.string().max(256).optional().meta({
-    description: 'ecdsa-secp256k1 keys only: non-hardened BIP 32 path, such as m/0/7',
+    description:
+      'ed25519, secp256k1-tr and ecdsa-secp256k1 keys only: non-hardened derivation path, such as m/0/7',
   }),
 };
 
@@ -219,7 +220,7 @@ export const signRequest = z.strictObject({
     description:
       'Original content whose hash is in the message, encoded as specified by `encoding`. Holders and approvers use it to review the request.',
   }),
-  ...ecdsaFields,
+  ...optionFields,
   meta,
   /** Sign again even if a cached result exists. */
   fresh: z.boolean().default(false),
@@ -251,7 +252,7 @@ export const verifyRequest = z.strictObject({
     .meta({ description: 'Message to verify, encoded as specified by `encoding`' }),
   encoding,
   signature: z.string().max(1_024).meta({ description: 'hex' }),
-  ...ecdsaFields,
+  ...optionFields,
 });
 
 export const settleShareRequest = z.strictObject({

@@ -393,8 +393,8 @@ export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text
 export const lentShare = exportedShare.extend({ receipt: z.string() });
 export type LentShareResponse = ViewOf<typeof lentShare>;
 
-/** The hash and derivation path of a signing request. Present only for ECDSA keys. */
-const ecdsaFields = { hash: z.enum(ECDSA_HASHES).optional(), path: z.string().optional() };
+/** A signing request's hash and path. Other keys than ECDSA keys have only a non-empty path. */
+const optionFields = { hash: z.enum(ECDSA_HASHES).optional(), path: z.string().optional() };
 
 const caller = z.string().meta({
   description:
@@ -421,7 +421,7 @@ export const signature = z.strictObject({
   suite: z.enum(SUITES),
   /** SHA-256 of the message, whatever `hash` is. */
   messageHash: hex,
-  ...ecdsaFields,
+  ...optionFields,
   /** ECDSA keys only: the 32 bytes that were signed. */
   digest: hex.optional(),
   signers: z.array(peerId),
@@ -508,7 +508,7 @@ const approval = z.strictObject({
   messageHash: hex,
   /** In bytes. 0 for a decryption. */
   messageSize: count,
-  ...ecdsaFields,
+  ...optionFields,
   /** The parsed message. Absent if the daemon is an older version that has not been restarted. */
   what: parsedMessage.optional(),
   meta,
@@ -564,7 +564,7 @@ export const session = z.strictObject({
   requester: peerId.optional(),
   /** Signing only: SHA-256 of the message. */
   messageHash: hex.optional(),
-  ...ecdsaFields,
+  ...optionFields,
   /** Identical for all requests with the same key and the same message or ciphertext. */
   requestId: hex.optional(),
   /** Signing only: identical for all sessions that one client call started. */

@@ -11,8 +11,9 @@ import { LIMITS } from '../../base/limits.ts';
 import { hasWrongChecksum } from '../../formats/ethereum/address.ts';
 import { isSshSuite, isStandardSuite } from '../../formats/types.ts';
 import type { RosterView } from '../../roster/types.ts';
-import type { SuiteName } from '../../threshold/suite-names.ts';
+import { isDerivationSuite, type SuiteName } from '../../threshold/suite-names.ts';
 import { allow } from '../key-config.ts';
+import { limitsPath } from '../policy/formats/path-limit.ts';
 import { parseRules } from '../policy/formats/rule-text.ts';
 import { badRequest, membership } from '../runtime/plan.ts';
 import { checkMember } from '../selection.ts';
@@ -56,6 +57,8 @@ export function checkRules(requested: readonly string[], suite: SuiteName): read
       'create an ed25519 key, or allow only the raw format',
     );
   }
+  if (rules.some(limitsPath) && !isDerivationSuite(suite))
+    throw badRequest(`${suite} keys do not support derivation paths`, 'remove the limit path');
   if (allow.safeParse(rules).success) return rules;
   throw badRequest(
     `signing rules exceed the limit for one key (${counted(rules.length, 'rule')} specified)`,

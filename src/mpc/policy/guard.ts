@@ -35,12 +35,13 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { refusalHint } from '../request-errors.ts';
+import { optionFields } from '../signing-options.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import { isUnattended } from './authority.ts';
-import { type EcdsaFields, ecdsaFields, parseEcdsaOptions } from './ecdsa-request.ts';
 import { parseRule } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
 import type { SigningRequest } from './request.ts';
+import { type OptionFields, parseOptions } from './request-options.ts';
 
 /** Signed statements, as `signStatement` encodes them. */
 export interface Evidence {
@@ -228,6 +229,8 @@ function whyOutside(
     rules.map((rule) => parseRule(rule)),
     parsed,
     wallMs,
+    undefined,
+    { suite: content.key.suite, path: content.options.path },
   );
 }
 
@@ -262,8 +265,8 @@ function differenceOf(subject: Subject, { key, operation }: KeyRequest): string 
     if (subject.publicKey && !equalBytes(subject.publicKey, key.groupKey)) return 'public key';
     if (content === undefined) return undefined;
     if (!equalBytes(subject.messageHash, content.messageHash)) return 'message';
-    const options = refusing('evidence', key, () => parseEcdsaOptions(key, subject as EcdsaFields));
-    const [wanted, actual] = [ecdsaFields(options), ecdsaFields(content.ecdsa)];
+    const options = refusing('evidence', key, () => parseOptions(key, subject as OptionFields));
+    const [wanted, actual] = [optionFields(options), optionFields(content.options)];
     if (wanted.hash !== actual.hash) return 'hash function';
     if (wanted.path !== actual.path) return 'derivation path';
     return (subject.note ?? '') === (content.meta ?? '') ? undefined : 'note';

@@ -16,8 +16,8 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import type { EcdsaHash, RequestSummary } from '../../formats/types.ts';
+import { optionFields } from '../signing-options.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
-import { ecdsaFields } from './ecdsa-request.ts';
 import type { SigningRequest } from './request.ts';
 import { stableSummary } from './stable-summary.ts';
 
@@ -38,7 +38,7 @@ export interface PolicyInput {
   readonly message: string | null;
   /** ECDSA keys only: the hash that turns the message into the signed digest. */
   readonly hash?: EcdsaHash;
-  /** ECDSA keys only: the derivation path, which is `m` for the key itself. */
+  /** The derivation path. For the key itself, it is `m` with ECDSA and otherwise absent. */
   readonly path?: string;
   /** The message as this host parsed it. */
   readonly what: RequestSummary;
@@ -56,7 +56,7 @@ export type PolicyHook = (input: PolicyInput) => Promise<PolicyDecision>;
 
 function policyInput(
   { sid, proposal }: SignedProposal<SignProposal>,
-  { key, message, ecdsa, parsed, meta }: SigningRequest,
+  { key, message, options, parsed, meta }: SigningRequest,
 ): PolicyInput {
   const { keyId, name, suite, policy } = key;
   const what = parsed();
@@ -71,7 +71,7 @@ function policyInput(
     messageHash: toHex(proposal.messageHash),
     messageSize: message.length,
     message: isShort ? toHex(message) : null,
-    ...ecdsaFields(ecdsa),
+    ...optionFields(options),
     what: { ...what, text: stableSummary(what) },
     ...(meta === undefined ? {} : { meta }),
   };

@@ -15,6 +15,7 @@ import { userIdOf } from '../../formats/files/openpgp-write.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
+import { optionsOf } from '../signing-options.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateCa } from './ca-config.ts';
 import { validateRules } from './formats/rule-text.ts';
@@ -194,7 +195,11 @@ export function checkSigning(
     refuse(`the requested purpose does not match the purpose of key ${key.name}`, 'purpose');
   }
   checkProposalMatchesKey(proposal, key);
-  const request = hashRequest(key, { ...content, ecdsa: proposal.ecdsa }, context.roster.clusterId);
+  const request = hashRequest(
+    key,
+    { ...content, options: optionsOf(proposal) },
+    context.roster.clusterId,
+  );
   checkMessage(key, request, context.wallMs, context.roster.clusterName);
   checkMessageHash(proposal, request);
   return request;
@@ -217,12 +222,13 @@ export const sizeOf = ({ message, shown }: Sized = { message: null }): number =>
  */
 export function checkMessage(
   key: KeyInfo,
-  { message, parsed }: SigningRequest,
+  { message, parsed, options }: SigningRequest,
   wallMs: number,
   clusterName: string,
 ): void {
-  const { name, allow } = key;
-  const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName));
+  const { name, suite, allow } = key;
+  const signer = { suite, path: options.path };
+  const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName), signer);
   // Put the reason in the error message, which is the only part that remote requesters receive.
   if (why !== undefined)
     refuse(`key ${name} cannot sign "${parsed().text}": ${why}`, 'form', { key: name });

@@ -13,9 +13,11 @@ import { describeDigest, describeRaw, rawMessage } from '../../formats/raw.ts';
 import { isStandardSuite, type ParsedMessage } from '../../formats/types.ts';
 import type { Message } from '../../threshold/types.ts';
 import { requestIdOf } from '../request-id.ts';
-import type { EcdsaOptions, KeyInfo, Origin, SignProposal } from '../types.ts';
+import { wireOptions } from '../signing-options.ts';
+import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../types.ts';
 import type { Clearance } from './authority.ts';
-import { type EcdsaRequest, prepareEcdsa, withAccount } from './ecdsa-request.ts';
+import { withAccount } from './ecdsa-request.ts';
+import { type PreparedSigning, prepareSigning } from './request-options.ts';
 
 /** The bytes that accompany a signing request. */
 export interface Content {
@@ -37,15 +39,13 @@ const MESSAGE_HEADROOM_BYTES = 4_096;
 export type DecodingKey = Pick<KeyInfo, 'keyId' | 'purpose' | 'suite' | 'groupKey'>;
 
 /** A message with the key that is to sign it. Create it only with {@link hashRequest}. */
-export interface SigningRequest<Key = KeyInfo> extends Content {
+export interface SigningRequest<Key = KeyInfo> extends Content, PreparedSigning {
   readonly key: Key;
   /** Returns the parsed message. It parses on the first call and caches the result. */
   readonly parsed: () => ParsedMessage;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
-  /** Present exactly if the key is an ECDSA key. */
-  readonly ecdsa?: EcdsaRequest | undefined;
-  /** Equal on all hosts for the same key, purpose, message and ECDSA options. */
+  /** Equal on all hosts for the same key, purpose, message and options. */
   readonly requestId: RequestId;
   /** The requester's note. It is neither signed with the key nor part of the request id. */
   readonly meta?: string | undefined;
@@ -57,11 +57,15 @@ export interface SigningRequest<Key = KeyInfo> extends Content {
 
 /**
  * @throws TOO_LARGE if an in-memory message or its preimage is larger than 1 MiB; the errors of
- * `prepareEcdsa`.
+ * `prepareSigning`.
  */
 export function hashRequest<Key extends DecodingKey>(
   key: Key,
-  { message, shown: preimage, ecdsa: options }: Content & { ecdsa?: EcdsaOptions | undefined },
+  {
+    message,
+    shown: preimage,
+    options = { path: [] },
+  }: Content & { readonly options?: SigningOptions },
   clusterId: ClusterId,
 ): SigningRequest<Key> {
   const inMemory = message instanceof Uint8Array;
@@ -74,15 +78,24 @@ export function hashRequest<Key extends DecodingKey>(
   }
   checkPreimageSize(message, preimage);
   const messageHash = inMemory ? sha256(message) : message.sha256;
-  const { keyId, purpose, suite, groupKey } = key;
-  const ecdsa = prepareEcdsa(key, message, options);
-  const requestId = requestIdOf({ clusterId, keyId, purpose, messageHash, ecdsa });
+  const { keyId, purpose, suite } = key;
+  const prepared = prepareSigning(key, message, options);
+  const { ecdsa, derived } = prepared;
+  // Formats compare the keys in a message with the key that signs it.
+  const groupKey = derived.publicKey;
+  const requestId = requestIdOf({
+    clusterId,
+    keyId,
+    purpose,
+    messageHash,
+    ...wireOptions(options),
+  });
   let cached: ParsedMessage | undefined;
   const parse = (): ParsedMessage => {
     if (ecdsa?.hash === 'none') return describeDigest(ecdsa.digest);
     if (ecdsa?.hash === 'keccak256' && inMemory) {
       const input = { message, messageHash, preimage, groupKey };
-      return withAccount(parseKeccakMessage(suite, input), ecdsa);
+      return withAccount(parseKeccakMessage(suite, input), groupKey, options.path);
     }
     const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
     // Verifiers of the structured formats do not accept the signatures of other suites.
@@ -95,7 +108,7 @@ export function hashRequest<Key extends DecodingKey>(
     cached ??= parse();
     return cached;
   };
-  return { key, message, shown: preimage, parsed, messageHash, ecdsa, requestId };
+  return { key, message, shown: preimage, parsed, messageHash, ...prepared, requestId };
 }
 
 function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): void {
@@ -142,7 +155,7 @@ export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): v
 }
 
 /**
- * @throws BAD_MESSAGE if the proposal does not match the request's message or ECDSA options
+ * @throws BAD_MESSAGE if the proposal does not match the request's message or options
  * (invariant S2).
  */
 export function checkMessageHash(

@@ -13,7 +13,6 @@ import {
 } from '../../formats/types.ts';
 import { formatPath } from '../../threshold/derivation/path.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
-import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';
 import { contentRows, type Detail, listRow, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
@@ -55,15 +54,23 @@ function rawDetails({ message, preimage }: MessageInput, parsed: ParsedMessage):
   ];
 }
 
-/** Shows which key of a derivation tree would sign, and which digest. */
-const ecdsaRows = (
-  { suite, hash, path, digest, publicKey }: EcdsaRequest,
-  { form }: ParsedMessage,
-): readonly Detail[] => [
-  ...(form.startsWith('eth-') ? [row('account', ethereumAddress(publicKey))] : []),
-  ...(suite === 'ecdsa-secp256k1' ? [row('path', formatPath(path))] : []),
-  row('digest', `${toHex(digest)} (hash: ${hash})`),
-];
+/** Shows which key of a derivation tree would sign, and for ECDSA which digest. */
+function signerRows({
+  key,
+  options,
+  derived,
+  ecdsa,
+  parsed,
+}: SigningRequest<DecodingKey>): readonly Detail[] {
+  const hasPath = options.path.length > 0 || key.suite === 'ecdsa-secp256k1';
+  return [
+    ...(parsed().form.startsWith('eth-')
+      ? [row('account', ethereumAddress(derived.publicKey))]
+      : []),
+    ...(hasPath ? [row('path', formatPath(options.path))] : []),
+    ...(ecdsa ? [row('digest', `${toHex(ecdsa.digest)} (hash: ${ecdsa.hash})`)] : []),
+  ];
+}
 
 function sniffedFormatRows({ fields: { resembles } }: ParsedMessage): readonly Detail[] {
   if (!Array.isArray(resembles) || resembles.length === 0) return [];
@@ -78,22 +85,17 @@ export const messageDetails = (input: MessageInput, parsed: ParsedMessage): read
   DECODERS[parsed.form](input, parsed) ?? contentRows(input.message);
 
 /** Like {@link messageDetails}, for a request whose message may be too large to hold in memory. */
-export function requestDetails({
-  key,
-  message,
-  shown: preimage,
-  ecdsa,
-  parsed,
-}: SigningRequest<DecodingKey>): readonly Detail[] {
+export function requestDetails(request: SigningRequest<DecodingKey>): readonly Detail[] {
+  const { key, message, shown: preimage, derived, parsed } = request;
   if (message instanceof Uint8Array) {
-    const { suite, groupKey } = key;
+    const [suite, groupKey] = [key.suite, derived.publicKey];
     const input = { message, preimage, groupKey, ...(isStandardSuite(suite) ? { suite } : {}) };
     const { revoking } = parsed().fields;
-    const details = [
+    return [
       ...(Array.isArray(revoking) ? [listRow('revoking', revoking)] : []),
       ...messageDetails(input, parsed()),
+      ...signerRows(request),
     ];
-    return ecdsa === undefined ? details : [...details, ...ecdsaRows(ecdsa, parsed())];
   }
   return [
     row('size', counted(message.length, 'byte')),
@@ -102,5 +104,6 @@ export function requestDetails({
       'too large to display; compare the SHA-256 hash with the output of `sha256sum FILE`',
     ),
     ...sniffedFormatRows(parsed()),
+    ...signerRows(request),
   ];
 }

@@ -29,7 +29,7 @@ export interface Ciphersuite<P extends FROSTPoint<P>> {
    * `compute_challenge` (RFC 9591 §4.6).
    * @param groupKey the normalised group key.
    */
-  computeChallenge(groupCommitment: Uint8Array, groupKey: P, message: Uint8Array): bigint;
+  computeChallenge(groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): bigint;
   /** Absent if the suite can only sign messages that fit in memory. */
   readonly hashed?: HashedParts;
   /** Post-processes the summed commitments of a new key. Taproot applies its tweak here. */

@@ -15,8 +15,19 @@ type Parts<P extends FROSTPoint<P>> = Pick<
   'hashed' | 'computeChallenge' | 'verify'
 >;
 
-function digestOf({ challenges }: HashedMessage, groupCommitment: Uint8Array): Uint8Array {
-  const digest = challenges.get(toHex(groupCommitment));
+/**
+ * Identifies a challenge of one message. It includes the public key, because with the challenge of a
+ * related key, anyone could turn that key's signature into one that seems valid for this key.
+ */
+export const challengeName = (groupCommitment: Uint8Array, groupKey: Uint8Array): string =>
+  `${toHex(groupCommitment)} ${toHex(groupKey)}`;
+
+function digestOf(
+  { challenges }: HashedMessage,
+  groupCommitment: Uint8Array,
+  groupKey: Uint8Array,
+): Uint8Array {
+  const digest = challenges.get(challengeName(groupCommitment, groupKey));
   assert(digest !== undefined, 'challenge hash must be computed before signing');
   return digest;
 }
@@ -29,16 +40,16 @@ function requireHashed({ hashed }: { readonly hashed?: HashedParts }): HashedPar
 /** Returns a challenge function that accepts both in-memory and hashed messages. */
 export const challengeOfAny =
   <P extends FROSTPoint<P>>(parts: Parts<P>) =>
-  (groupCommitment: Uint8Array, groupKey: P, message: Message): bigint =>
+  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message): bigint =>
     message instanceof Uint8Array
       ? parts.computeChallenge(groupCommitment, groupKey, message)
-      : requireHashed(parts).toScalar(digestOf(message, groupCommitment));
+      : requireHashed(parts).toScalar(digestOf(message, groupCommitment, groupKey));
 
 /** Returns a verifier that accepts both in-memory and hashed messages. */
 export const verifyAny =
   <P extends FROSTPoint<P>>(parts: Parts<P>, pointBytes: number) =>
   (groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean => {
     if (message instanceof Uint8Array) return parts.verify(groupKey, message, signature);
-    const digest = digestOf(message, signature.subarray(0, pointBytes));
+    const digest = digestOf(message, signature.subarray(0, pointBytes), groupKey);
     return requireHashed(parts).verify(groupKey, digest, signature);
   };

@@ -173,5 +173,5 @@ export function checkCommitment<P extends FROSTPoint<P>>(
  */
 export const computeChallenge =
   <P extends FROSTPoint<P>>(group: Group<P>, tag = group.context + HASH_TAGS.H2) =>
-  (groupCommitment: Uint8Array, groupKey: P, message: Uint8Array): bigint =>
-    hashToScalar(group, tag, Buffer.concat([groupCommitment, groupKey.toBytes(), message]));
+  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): bigint =>
+    hashToScalar(group, tag, Buffer.concat([groupCommitment, groupKey, message]));

@@ -8,8 +8,7 @@
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { toHex } from '../../base/bytes.ts';
-import { decodePoint, type Group } from '../groups/group.ts';
+import type { Group } from '../groups/group.ts';
 import type { Message, NonceCommitment, SigningKey } from '../types.ts';
 import {
   type BindingFactors,
@@ -33,15 +32,6 @@ const CACHED_PACKAGES = 64;
 /** A cache entry. The challenge is added once it is known. */
 interface CacheEntry extends Pick<PackageValues, 'groupCommitment' | 'bindingFactors'> {
   challenge?: bigint;
-}
-
-/** The number of group keys that are kept in validated form. */
-const CACHED_KEYS = 64;
-
-/** A valid group key, normalized as it is hashed. */
-interface HashedKey<P> {
-  readonly point: P;
-  readonly bytes: Uint8Array;
 }
 
 type WithGroupKey = Pick<SigningKey, 'groupKey'>;
@@ -69,26 +59,16 @@ export interface PackageFunctions {
 /** @param computeChallenge the suite's challenge function, from RFC 9591 §4.6 or BIP 340. */
 export function packageValues<P extends FROSTPoint<P>>(
   group: Group<P>,
-  computeChallenge: (groupCommitment: Uint8Array, groupKey: P, message: Message) => bigint,
+  computeChallenge: (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message) => bigint,
 ): PackageFunctions {
   const cache = new BoundedMap<string, CacheEntry>(CACHED_PACKAGES);
-  const groupKeys = new BoundedMap<string, HashedKey<P>>(CACHED_KEYS);
-  const hashedKeyOf = ({ groupKey }: WithGroupKey): HashedKey<P> => {
-    const name = toHex(groupKey);
-    const known = groupKeys.get(name);
-    if (known !== undefined) return known;
-    const point = group.normalise(decodePoint(group, 'public key', groupKey));
-    const hashedKey = { point, bytes: point.toBytes() };
-    groupKeys.set(name, hashedKey);
-    return hashedKey;
-  };
   const entryOf = (
     key: WithGroupKey,
     commitments: readonly NonceCommitment[],
     h4: Uint8Array,
     own?: OwnCommitment,
   ): CacheEntry => {
-    const prefix = rhoInputPrefix(group, hashedKeyOf(key).bytes, commitments, h4);
+    const prefix = rhoInputPrefix(group, group.normalise(key.groupKey), commitments, h4);
     const name = prefix.toString('latin1');
     const cached = cache.get(name);
     if (cached !== undefined) return cached;
@@ -104,7 +84,7 @@ export function packageValues<P extends FROSTPoint<P>>(
       const values = entryOf(key, commitments, h4, own);
       values.challenge ??= computeChallenge(
         values.groupCommitment,
-        hashedKeyOf(key).point,
+        group.normalise(key.groupKey),
         message,
       );
       return { ...values, challenge: values.challenge };

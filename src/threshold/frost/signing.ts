@@ -8,6 +8,7 @@ import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { BzzzError } from '../../base/errors.ts';
 import type { FrostSuite, Sharing, SigningNonces } from '../types.ts';
 import { type Ciphersuite, internal } from './ciphersuite.ts';
+import { deriving } from './derived.ts';
 import { challengeOfAny } from './hashed.ts';
 import { checkCommitment } from './helpers.ts';
 import { packageValues } from './package-values.ts';
@@ -40,6 +41,7 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
         groupCommitment: suite.groupCommitmentOf,
       },
     }),
+    ...deriving(group),
     commit(share, random) {
       const pair = internal(() => commit(group, share, random));
       const handle: SigningNonces = Object.freeze({ secret: 'nonces' });

@@ -40,7 +40,7 @@ export interface Group<P extends FROSTPoint<P>> {
   /** A faster implementation of the same group, if there is one. */
   readonly encoded?: EncodedGroup;
   /** Returns the group key as it is hashed: with even y for BIP 340, otherwise unchanged. */
-  normalise(groupKey: P): P;
+  normalise(groupKey: Uint8Array): Uint8Array;
   /** True if `normalise` would leave this encoded element unchanged. */
   isNormal(element: Uint8Array): boolean;
 }

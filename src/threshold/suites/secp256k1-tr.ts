@@ -3,9 +3,8 @@
  * under the x-only key.
  *
  * Key generation tweaks the key with an empty Merkle root (BIP 341), like the Zcash Foundation's
- * `frost-secp256k1-tr`, so that no participant can hide a script path in the key. Tweaking at
- * signing time instead would require sending the tweak to every signer and binding every signature
- * share to the tweak.
+ * `frost-secp256k1-tr`, so that no participant can hide a script path in the key. A derived key
+ * gets its own tweak (derivation/schemes.ts).
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -51,7 +50,7 @@ const group: Group<KoblitzPoint> = {
   decodeProofPoint: (bytes) =>
     decodePoint(group, 'DKG proof', new Uint8Array(Buffer.concat([Uint8Array.of(2), bytes]))),
   encoded: encodedSecp256k1,
-  normalise: evenY,
+  normalise: (groupKey) => Uint8Array.of(2, ...groupKey.subarray(1)),
   // Prefix 2 means even y (SEC 1 v2 §2.3.3).
   isNormal: (element) => element[0] === 2,
 };
@@ -93,7 +92,9 @@ export const secp256k1TrSuite: FrostSuite = createSuite<KoblitzPoint>({
   frost: schnorr_FROST,
   // The BIP 340 challenge is the tagged hash of x(R), x(P) and the message.
   computeChallenge(nonce, groupKey, message) {
-    const parts = [new Uint8Array(nonce.subarray(1)), xOnly(groupKey), new Uint8Array(message)];
+    const parts = [nonce.subarray(1), groupKey.subarray(1), message].map(
+      (one) => new Uint8Array(one),
+    );
     const digest = schnorr.utils.taggedHash('BIP0340/challenge', ...parts);
     return Point.Fn.create(BigInt(`0x${Buffer.from(digest).toString('hex')}`));
   },

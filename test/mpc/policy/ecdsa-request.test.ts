@@ -3,13 +3,14 @@ import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, SessionId } from '../../../src/base/brands.ts';
 import { scalarBytes, utf8Bytes } from '../../../src/base/bytes.ts';
-import { parseEcdsaOptions, verifyAnyEncoding } from '../../../src/mpc/policy/ecdsa-request.ts';
+import { verifyAnyEncoding } from '../../../src/mpc/policy/ecdsa-request.ts';
 import { checkProgram, type PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
 import {
   checkMessageHash,
   checkProposalMatchesKey,
   hashRequest,
 } from '../../../src/mpc/policy/request.ts';
+import { parseOptions } from '../../../src/mpc/policy/request-options.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openResult,
@@ -18,7 +19,7 @@ import {
   verifyResult,
 } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
-import type { EcdsaOptions, KeyInfo, SignProposal } from '../../../src/mpc/types.ts';
+import type { KeyInfo, SigningOptions, SignProposal } from '../../../src/mpc/types.ts';
 import { encodeSignature, signatureToDer } from '../../../src/threshold/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../src/threshold/suites/index.ts';
 import { peer, toyOpen, toySigner } from '../protocols/sign/net.ts';
@@ -34,11 +35,11 @@ const key = {
   parties: signers.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' })),
 } as unknown as KeyInfo;
 const message = utf8Bytes('exactly thirty-two bytes of text');
-const options: EcdsaOptions = { hash: 'keccak256', path: [0, 7] };
-const requestFor = (ecdsa: EcdsaOptions | undefined, bytes = message) =>
-  hashRequest(key, { message: bytes, ecdsa }, clusterId);
+const options: SigningOptions = { hash: 'keccak256', path: [0, 7] };
+const requestFor = (chosen: SigningOptions, bytes = message) =>
+  hashRequest(key, { message: bytes, options: chosen }, clusterId);
 const request = requestFor(options);
-const OTHERS: readonly EcdsaOptions[] = [
+const OTHERS: readonly SigningOptions[] = [
   { ...options, hash: 'sha256' },
   { ...options, hash: 'none' },
   ...[[], [0], [7, 0], [0, 7, 0]].map((path) => ({ ...options, path })),
@@ -69,13 +70,13 @@ it('every hash and path has its own request id', () => {
   expect(new Set(ids).size).toBe(OTHERS.length + 2);
 });
 
-it('only ECDSA keys accept the options', () => {
-  const other = { name: 'release', suite: 'ed25519' } as const;
-  expect(parseEcdsaOptions(key, {})).toEqual({ hash: 'sha256', path: [] });
-  expect(parseEcdsaOptions(other, {})).toBeUndefined();
-  expect(() => parseEcdsaOptions(other, { hash: 'sha256' })).toThrow('cannot choose a hash');
-  expect(() => parseEcdsaOptions(other, { path: 'm' })).toThrow('do not support derivation');
-  expect(() => requestFor(undefined)).toThrow('do not match the suite');
+it('a suite accepts only its own options', () => {
+  const other = { name: 'release', suite: 'secp256k1' } as const;
+  expect(parseOptions(key, {})).toEqual({ hash: 'sha256', path: [] });
+  expect(parseOptions(other, {})).toEqual({ path: [] });
+  expect(() => parseOptions(other, { hash: 'sha256' })).toThrow('cannot choose a hash');
+  expect(() => parseOptions(other, { path: 'm' })).toThrow('do not support derivation');
+  expect(() => requestFor({ path: [] })).toThrow('do not match the suite');
 });
 
 describe('a proposal', () => {

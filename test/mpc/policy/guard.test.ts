@@ -187,7 +187,11 @@ describe('G1: a guarded key', () => {
 
   it('binds the ECDSA options', async () => {
     const key = { ...guarded, suite: wallet.suite, groupKey: wallet.groupKey };
-    const content = hashRequest(key, { message, ecdsa: { hash: 'keccak256', path: [7] } }, CLUSTER);
+    const content = hashRequest(
+      key,
+      { message, options: { hash: 'keccak256', path: [7] } },
+      CLUSTER,
+    );
     const ask = (options: object) =>
       decide(
         { subject: { ...subject, ...options } },

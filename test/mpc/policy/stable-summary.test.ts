@@ -11,7 +11,12 @@ import { SIGNED, type Signed, signed } from '../../formats/vectors/vectors.ts';
 async function summaryOf(vector: Signed): Promise<string> {
   const hook = vi.fn<PolicyHook>(async () => ({ ok: true }));
   const session = { proposal: { messageHash: new Uint8Array(32) } };
-  const request = { key: {}, message: vector.message, parsed: () => parseMessage(vector) };
+  const request = {
+    key: {},
+    options: { path: [] },
+    message: vector.message,
+    parsed: () => parseMessage(vector),
+  };
   await checkProgram(hook, session as never, request as never);
   return hook.mock.calls[0]![0].what.text;
 }

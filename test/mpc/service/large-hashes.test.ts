@@ -2,12 +2,16 @@
  * Tests one host's handling of large messages: their challenge hashes and the limit on concurrent
  * transfers.
  */
+
 import { createHash } from 'node:crypto';
+import { ed25519 } from '@noble/curves/ed25519.js';
 import { expect, it } from 'vitest';
 import { contentPin } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import { LargeMessages } from '../../../src/mpc/protocols/sign/large-messages.ts';
+import { deriveKey } from '../../../src/threshold/derivation/derive.ts';
+import { challengeName } from '../../../src/threshold/frost/hashed.ts';
 import { frostSuiteOf, SUITE_TABLE } from '../../../src/threshold/suites/index.ts';
 import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
@@ -15,22 +19,25 @@ import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger } from '../../support/world.ts';
 import { keyInfo, peer } from '../protocols/sign/net.ts';
 
-it('a large message gets a separate challenge for each key, in either order', async () => {
+it('a large message gets a separate challenge for each key and path', async () => {
   const bytes = randomContent('two keys', 2_000_000);
   const spool = new MemorySpools().join(peer(1));
   const deps = { spool, clock: steadyClock, log: quietLogger, suites: SUITE_TABLE };
   const large = new LargeMessages(deps);
-  const keys = [1, 2].map((fill) => {
-    const parts = { groupKey: new Uint8Array(32).fill(fill), commitments: [], verifyingShares: [] };
-    return keyInfo(2, 3, frostSuiteOf('ed25519'), parts);
+  const signers = [1, 2].flatMap((fill) => {
+    const groupKey = ed25519.getPublicKey(new Uint8Array(32).fill(fill));
+    const parts = { groupKey, commitments: [], verifyingShares: [] };
+    const key = keyInfo(2, 3, frostSuiteOf('ed25519'), parts);
+    return [[], [0], [1]].map((path) => ({ key, derived: deriveKey(key, path) }));
   });
   const groupCommitment = new Uint8Array(32).fill(9);
-  for (const key of keys) {
-    const message = await large.receive(inParts(bytes), key);
-    expect(message.challenges.size).toBe(0);
-    const hash = createHash('sha512').update(groupCommitment).update(key.groupKey).update(bytes);
+  for (const signer of signers) {
+    const { publicKey } = signer.derived;
+    const message = await large.receive(inParts(bytes), signer.key);
+    expect(message.challenges.has(challengeName(groupCommitment, publicKey))).toBe(false);
+    const hash = createHash('sha512').update(groupCommitment).update(publicKey).update(bytes);
     const digest = new Uint8Array(hash.digest());
-    expect(await large.challenge(message, groupCommitment, key)).toEqual(digest);
+    expect(await large.challenge(message, groupCommitment, signer)).toEqual(digest);
   }
   large.close();
 });

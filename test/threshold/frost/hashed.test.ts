@@ -2,10 +2,12 @@
  * Tests that signing a large message from its streamed hashes is equivalent to signing the message
  * itself.
  */
+
 import { verify as nodeVerify } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
+import { challengeName } from '../../../src/threshold/frost/hashed.ts';
 import { frostSuiteOf } from '../../../src/threshold/suites/index.ts';
 import type { HashedMessage, NonceCommitment } from '../../../src/threshold/types.ts';
 import { makeKey, systemRandom } from '../keys.ts';
@@ -26,6 +28,7 @@ function hashed(
   parts: readonly Uint8Array[],
   commitments: readonly (readonly NonceCommitment[])[],
   others: readonly Uint8Array[] = [],
+  groupKey = key.groupKey,
 ): HashedMessage {
   const bound = streaming!.h4();
   for (const part of parts) bound.update(part);
@@ -36,9 +39,9 @@ function hashed(
   ];
   const challenges = new Map(
     all.map((nonce) => {
-      const hash = streaming!.challenge(nonce, key.groupKey);
+      const hash = streaming!.challenge(nonce, groupKey);
       for (const part of parts) hash.update(part);
-      return [toHex(nonce), new Uint8Array(hash.digest())] as const;
+      return [challengeName(nonce, groupKey), new Uint8Array(hash.digest())] as const;
     }),
   );
   const length = parts.reduce((sum, part) => sum + part.length, 0);
@@ -117,7 +120,7 @@ describe('a hashed message', () => {
     const { signature } = sum;
     const nonce = signature.slice(0, 32);
     const verifies = (parts: readonly Uint8Array[], altered = signature, of = key.groupKey) =>
-      suite.verify(of, hashed(parts, [], [nonce]), altered);
+      suite.verify(of, hashed(parts, [], [nonce], of), altered);
     expect(verifies([long])).toBe(true);
     const changed = long.slice();
     changed[99_999]! ^= 1;

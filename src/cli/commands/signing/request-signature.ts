@@ -9,7 +9,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { PUBLIC_KEY_HEADER } from '../../../client/key-selection.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
-import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
+import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readSecretText, shareFile } from '../../terminal/secret-input.ts';
@@ -38,7 +38,7 @@ const transferMs = ({ length }: Uint8Array): number =>
   length > LIMITS.signMessageBytes ? Math.ceil(length / SLOW_BYTES_PER_MS) : 0;
 
 /** The key and options of a signing request. */
-export interface SignRequest extends EcdsaFields {
+export interface SignRequest extends OptionFields {
   readonly key: string;
   /**
    * The public key in hex, if the message was built from a host's view of the key. A lying host could

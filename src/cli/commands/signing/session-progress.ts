@@ -97,10 +97,11 @@ const DEADLINE_JITTER_MS = 5_000;
 
 /** Recognizes the subject of a signing request. @param messageHash SHA-256, in hex. */
 export const isSigning =
-  (key: string, messageHash: string) =>
+  (key: string, messageHash: string, path?: string) =>
   (subject: Subject): boolean =>
     subject.action === 'sign' &&
     subject.key === key &&
+    (path === undefined || (subject.path ?? 'm') === path) &&
     Buffer.from(subject.messageHash).toString('hex') === messageHash;
 
 /** Returns the logged-in user's request that waits for approval by other users, if there is one. */

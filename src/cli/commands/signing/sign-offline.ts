@@ -2,9 +2,12 @@
  * `bzzz offline sign`. The input options and signature formats are those of `bzzz sign`.
  * @module
  */
+
 import { sha256, toHex } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { ecdsaFields, parseEcdsaOptions, prepareEcdsa } from '../../../mpc/policy/ecdsa-request.ts';
+import { parseOptions, prepareSigning } from '../../../mpc/policy/request-options.ts';
+import { optionFields } from '../../../mpc/signing-options.ts';
 import { systemRandom } from '../../../system/system.ts';
 import { signatureToDer } from '../../../threshold/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../threshold/suites/index.ts';
@@ -64,15 +67,17 @@ export async function signOffline(
   using quorum = await openKey(context, nameOrId, 'sign', options);
   const { key, files } = quorum;
   const { name, keyId, suite, epoch } = key;
-  const ecdsa = parseEcdsaOptions(key, options);
+  const chosen = parseOptions(key, options);
+  if (chosen.hash === undefined && chosen.path.length > 0)
+    throw new BzzzError('NOT_SUPPORTED', `cannot sign offline with a path for ${suite} keys`);
   const publicKey = toHex(suiteOf(suite).publicKeyBytes(key.groupKey));
   /** Describes the first signature. minisign needs a second one, for its comment. */
   let signed: object | undefined;
   const bytes = await create({ name, suite, publicKey }, async (message) => {
-    const request = prepareEcdsa(key, message, ecdsa);
+    const { ecdsa: request } = prepareSigning(key, message, chosen);
     signed ??= {
       messageHash: toHex(sha256(message)),
-      ...ecdsaFields(ecdsa),
+      ...optionFields(chosen),
       ...(request && { digest: toHex(request.digest), publicKey: toHex(request.publicKey) }),
       ...(request && isBinary && (await warnOfNearMiss(context, request, message))),
     };

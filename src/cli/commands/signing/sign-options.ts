@@ -5,7 +5,7 @@
 import { BzzzError } from '../../../base/errors.ts';
 import type { FileFormat } from '../../../formats/files/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
+import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 
 /**
@@ -14,7 +14,7 @@ import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
  */
 export type SignFormat = FileFormat | 'der' | 'jws';
 
-export interface FileOptions extends EcdsaFields {
+export interface FileOptions extends OptionFields {
   /** The path of the content whose hash is in the message. */
   readonly shown?: string;
   readonly namespace?: string;

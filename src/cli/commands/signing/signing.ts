@@ -11,6 +11,7 @@ import { FILE_FORMATS } from '../../../formats/files/types.ts';
 import { ECDSA_HASHES } from '../../../formats/types.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import type { KeyView, VerifyResponse } from '../../../mpc/api/responses.ts';
+import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import { isDecryptionSuite, isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { SIGNATURE_BYTES } from '../../../threshold/suite-sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -271,6 +272,7 @@ async function verifySignature(
           await client.invoke('GET /v1/keys/:name', { params: { name: key } }),
           octets,
           given,
+          options,
         )
       : client.invoke('POST /v1/keys/:name/verify', {
           params: { name: key },
@@ -292,13 +294,18 @@ async function verifySignature(
  * @throws TOO_LARGE unless the key is Ed25519.
  */
 async function verifyLarge(
-  { suite, publicKey }: KeyView,
+  key: KeyView,
   message: Uint8Array,
   signature: Uint8Array,
+  options: OptionFields,
 ): Promise<VerifyResponse> {
-  if (suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
+  if (key.suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
   const { verifyEd25519: signs } = await import('../../../formats/files/plain-check.ts');
-  return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
+  const { parseOptions } = await import('../../../mpc/policy/request-options.ts');
+  const { deriveKey } = await import('../../../threshold/derivation/derive.ts');
+  const groupKey = Buffer.from(key.publicKey, 'hex');
+  const { publicKey } = deriveKey({ ...key, groupKey }, parseOptions(key, options).path);
+  return { valid: signs(publicKey, message, signature) };
 }
 
 /** Explains why a signature may be invalid for the key, or returns `''` if nothing stands out. */
@@ -327,7 +334,7 @@ export const addMessage = (command: Command): Command =>
       'Hash for an ECDSA key: sha256 (default), keccak256, or none for a 32-byte digest',
       oneOf('--hash', ECDSA_HASHES),
     )
-    .option('--path <path>', 'Use the ecdsa-secp256k1 key derived at a path such as m/0/7');
+    .option('--path <path>', 'Use the key derived at a path such as m/0/7');
 
 export const addFormats = (command: Command): Command =>
   command

@@ -15,7 +15,7 @@ import { NAMESPACE } from '../../../formats/files/ssh.ts';
 import type { KeyFile, SignatureFile, VerifyResult } from '../../../formats/files/types.ts';
 import { isSshSuite } from '../../../formats/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
+import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import type { Context } from '../../terminal/context.ts';
 import { warnIgnored } from '../../terminal/ignored-options.ts';
 import {
@@ -28,7 +28,7 @@ import {
 import { visible } from '../../terminal/text.ts';
 import { VERIFY_FILE_BYTES } from './sign-options.ts';
 
-export interface CheckOptions extends MessageOptions, EcdsaFields {
+export interface CheckOptions extends MessageOptions, OptionFields {
   readonly signature?: string;
   readonly signatureFile?: string;
   /** The content of `signatureFile`. It is read only once, because it may be a pipe. */
@@ -155,13 +155,9 @@ async function verifyWith(
   options: CheckOptions,
 ): Promise<number> {
   if (options.hash !== undefined || options.path !== undefined) {
-    throw new BzzzError(
-      'BAD_USAGE',
-      '--hash and --path apply only to raw and DER signatures of ECDSA keys',
-      {
-        hint: 'remove these options',
-      },
-    );
+    throw new BzzzError('BAD_USAGE', '--hash and --path apply only to raw and DER signatures', {
+      hint: 'remove these options',
+    });
   }
   if (signature.form !== 'ssh')
     warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');

@@ -8,6 +8,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { openSavedResult } from '../../../mpc/protocols/sign/machine/result.ts';
 import { requireMessage } from '../../../mpc/protocols/sign/signed-request.ts';
+import { optionsOf } from '../../../mpc/signing-options.ts';
 import { formatPath } from '../../../threshold/derivation/path.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readMessage } from '../../terminal/input.ts';
@@ -18,9 +19,13 @@ import type { CheckOptions } from './verify-file.ts';
 export function savedSignature(
   bytes: Uint8Array,
 ): Pick<CheckOptions, 'hash' | 'path'> & { readonly signature: string } {
-  const { signature, ecdsa } = openSavedResult(bytes).record;
-  const path = ecdsa?.path.length ? formatPath(ecdsa.path) : undefined;
-  return { signature: toHex(signature), hash: ecdsa?.hash, path };
+  const { record } = openSavedResult(bytes);
+  const { hash, path } = optionsOf(record);
+  return {
+    signature: toHex(record.signature),
+    hash,
+    path: path.length > 0 ? formatPath(path) : undefined,
+  };
 }
 
 /**
@@ -69,11 +74,12 @@ export async function verifyAddress(
     name === undefined ? result : await client.invoke('GET /v1/keys/:name', { params: { name } });
   if (key.keyId !== result.keyId)
     return invalid(`the result is from key ${result.key}, not ${name}`);
+  const signed = { hash: result.hash, path: result.path ?? 'm' };
   for (const option of ['hash', 'path'] as const) {
-    if ((options[option] ?? result[option]) !== result[option])
+    if ((options[option] ?? signed[option]) !== signed[option])
       return invalid(`the result was not signed with --${option} ${options[option]}`);
   }
-  const at = (result.path ?? 'm') === 'm' ? '' : ` at path ${result.path}`;
+  const at = signed.path === 'm' ? '' : ` at path ${result.path}`;
   const what = hasMessage
     ? 'this message'
     : `a message with the SHA-256 hash ${result.messageHash}`;

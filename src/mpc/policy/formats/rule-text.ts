@@ -87,10 +87,7 @@ function parseLimit(
   const limit = FORMAT_LIMITS[format].get(name);
   if (limit === undefined) {
     const names = [...FORMAT_LIMITS[format].keys()].join(', ');
-    const why =
-      names === ''
-        ? `${format} does not accept any limits`
-        : `valid limits for ${format} are ${names}`;
+    const why = `valid limits for ${format} are ${names}`;
     throw invalidRule(
       `unknown limit ${quote(sanitizeText(name), 80)} for ${format}${where}`,
       why,

@@ -6,9 +6,10 @@
  */
 
 import type { ParsedMessage } from '../../../formats/types.ts';
+import { DEFAULT_SUITE } from '../../../threshold/suite-names.ts';
 import type { FormatRule } from '../../types.ts';
-import { textsOf, valuesOf } from './limit.ts';
-import { covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
+import { type SigningAt, textsOf, valuesOf } from './limit.ts';
+import { COMMON_LIMITS, covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /**
  * Advice for a refused raw message. The output of `sha256sum` is never mistaken for a structured
@@ -66,13 +67,14 @@ function whyRuleRejects(
   rule: FormatRule,
   { form: format, fields }: ParsedMessage,
   now: number,
+  signer: SigningAt,
 ): string | undefined {
-  const known = rule.form === format ? FORMAT_LIMITS[format] : new Map<string, never>();
+  const known = rule.form === format ? FORMAT_LIMITS[format] : COMMON_LIMITS;
   const defaults = [...known].flatMap(([name, { hasDefault }]) => (hasDefault ? [name] : []));
   for (const name of new Set([...rule.limits.map(([limit]) => limit), ...defaults])) {
     const limit = known.get(name);
     if (limit === undefined) return `this version of bzzz does not support the limit ${name}`;
-    const why = limit.violation({ fields, values: valuesOf(rule, name), now });
+    const why = limit.violation({ fields, values: valuesOf(rule, name), now, signer });
     if (why !== undefined) return why;
   }
   return undefined;
@@ -83,12 +85,14 @@ function whyRuleRejects(
  * undefined if a rule allows it. Formats and limits that this version does not know allow nothing.
  * @param now Unix time in ms, by this host's clock.
  * @param userId the key's OpenPGP user id. If given, the key may certify no other user id.
+ * @param signer by default the key itself, which is the only one that a CA uses.
  */
 export function whyNotAllowed(
   rules: readonly FormatRule[],
   parsed: ParsedMessage,
   now: number,
   userId?: string,
+  signer: SigningAt = { suite: DEFAULT_SUITE, path: [] },
 ): string | undefined {
   // Either message could be a transaction that the rules would refuse.
   if (parsed.form === 'digest') return 'a key with signing rules never signs a bare digest';
@@ -108,7 +112,7 @@ export function whyNotAllowed(
   }
   const forbidden = whyForbidden(parsed, rules, userId);
   if (forbidden !== undefined) return forbidden;
-  const reasons = covering.map((rule) => whyRuleRejects(rule, parsed, now));
+  const reasons = covering.map((rule) => whyRuleRejects(rule, parsed, now, signer));
   return reasons.includes(undefined)
     ? undefined
     : [...new Set(reasons)].join('; under another rule, ');

@@ -17,9 +17,9 @@
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { ApprovalView } from '../../api/responses.ts';
-import { ecdsaFields } from '../../policy/ecdsa-request.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { Approver } from '../../sessions/approver.ts';
+import { optionFields, optionsOf } from '../../signing-options.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 
 export class Approval {
@@ -45,7 +45,7 @@ export class Approval {
       requester: proposal.proposer,
       messageHash: toHex(proposal.messageHash),
       messageSize: message.length,
-      ...ecdsaFields(proposal.ecdsa),
+      ...optionFields(optionsOf(proposal)),
       what: parsed(),
       ...(meta === undefined ? {} : { meta }),
       ...(origin && { requestedBy: origin.by }),

@@ -9,7 +9,6 @@
 import type { SessionId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { ecdsaFields } from '../../policy/ecdsa-request.ts';
 import type { Content } from '../../policy/request.ts';
 import { isSigning, requestTagOf } from '../../proposal.ts';
 import type { Decisions } from '../../runtime/decisions.ts';
@@ -18,6 +17,7 @@ import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import type { Approver } from '../../sessions/approver.ts';
 import type { KnownSession } from '../../sessions/store.ts';
 import { tooLate } from '../../sessions/too-late.ts';
+import { optionFields, optionsOf } from '../../signing-options.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
@@ -151,7 +151,7 @@ export class Approvals {
       sessionId: last.sid,
       state: 'denied',
       ...request,
-      ...ecdsaFields(proposal.ecdsa),
+      ...optionFields(optionsOf(proposal)),
       ...approver,
     };
     this.#decisions.publish(last.sid, { state: 'denied', ...approver });

@@ -14,7 +14,8 @@ import { checkCommon, checkRequester } from '../../policy/policy.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import { refusalHint } from '../../request-errors.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import type { EcdsaOptions, KeyInfo, Origin, SignProposal } from '../../types.ts';
+import { optionsOf } from '../../signing-options.ts';
+import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 
 const refusal = ({ name }: KeyInfo, problem: string): BzzzError =>
@@ -26,14 +27,14 @@ const refusal = ({ name }: KeyInfo, problem: string): BzzzError =>
 /** @throws REFUSED_BY_POLICY, TOO_LARGE; the errors of `AuthorityPort.review`. */
 export async function clearRequest(
   request: Omit<AuthorityRequest, 'message'> & { readonly message: unknown },
-  ecdsa: EcdsaOptions | undefined,
+  { hash = 'sha256', path }: SigningOptions,
   { deps: { authority } }: SignContext,
 ): Promise<Clearance> {
   const { key, message, via, claim } = request;
   if (!isHolder(key, via)) checkRequester(key, via);
   if (authority === undefined) throw refusal(key, 'this host does not have its state');
   if (!(message instanceof Uint8Array)) throw refusal(key, 'signs no message above 1 MiB');
-  if (ecdsa && (ecdsa.hash !== 'sha256' || ecdsa.path.length > 0))
+  if (hash !== 'sha256' || path.length > 0)
     throw refusal(key, 'signs only with SHA-256 and without a derivation path');
   if (claim && claim.length > CLAIM_BYTES)
     throw new BzzzError('TOO_LARGE', `the request to CA ${key.name} exceeds ${CLAIM_BYTES} bytes`);
@@ -63,7 +64,7 @@ export function clearProposal(
   if (!proposal.fresh || origin === undefined || !coversClaim(origin, claim))
     throw refusal(key, 'the request was altered, or was made for an ordinary key');
   const request = { key, message, via: proposal.proposer, by: origin.by, claim };
-  return clearRequest(request, proposal.ecdsa, context);
+  return clearRequest(request, optionsOf(proposal), context);
 }
 
 const coversClaim = ({ claimHash }: Origin, claim: Uint8Array | undefined): boolean =>

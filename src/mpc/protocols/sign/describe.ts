@@ -8,12 +8,12 @@ import { toHex } from '../../../base/bytes.ts';
 import type { SessionResponse } from '../../api/responses.ts';
 import { effectiveKey } from '../../policy/authority.ts';
 import { operatorsReason } from '../../policy/denied-text.ts';
-import { ecdsaFields } from '../../policy/ecdsa-request.ts';
 import { requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';
 import type { PartyState, SessionView } from '../../sessions/fold.ts';
 import { isResultNote, isTerminal } from '../../sessions/fold.ts';
+import { optionFields, optionsOf } from '../../signing-options.ts';
 import type { KeyInfo, SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
@@ -37,7 +37,7 @@ export function describeSigning(
     purpose: proposal.purpose,
     requester: proposal.proposer,
     messageHash: toHex(proposal.messageHash),
-    ...ecdsaFields(proposal.ecdsa),
+    ...optionFields(optionsOf(proposal)),
     requestId: proposal.requestId,
     askId: requestTagOf(proposal),
     ...waitingOf(proposal, view, key && effectiveKey(key, session?.content.clearance), refusals),

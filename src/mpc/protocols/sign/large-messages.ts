@@ -8,8 +8,9 @@
  * on the key's holders (the hosts that have its shares).
  * @module
  */
+
 import { createHash } from 'node:crypto';
-import type { KeyId, PeerId } from '../../../base/brands.ts';
+import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
@@ -18,6 +19,7 @@ import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import { decodeMessageList } from '../../../dht/blocks/list.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
 import { HEAD_BYTES } from '../../../formats/sniffing.ts';
+import { challengeName } from '../../../threshold/frost/hashed.ts';
 import { frostSuiteOf, signingSuiteOf } from '../../../threshold/suites/index.ts';
 import type {
   HashedMessage,
@@ -26,6 +28,7 @@ import type {
   Suites,
 } from '../../../threshold/types.ts';
 import { checkSize } from '../../policy/policy.ts';
+import type { SigningRequest } from '../../policy/request.ts';
 import type { KeyInfo } from '../../types.ts';
 
 /** How long an unused message is kept after the last request for it. */
@@ -38,24 +41,17 @@ export interface LargeDeps {
   readonly suites: Suites;
 }
 
-/** The FROST challenge hashes of one message under one key. */
-interface KeyMessage {
-  readonly message: HashedMessage;
-  readonly challenges: Map<string, Uint8Array>;
-  /** The running or finished hash computations, by group commitment in hex. */
-  readonly passes: Map<string, Promise<Uint8Array>>;
-}
-
 /** A message that has been received completely. */
 interface CompleteMessage {
   readonly spooled: Spooled;
-  readonly hashes: Omit<HashedMessage, 'challenges'>;
-  /**
-   * Challenges are cached per key, because a challenge covers the public key. With another key's
-   * challenge, this host's signature share would be invalid and it would be blamed.
-   */
-  readonly byKey: Map<KeyId, KeyMessage>;
+  readonly message: HashedMessage;
+  /** The map in `message`. */
+  readonly challenges: Map<string, Uint8Array>;
+  /** The running or finished hash computations, by `challengeName`. */
+  readonly passes: Map<string, Promise<Uint8Array>>;
 }
+
+type Signer = Pick<SigningRequest, 'key' | 'derived'>;
 
 interface Entry {
   readonly ready: Promise<CompleteMessage>;
@@ -113,13 +109,13 @@ export class LargeMessages {
     if (known?.complete !== undefined) {
       await spooled.release();
       this.#touch(name, known, key);
-      return forKey(known.complete, key).message;
+      return known.complete.message;
     }
     // A download of the same message is no longer needed.
     if (known !== undefined) this.#drop(name);
     const entry = { ready: Promise.resolve(complete), complete, readers, have: spooled.size };
     this.#add(name, entry);
-    return forKey(complete, key).message;
+    return complete.message;
   }
 
   /**
@@ -145,7 +141,7 @@ export class LargeMessages {
     }
     entry.users++;
     try {
-      return forKey(await entry.ready, key).message;
+      return (await entry.ready).message;
     } finally {
       entry.users--;
     }
@@ -212,12 +208,12 @@ export class LargeMessages {
   async challenge(
     message: HashedMessage,
     groupCommitment: Uint8Array,
-    key: KeyInfo,
+    signer: Signer,
   ): Promise<Uint8Array> {
     const { complete } = this.#find(message);
-    const { passes, challenges } = forKey(complete, key);
-    const name = toHex(groupCommitment);
-    const pass = passes.get(name) ?? this.#pass(complete, groupCommitment, key);
+    const { passes, challenges } = complete;
+    const name = challengeName(groupCommitment, signer.derived.publicKey);
+    const pass = passes.get(name) ?? this.#pass(complete, groupCommitment, signer);
     passes.set(name, pass);
     try {
       const digest = await pass;
@@ -235,15 +231,15 @@ export class LargeMessages {
    */
   async toVerify(
     message: HashedMessage,
-    key: KeyInfo,
+    signer: Signer,
     signatures: readonly Uint8Array[],
   ): Promise<HashedMessage | undefined> {
-    const { pointBytes } = frostSuiteOf(key.suite, this.#deps.suites);
+    const { pointBytes } = frostSuiteOf(signer.key.suite, this.#deps.suites);
     try {
       for (const signature of signatures) {
-        await this.challenge(message, signature.slice(0, pointBytes), key);
+        await this.challenge(message, signature.slice(0, pointBytes), signer);
       }
-      return forKey(this.#find(message).complete, key).message;
+      return this.#find(message).complete.message;
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
       this.#deps.log.debug({ code }, 'failed to verify the signature of a large message');
@@ -254,9 +250,9 @@ export class LargeMessages {
   async #pass(
     complete: CompleteMessage,
     groupCommitment: Uint8Array,
-    key: KeyInfo,
+    { key, derived }: Signer,
   ): Promise<Uint8Array> {
-    const hash = this.#hashing(key).challenge(groupCommitment, key.groupKey);
+    const hash = this.#hashing(key).challenge(groupCommitment, derived.publicKey);
     for await (const part of complete.spooled.read()) hash.update(part);
     return new Uint8Array(hash.digest());
   }
@@ -335,7 +331,7 @@ export class LargeMessages {
     const hash = toHex(message.sha256);
     for (const [name, entry] of this.#entries) {
       const { complete } = entry;
-      if (complete !== undefined && toHex(complete.hashes.sha256) === hash)
+      if (complete !== undefined && toHex(complete.message.sha256) === hash)
         return { name, entry, complete };
     }
     throw messageGone();
@@ -345,19 +341,9 @@ export class LargeMessages {
 const readersOf = ({ parties }: KeyInfo): Set<PeerId> =>
   new Set(parties.map(({ peerId }) => peerId));
 
-const completeMessage = (spooled: Spooled, hashes: SpoolHashes): CompleteMessage => ({
-  spooled,
-  hashes: hashes.digest(),
-  byKey: new Map(),
-});
-
-function forKey({ hashes, byKey }: CompleteMessage, { keyId }: KeyInfo): KeyMessage {
-  const known = byKey.get(keyId);
-  if (known !== undefined) return known;
+function completeMessage(spooled: Spooled, hashes: SpoolHashes): CompleteMessage {
   const challenges = new Map<string, Uint8Array>();
-  const added: KeyMessage = { message: { ...hashes, challenges }, challenges, passes: new Map() };
-  byKey.set(keyId, added);
-  return added;
+  return { spooled, message: { ...hashes.digest(), challenges }, challenges, passes: new Map() };
 }
 
 const messageGone = (): BzzzError =>

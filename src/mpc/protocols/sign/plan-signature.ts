@@ -9,14 +9,13 @@ import { sha256, toHex } from '../../../base/bytes.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
-import { wireOptions } from '../../ecdsa-options.ts';
 import type { Clearance } from '../../policy/authority.ts';
-import { parseEcdsaOptions } from '../../policy/ecdsa-request.ts';
 import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
 import { type KeyRequest, reportedUser, type VerifiedEvidence } from '../../policy/guard.ts';
 import { checkCaller, checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
+import { parseOptions } from '../../policy/request-options.ts';
 import { REQUEST_TAG_BYTES, withFlag } from '../../proposal.ts';
 import {
   keyFields,
@@ -30,6 +29,7 @@ import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { approvalTimeoutMs } from '../../runtime/users.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import { callerOfRequest, signOrigin } from '../../sessions/origin.ts';
+import { optionFields, wireOptions } from '../../signing-options.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
 import { withClearance } from './clearance.ts';
 import type { SignContext } from './context.ts';
@@ -61,7 +61,7 @@ export interface RequestTag {
  * Validates and hashes a client's request. This happens once, however many sessions follow.
  * @throws BAD_REQUEST for an invalid timeout or `meta`; TOO_LARGE for a message in memory above 1
  * MiB; REFUSED_BY_POLICY if the key does not allow the requester or the message; the errors of
- * `parseEcdsaOptions`.
+ * `parseOptions`.
  */
 export function checkSignRequest(
   {
@@ -84,11 +84,14 @@ export function checkSignRequest(
   const { clusterId, options, deps } = context;
   const timeoutMs = timeoutOf(requestedMs ?? approvalTimeoutMs(key), options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
-  const ecdsa = parseEcdsaOptions(key, { hash, path });
-  const hashed = withClearance(hashRequest(key, { message, shown, ecdsa }, clusterId), clearance);
+  const chosen = parseOptions(key, { hash, path });
+  const hashed = withClearance(
+    hashRequest(key, { message, shown, options: chosen }, clusterId),
+    clearance,
+  );
   // A cached or refused request has no session that could describe its message.
   const messageHash = toHex(hashed.messageHash);
-  deps.emit('audit.requested', { messageHash, hash: ecdsa?.hash, what: hashed.parsed() });
+  deps.emit('audit.requested', { messageHash, ...optionFields(chosen), what: hashed.parsed() });
   const meta = checkMeta(note);
   return withNewEpoch(
     { ...hashed, meta, fresh, share, requestedBy, users, operationId, timeoutMs, until },
@@ -156,7 +159,7 @@ export function planSignature(
     threshold: key.threshold,
     purpose: key.purpose,
     messageHash,
-    ...wireOptions(request.ecdsa),
+    ...wireOptions(request.options),
     requestId,
     fresh,
   };

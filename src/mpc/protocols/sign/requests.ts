@@ -16,12 +16,13 @@ import { readReturnedShare } from '../../keys/returned-share.ts';
 import { checkCommon, sizeOf } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
-import { tooFewHolders } from '../../request-errors.ts';
+import { needsUpgrade, tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
+import { wireOptions } from '../../signing-options.ts';
 import type { SignatureResult } from '../../types.ts';
 import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
@@ -300,7 +301,7 @@ export class SignRequests {
     signal: AbortSignal,
     leaveQueue?: () => void,
   ): Promise<SigningSession> {
-    const { key, message, shown, parsed, messageHash, ecdsa, requestId, meta } = request;
+    const { key, message, shown, parsed, messageHash, derived, ecdsa, requestId, meta } = request;
     const { deps, options } = this.#context;
     // Only the request's first session checks that enough holders are connected. A long-running
     // request must survive a holder's outage.
@@ -330,6 +331,8 @@ export class SignRequests {
       shown,
       parsed,
       messageHash,
+      options: request.options,
+      derived,
       ecdsa,
       requestId,
       meta,
@@ -374,11 +377,17 @@ export class SignRequests {
     return holds ? shares.open(key) : undefined;
   }
 
-  /** @throws INSUFFICIENT_PARTIES, INTERRUPTED. */
-  async #requireHolders({ key, until }: CheckedRequest, signal: AbortSignal): Promise<void> {
+  /** @throws NOT_SUPPORTED, INSUFFICIENT_PARTIES, INTERRUPTED. */
+  async #requireHolders(request: CheckedRequest, signal: AbortSignal): Promise<void> {
+    const { key, until } = request;
     const { parties, threshold, name } = key;
     const { deps } = this.#context;
-    const holders = parties.map(({ peerId }) => peerId);
+    const all = parties.map(({ peerId }) => peerId);
+    const needsTag = wireOptions(request.options).frost !== undefined;
+    const outdated = all.filter((peer) => needsTag && deps.tags.support(peer, 'paths/1') === 'no');
+    const holders = all.filter((peer) => !outdated.includes(peer));
+    if (holders.length < threshold)
+      throw needsUpgrade(`key ${name} cannot sign with a derivation path yet`, outdated);
     const maxMs = until - deps.clock.now();
     const missing = await waitForPeers(holders, threshold, deps, signal, maxMs);
     const have = holders.length - missing.length;

@@ -20,6 +20,7 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import { openMeta } from '../../sessions/meta.ts';
 import { type ClientClaim, clientClaim, openOrigin } from '../../sessions/origin.ts';
+import { optionsOf } from '../../signing-options.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import { checkSessionUser, checkStart } from './admit.ts';
 import { Arbitration } from './arbiter.ts';
@@ -154,7 +155,7 @@ export class SigningSessions {
       throw new BzzzError('BAD_MESSAGE', 'received a signature for a different session');
     }
     const suite = suiteOf(key.suite, deps.suites);
-    const request = hashRequest(key, { message, shown, ecdsa: proposal.ecdsa }, clusterId);
+    const request = hashRequest(key, { message, shown, options: optionsOf(proposal) }, clusterId);
     const epochs = deps.keyring.holdersOf(key.keyId);
     const result = verifyResult(opened, { ...request, suite, epochs });
     this.learnResult(signed, result, request);

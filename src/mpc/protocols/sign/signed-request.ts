@@ -7,21 +7,21 @@
  * @module
  */
 
-import type { KeyId } from '../../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { EcdsaHash } from '../../../formats/types.ts';
 import { deriveKey } from '../../../threshold/derivation/derive.ts';
-import { formatPath } from '../../../threshold/derivation/path.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { verifyEcdsa } from '../../../threshold/suites/ecdsa.ts';
-import { frostSuiteOf } from '../../../threshold/suites/index.ts';
+import { frostSuiteOf, suiteOf } from '../../../threshold/suites/index.ts';
 import type { KeyView, SignResponse } from '../../api/responses.ts';
 import type { RequestParts } from '../../request-id.ts';
+import { optionFields, optionsFitSuite, optionsOf } from '../../signing-options.ts';
+import type { WireOptions } from '../../types.ts';
 
 type KeyIdentity = Pick<KeyView, 'keyId' | 'name' | 'suite' | 'publicKey'>;
 
-interface SignedRequest extends Pick<RequestParts, 'messageHash' | 'ecdsa'> {
+interface SignedRequest extends Pick<RequestParts, 'messageHash' | keyof WireOptions> {
   readonly signature: Uint8Array;
 }
 
@@ -46,33 +46,36 @@ export function requireMessage(messageHash: Uint8Array, message: Uint8Array): vo
 /** @throws BAD_REQUEST if the request is for another message. */
 export function examineSignature(
   key: KeyIdentity,
-  { messageHash, ecdsa, signature }: SignedRequest,
+  request: SignedRequest,
   message?: Uint8Array,
 ): Examined {
+  const { messageHash, signature } = request;
   if (message !== undefined) requireMessage(messageHash, message);
-  const { suite, publicKey } = key;
-  const fields = { signature: toHex(signature), suite, publicKey, messageHash: toHex(messageHash) };
-  if (!isEcdsaSuite(suite))
-    return { fields, isValid: message && verifySchnorr(key, message, signature) };
-  if (ecdsa === undefined) return { fields, isValid: false };
-  const { hash, path } = ecdsa;
-  const groupKey = Buffer.from(publicKey, 'hex');
-  const derived = deriveKey({ suite, keyId: key.keyId as KeyId, groupKey }, path).publicKey;
+  const { suite } = key;
+  const options = optionsOf(request);
+  const { hash, path } = options;
+  // A BIP 340 public key omits the prefix of its even point.
+  const groupKey = Buffer.from(
+    suite === 'secp256k1-tr' ? `02${key.publicKey}` : key.publicKey,
+    'hex',
+  );
+  const fits = optionsFitSuite({ ...request, suite });
+  const derived = fits ? deriveKey({ ...key, groupKey }, path).publicKey : groupKey;
+  const fields = {
+    signature: toHex(signature),
+    suite,
+    publicKey: toHex(suiteOf(suite).publicKeyBytes(derived)),
+    messageHash: toHex(messageHash),
+    ...optionFields(options),
+  };
+  if (!fits) return { fields, isValid: false };
+  if (!isEcdsaSuite(suite) || hash === undefined)
+    return { fields, isValid: message && frostSuiteOf(suite).verify(derived, message, signature) };
   return {
-    fields: { ...fields, publicKey: toHex(derived), hash, path: formatPath(path) },
+    fields,
     isValid:
       message === undefined && hash === 'sha256'
         ? verifyEcdsa(suite, derived, 'none', messageHash, signature)
         : message && verifyEcdsa(suite, derived, hash, message, signature),
   };
-}
-
-function verifySchnorr(
-  { suite, publicKey }: KeyIdentity,
-  message: Uint8Array,
-  signature: Uint8Array,
-): boolean {
-  // A BIP 340 public key omits the prefix of its even point.
-  const groupKey = Buffer.from(suite === 'secp256k1-tr' ? `02${publicKey}` : publicKey, 'hex');
-  return frostSuiteOf(suite).verify(groupKey, message, signature);
 }

@@ -253,7 +253,7 @@ describe('rule syntax', () => {
       'the ssh rule does not accept limits such as "user=root"',
       'each have their own limits',
     ],
-    ['raw:max=1h', 'unknown limit "max" for raw', 'raw does not accept any limits'],
+    ['raw:max=1h', 'unknown limit "max" for raw', 'valid limits for raw are path'],
   ])('rejects %s with a reason', (text, message, reason) => {
     const wrong = { code: 'BAD_REQUEST', why: expect.stringContaining(reason) };
     expect(() => parseRule(text)).toThrow(expect.objectContaining(wrong));

@@ -136,9 +136,7 @@ describe('a result', () => {
     const opened = openResult(seal({ signature: new Uint8Array(64) }), CLUSTER, toyOpen);
     const suite = { ...net.suite, verify };
     const request = { requestId: context.requestId, message, messageHash: sha256(message), suite };
-    expect(() => verifyResult(opened, { ...request, key: context.key, epochs })).toThrowError(
-      badMessage,
-    );
+    expect(() => verifyResult(opened, { ...context, ...request, epochs })).toThrowError(badMessage);
     expect(verified).toBe(1);
   });
 

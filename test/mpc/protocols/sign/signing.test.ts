@@ -114,7 +114,11 @@ describe('a signing session', () => {
     const seen: { before: unknown; text: string }[] = [];
     const show = (state: unknown): string =>
       JSON.stringify(state, (_, value) =>
-        value instanceof Map || value instanceof Set ? [...value] : value,
+        value instanceof Map || value instanceof Set
+          ? [...value]
+          : typeof value === 'bigint'
+            ? String(value)
+            : value,
       );
     net.beforeStep = (n, peerId) => {
       const before = n.node(peerId).sessions.get(signed.sid)?.state;

@@ -12,9 +12,11 @@
  * store in the same step that uses it (invariant N2 in src/INVARIANTS.md).
  * @module
  */
+
 import type { PeerId } from '../../../../base/brands.ts';
 import { toHex } from '../../../../base/bytes.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
+import { challengeName } from '../../../../threshold/frost/hashed.ts';
 import type { FrostSuite, NonceCommitment, Suite } from '../../../../threshold/types.ts';
 import type { SigningInput, SigningStart, SigningState, SigningStep } from './types.ts';
 
@@ -32,35 +34,38 @@ export class ChallengeNeeded extends Error {
   }
 }
 
-type MessageAndKey = Pick<SigningStart, 'message' | 'key'>;
+type MessageAndKey = Pick<SigningStart, 'message' | 'derived'>;
 
 /** @throws ChallengeNeeded if the challenge for these commitments is not known yet. */
 export function requireChallenge(
-  { message, key }: MessageAndKey,
+  { message, derived }: MessageAndKey,
   { streaming }: FrostSuite,
   members: readonly NonceCommitment[],
 ): void {
   if (message instanceof Uint8Array) return;
   assert(streaming !== undefined, 'suite must support hashed messages');
-  requireKnown(message, streaming.groupCommitment(key, members, message.h4));
+  const groupKey = derived.publicKey;
+  requireKnown(message, streaming.groupCommitment({ groupKey }, members, message.h4), groupKey);
 }
 
 /** @throws ChallengeNeeded if the challenge needed to verify the signature is not known yet. */
 export function requireVerifiable(
-  { message }: MessageAndKey,
+  { message, derived }: MessageAndKey,
   suite: Suite,
   signature: Uint8Array,
 ): void {
   if (message instanceof Uint8Array) return;
   assert(suite.use === 'frost', 'suite must support hashed messages');
-  requireKnown(message, signature.slice(0, suite.pointBytes));
+  requireKnown(message, signature.slice(0, suite.pointBytes), derived.publicKey);
 }
 
 function requireKnown(
   { challenges }: Exclude<SigningStart['message'], Uint8Array>,
   groupCommitment: Uint8Array,
+  groupKey: Uint8Array,
 ): void {
-  if (!challenges.has(toHex(groupCommitment))) throw new ChallengeNeeded(groupCommitment);
+  if (!challenges.has(challengeName(groupCommitment, groupKey)))
+    throw new ChallengeNeeded(groupCommitment);
 }
 
 /**
@@ -97,12 +102,15 @@ export function recordChallenge(
 ): { readonly state: SigningState; readonly inputs: readonly SigningInput[] } {
   const name = toHex(groupCommitment);
   const { session } = state;
-  const { message } = session.start;
+  const { message, derived } = session.start;
   const inputs = state.awaitingHash.get(name);
   if (inputs === undefined || message instanceof Uint8Array) return { state, inputs: [] };
   const awaitingHash = new Map(state.awaitingHash);
   awaitingHash.delete(name);
-  const challenges = new Map(message.challenges).set(name, digest);
+  const challenges = new Map(message.challenges).set(
+    challengeName(groupCommitment, derived.publicKey),
+    digest,
+  );
   const start = { ...session.start, message: { ...message, challenges } };
   return { state: { ...state, awaitingHash, session: { ...session, start } }, inputs };
 }

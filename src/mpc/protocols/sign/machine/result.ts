@@ -29,14 +29,14 @@ import { verifyEcdsa } from '../../../../threshold/suites/ecdsa.ts';
 import type { Suite } from '../../../../threshold/types.ts';
 import { series } from '../../../../ucxl/address.ts';
 import type { RecordKind } from '../../../../ucxl/kinds.ts';
-import {
-  ecdsaOptionsSchema,
-  OPTIONS_MISMATCH,
-  optionsFitSuite,
-  wireOptions,
-} from '../../../ecdsa-options.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import { requestIdOf } from '../../../request-id.ts';
+import {
+  OPTIONS_MISMATCH,
+  optionsFitSuite,
+  wireOptionFields,
+  wireOptions,
+} from '../../../signing-options.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
 
 export const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
@@ -73,14 +73,14 @@ const schema = wireObject({
   suite: z.enum(SUITES),
   purpose: field.text(LIMITS.purposeBytes),
   messageHash: bytes(32),
-  ecdsa: ecdsaOptionsSchema.exactOptional(),
+  ...wireOptionFields,
   groupKey,
   signature,
   signers: z.array(field.peerId).min(2).max(LIMITS.parties).readonly(),
 }).refine(optionsFitSuite, OPTIONS_MISMATCH);
 
 /**
- * The payload of a result. It includes the key's purpose and the ECDSA options, because the request
+ * The payload of a result. It includes the key's purpose and the hash and path, because the request
  * id covers them and any node must be able to recompute that id. `groupKey` is never a derived key.
  */
 export type ResultRecord = Readonly<z.infer<typeof schema>>;
@@ -103,14 +103,14 @@ export interface VerifiedResult extends OpenedResult {
 
 /** Builds the record for a request's finished signature. */
 export function resultRecord(
-  { key, messageHash, ecdsa, requestId }: SigningRequest,
+  { key, messageHash, options, requestId }: SigningRequest,
   clusterId: ClusterId,
   made: Pick<ResultRecord, 'sid' | 'signature' | 'signers'>,
 ): ResultRecord {
   const { keyId, suite, purpose, groupKey } = key;
   const { sid, signature, signers } = made;
   const request = { requestId, clusterId, keyId, suite, purpose, messageHash };
-  return { v: 1, ...request, ...wireOptions(ecdsa), groupKey, sid, signature, signers };
+  return { v: 1, ...request, ...wireOptions(options), groupKey, sid, signature, signers };
 }
 
 /** Signs a result record with this holder's host key. */
@@ -159,7 +159,10 @@ const openedCache = new BoundedMap<string, OpenedResult>(512);
 
 /** The inputs needed to verify a result. */
 export interface ResultContext
-  extends Pick<SigningRequest, 'key' | 'message' | 'messageHash' | 'ecdsa' | 'requestId'> {
+  extends Pick<
+    SigningRequest,
+    'key' | 'message' | 'messageHash' | 'derived' | 'ecdsa' | 'requestId'
+  > {
   readonly suite: Suite;
   /**
    * The epochs to try after `key`. Each refresh or reshare starts a new epoch, which may have other
@@ -225,8 +228,11 @@ function verifySignature(opened: OpenedResult, context: ResultContext): Verified
   return { ...opened, verified: true };
 }
 
-function isValid(signature: Uint8Array, { key, message, ecdsa, suite }: ResultContext): boolean {
-  if (suite.use === 'frost') return suite.verify(key.groupKey, message, signature);
+function isValid(
+  signature: Uint8Array,
+  { derived, message, ecdsa, suite }: ResultContext,
+): boolean {
+  if (suite.use === 'frost') return suite.verify(derived.publicKey, message, signature);
   if (ecdsa === undefined || !(message instanceof Uint8Array)) return false;
   return verifyEcdsa(ecdsa.suite, ecdsa.publicKey, ecdsa.hash, message, signature);
 }

@@ -37,6 +37,7 @@ import {
   canSign,
   clearTimer,
   emit,
+  frostKey,
   frostSuite,
   type StepContext,
   send,
@@ -157,14 +158,17 @@ export function onSignOwn(context: StepContext, id: string): void {
 
 function signShare(context: StepContext, attempt: FrostAttempt, entry: TakenPair): void {
   const { state, deps } = context;
-  const { key, share, message } = state.session.start;
+  const { derived, share, message } = state.session.start;
   const own = attempt.members.find(({ author }) => author === deps.self);
   const exact = own !== undefined && isSame(own, entry.commitment);
   if (!exact || share === undefined || !canSign(context)) {
     frostSuite(deps).wipeNonces(entry.nonces);
     throw badMessage("the signing package does not contain this host's commitment");
   }
-  const bytes = frostSuite(deps).sign(key, share, entry.nonces, attempt.members, message);
+  const child = frostSuite(deps).deriveShare(share, derived);
+  using _secret = child.signingShare;
+  const key = frostKey(state.session, deps);
+  const bytes = frostSuite(deps).sign(key, child, entry.nonces, attempt.members, message);
   submitShare(context, attempt, own.index, bytes);
 }
 
@@ -376,7 +380,7 @@ function aggregateEcdsa(context: StepContext, attempt: EcdsaAttempt): void {
  */
 function aggregateFrost(context: StepContext, attempt: FrostAttempt): void {
   const { state, deps } = context;
-  const { key, message } = state.session.start;
+  const [key, message] = [frostKey(state.session, deps), state.session.start.message];
   requireChallenge(state.session.start, frostSuite(deps), attempt.members);
   const shares = new Map([...attempt.shares].map(([index, { share }]) => [index, share]));
   const sum = frostSuite(deps).aggregate(key, attempt.members, message, shares);

@@ -7,7 +7,7 @@
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert } from '../../../../base/errors.ts';
-import type { FrostSuite } from '../../../../threshold/types.ts';
+import type { FrostSuite, SigningKey } from '../../../../threshold/types.ts';
 import { type MessageBody, signMessage } from './messages.ts';
 import type { Slot } from './session-nonces.ts';
 import type {
@@ -100,6 +100,10 @@ export function frostSuite({ suite }: SigningDeps): FrostSuite {
   assert(suite.use === 'frost', 'a FROST step must have a FROST suite');
   return suite;
 }
+
+/** Returns the public data of the key at the request's path, under which FROST runs. */
+export const frostKey = ({ start: { key, derived } }: Session, deps: SigningDeps): SigningKey =>
+  frostSuite(deps).derivePublic(key, derived);
 
 /** True if this party has its key share and may sign now. */
 export const canSign = ({ state, deps }: StepContext): boolean =>

@@ -1,0 +1,42 @@
+/**
+ * The limit `path`, which every format has, as in `raw:path=m/0/*`. A `*` matches one index.
+ *
+ * A rule without the limit allows every path of an ECDSA key. For the other suites, it allows only the
+ * key itself, because such a rule may be older than their derivation.
+ * @module
+ */
+import { formatList } from '../../../formats/display-text.ts';
+import { type DerivationPath, formatPath } from '../../../threshold/derivation/path.ts';
+import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../../../threshold/suite-sizes.ts';
+import type { FormatRule } from '../../types.ts';
+import { ANY, type Limit, orAny, valuesOf } from './limit.ts';
+
+const isStep = (step: string): boolean =>
+  step === '*' || (/^(0|[1-9]\d*)$/.test(step) && Number(step) <= MAX_PATH_INDEX);
+
+function isPattern(value: string): boolean {
+  const [root, ...steps] = value.split('/');
+  return root === 'm' && steps.length <= MAX_PATH_STEPS && steps.every(isStep);
+}
+
+function matches(pattern: string, path: DerivationPath): boolean {
+  const [root, ...steps] = pattern.split('/');
+  if (root !== 'm' || steps.length !== path.length) return false;
+  return steps.every((step, i) => step === '*' || step === String(path[i]));
+}
+
+export const PATH_LIMIT: Limit = orAny({
+  isValid: isPattern,
+  expects: 'a non-hardened path such as m/0/7 or m/0/*',
+  hasDefault: true,
+  violation({ signer: { suite, path }, values }) {
+    if (values.some((pattern) => matches(pattern, path))) return undefined;
+    const problem = `the rule does not allow path ${formatPath(path)}`;
+    if (values.length > 0) return `${problem} (allowed: ${formatList(values)})`;
+    if (path.length === 0 || isEcdsaSuite(suite)) return undefined;
+    return `${problem} (add path=${formatPath(path)} or path=${ANY} to the rule)`;
+  },
+});
+
+export const limitsPath = (rule: FormatRule): boolean => valuesOf(rule, 'path').length > 0;
