@@ -3,10 +3,11 @@ import type { OutputOptions, Plugin, RolldownBuild, RolldownOutput } from 'rolld
 
 type Platform = 'node' | 'browser';
 
+export const SUBPATHS: readonly string[];
 export function clientBundle(platform: Platform): Promise<RolldownBuild>;
 export function clientOutput(platform: Platform, format?: 'esm' | 'cjs'): OutputOptions;
 export function writeLibrary(dir: string): Promise<RolldownOutput[]>;
-export function writeLibraryTypes(dir: string): void;
+export function writeLibraryTypes(dir: string): readonly string[];
 export const withoutNativeSodium: Plugin;
 export function pageBundle(): Promise<RolldownBuild>;
 export const pageOutput: OutputOptions;

@@ -1,24 +1,39 @@
-// Usage: node pay.js CUSTOMER RECIPIENT ETHER NONCE > payment.json
+import { readFileSync } from 'node:fs';
 import { connect, readTokens } from 'bzzz-client';
-import { parseEther, parseGwei } from 'viem';
-import { openAccount, signPayment } from './wallet.js';
+import { signBitcoinPayment } from './bitcoin.js';
+import { signEthereumPayment } from './ethereum.js';
+import { signSolanaPayment } from './solana.js';
 
-const [customer, to, ether, nonce] = process.argv.slice(2);
-if (!/^\d+$/.test(nonce)) throw new Error('usage: node pay.js CUSTOMER RECIPIENT ETHER NONCE');
-const transaction = {
-  chainId: 11155111, // The Sepolia test network
-  to,
-  value: parseEther(ether),
-  nonce: Number(nonce),
-  gas: 21_000n,
-  maxFeePerGas: parseGwei('30'),
-  maxPriorityFeePerGas: parseGwei('1'),
+const USAGE = `Usage: node pay.js ethereum CUSTOMER RECIPIENT WEI NONCE
+       node pay.js solana CUSTOMER RECIPIENT LAMPORTS BLOCKHASH
+       node pay.js bitcoin CUSTOMER RECIPIENT SATOSHIS TXID:VOUT:SATOSHIS...`;
+
+function parseCoin(text) {
+  const [txid, vout, value] = text.split(':');
+  return { txid, vout: Number(vout), value: BigInt(value) };
+}
+
+const [chain, customer, to, amount, ...rest] = process.argv.slice(2);
+const CHAINS = {
+  ethereum: [signEthereumPayment, () => ({ nonce: Number(BigInt(rest[0])) })],
+  // The block height is not part of the transaction. Only waiting for a confirmation needs it.
+  solana: [
+    signSolanaPayment,
+    () => ({ lifetime: { blockhash: rest[0], lastValidBlockHeight: 0n } }),
+  ],
+  bitcoin: [signBitcoinPayment, () => ({ coins: rest.map(parseCoin) })],
 };
+if (!Object.hasOwn(CHAINS, chain) || !/^\d+$/.test(amount) || !rest[0]) {
+  console.error(USAGE);
+  process.exit(2);
+}
+const [signPayment, chainState] = CHAINS[chain];
+const payment = { customer, to, amount: BigInt(amount), ...chainState() };
 
+const keys = JSON.parse(readFileSync('keys.json', 'utf8'));
 const bzzz = connect({ tokens: await readTokens('shop.login') });
 try {
-  console.error(`Paying from ${await openAccount(bzzz, customer)}`);
-  console.log(JSON.stringify(await signPayment(bzzz, customer, transaction)));
+  console.log(await signPayment(bzzz, keys[chain], payment));
 } finally {
   await bzzz.close();
 }

@@ -1,28 +1,27 @@
-// A wallet backend with one Ethereum account, and one threshold key, for each customer.
-import { hexToBytes, parseSignature, parseTransaction, serializeTransaction } from 'viem';
-import { retry } from './retry.js';
+// One threshold key for each chain, and one derivation path for each customer.
+import { deriveAddress } from 'bzzz-client/addresses';
 
-const ETHEREUM = { hash: 'keccak256' };
-const keyOf = (customer) => `customer-${customer}`;
+const SUITES = { ethereum: 'ecdsa-secp256k1', solana: 'ed25519', bitcoin: 'secp256k1-tr' };
 
-/** Returns the customer's Ethereum account. The first call creates its key. */
-export async function openAccount(bzzz, customer) {
-  const key = await retry(() => bzzz.createKey(keyOf(customer), { suite: 'ecdsa-secp256k1' }));
-  return retry(() => bzzz.exportKey(key.name, 'ethereum'));
+/** @param customer a number from 0 to 2,147,483,647, such as a row ID in your database. */
+export const pathOf = (customer) => `m/0/${customer}`;
+
+/** Creates the keys, or finds those of an earlier call. Returns what the application must store. */
+export async function createKeys(bzzz) {
+  const keys = {};
+  for (const [chain, suite] of Object.entries(SUITES)) {
+    const { keyId, publicKey } = await bzzz.createKey(`wallet-${chain}`, { suite });
+    keys[chain] = { keyId, suite, publicKey };
+  }
+  return keys;
 }
 
-/** Signs a transaction. The returned payment has the address of the signature in the cluster. */
-export async function signPayment(bzzz, customer, transaction) {
-  const unsigned = serializeTransaction(transaction);
-  const { address } = await retry(() => bzzz.sign(keyOf(customer), hexToBytes(unsigned), ETHEREUM));
-  return { customer, unsigned, address };
-}
-
-/** Fetches and verifies a payment's signature, and returns the signed transaction. */
-export async function completePayment(bzzz, { customer, unsigned, address }) {
-  const { signature } = await retry(() => bzzz.result(address));
-  const message = hexToBytes(unsigned);
-  const isValid = await retry(() => bzzz.verify(keyOf(customer), message, signature, ETHEREUM));
-  if (!isValid) throw new Error(`customer ${customer} did not sign this transaction`);
-  return serializeTransaction(parseTransaction(unsigned), parseSignature(`0x${signature}`));
+/** Computes a customer's addresses from the public keys, without a login or a request. */
+export function depositAddresses(keys, customer) {
+  const path = pathOf(customer);
+  return {
+    ethereum: deriveAddress('ethereum', keys.ethereum, path),
+    solana: deriveAddress('solana', keys.solana, path),
+    bitcoin: deriveAddress('taproot', keys.bitcoin, path, { network: 'testnet' }),
+  };
 }

@@ -3,7 +3,7 @@
  * the tarball, which is in build/ by default.
  *
  * The package has the client library and the whole command line, bundled for Node 20 without any
- * dependencies.
+ * dependencies. The libraries of the wallet adapters are optional peer dependencies.
  * @module
  */
 import { execFileSync } from 'node:child_process';
@@ -13,6 +13,7 @@ import { join, posix, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { CLIENT_PACKAGE } from '../../src/system/version.ts';
 import {
+  SUBPATHS,
   sourcesOf,
   writeBundledList,
   writeLibrary,
@@ -57,10 +58,8 @@ async function addLibrary(stage: Stage): Promise<readonly string[]> {
 
 /** Adds the library's type declarations, and only those that they import. */
 function addTypes(stage: Stage, scratch: string): void {
-  writeLibraryTypes(join(scratch, 'dist/client'));
-  const files = new Set(
-    ['node.d.ts', 'node.d.cts', 'types/package.json'].map((name) => `dist/client/${name}`),
-  );
+  const entries = writeLibraryTypes(join(scratch, 'dist/client'));
+  const files = new Set([...entries, 'types/package.json'].map((name) => `dist/client/${name}`));
   for (const file of files) {
     const text = readFileSync(join(scratch, file), 'utf8');
     stage.write(file, text);
@@ -78,7 +77,8 @@ function thirdPartyLicenses(stage: Stage): string {
 }
 
 function addManifest(stage: Stage): void {
-  const { version, type, license, bin, exports } = manifest;
+  const { version, type, license, bin, exports, peerDependencies, peerDependenciesMeta } = manifest;
+  const subpaths = SUBPATHS.map((name) => [name, exports[`./client/${name}`]] as const);
   const own = {
     name: CLIENT_PACKAGE,
     version,
@@ -89,11 +89,17 @@ function addManifest(stage: Stage): void {
     bin,
     // For TypeScript's module resolution `node10`, which ignores `exports`.
     main: exports['./client'].node.require,
+    typesVersions: {
+      '*': Object.fromEntries(subpaths.map(([name, { types }]) => [name, [types]])),
+    },
     exports: {
       '.': exports['./client'],
+      ...Object.fromEntries(subpaths.map(([name, files]) => [`./${name}`, files])),
       './openapi.json': exports['./openapi.json'],
       './package.json': './package.json',
     },
+    peerDependencies,
+    peerDependenciesMeta,
     // For import.meta.dirname.
     engines: { node: '>=20.11' },
   };

@@ -18,7 +18,8 @@ import { freePort } from '../support/free-port.ts';
 import { NODES, type NodeVersion, TOOLS } from '../support/runtimes.ts';
 
 const PACKAGE = 'node_modules/bzzz-client';
-const VITEST = resolve(import.meta.dirname, '../../node_modules/vitest/vitest.mjs');
+const MODULES = resolve(import.meta.dirname, '../../node_modules');
+const VITEST = join(MODULES, 'vitest/vitest.mjs');
 const IMPORTS = "import * as library from 'bzzz-client'; import backend from './backend.cjs';";
 const CALL = "require('./backend.cjs')(require('bzzz-client'))";
 
@@ -216,23 +217,85 @@ export function testCommands(version: NodeVersion): void {
   });
 }
 
+/** Runs a script in a copy of the project that also has the wallets' libraries. */
+function withPeers(version: NodeVersion, script: string) {
+  const prepare = `cp -rl . "$OUT"; cd "$OUT"; mkdir node_modules/@solana
+    for name in viem bitcoinjs-lib @solana/kit; do ln -s "$MODULES/$name" node_modules/$name; done\n`;
+  const OUT = mkdtempSync(join(home, 'peers-'));
+  return shell(version, prepare + script, { OUT, MODULES });
+}
+
+export function testAdapters(version: NodeVersion): void {
+  it.each(['import', 'require'])(
+    `has wallet adapters with the library's error class, for %s on Node ${version}`,
+    async (load) => {
+      write(
+        'adapters.cjs',
+        `(async () => {
+        const [{ BzzzError, connect, readTokens }, { viemAccount }, { solanaSigner }, { taprootSigner }, { deriveAddress }] =
+          await Promise.all(['', '/viem', '/solana', '/bitcoin', '/addresses'].map((path) => ${load}('bzzz-client' + path)));
+        const bzzz = connect({ tokens: await readTokens('shop.login') });
+        const key = await bzzz.key('shop-wallet');
+        const path = 'm/0/7';
+        const signature = await (await viemAccount(bzzz, key, { path })).signMessage({ message: 'hello' });
+        const signer = await require('viem').recoverMessageAddress({ message: 'hello', signature });
+        console.log(signer === deriveAddress('ethereum', key, path));
+        for (const create of [viemAccount, solanaSigner, taprootSigner, async () => deriveAddress('solana', key, path)])
+          await create(bzzz, key, { path: 'wrong' }).catch((error) => console.log(error instanceof BzzzError));
+        await bzzz.close();
+      })();`,
+      );
+      const { stdout } = await withPeers(version, '"$NODE" adapters.cjs');
+      expect(stdout.split('\n')).toEqual(Array(5).fill('true'));
+    },
+  );
+}
+
 export function testTypes(): void {
   const program = `import { BzzzError, connect, type Signature } from 'bzzz-client';
     export const signed: Promise<Signature> = connect().sign('release', 'hello');
     export const wrong: number = new BzzzError('BUSY', 'busy').code;`;
-  it.each([
+  const wallet = `import type { TransactionSigner } from '@solana/kit';
+    import type { SignerAsync } from 'bitcoinjs-lib';
+    import type { LocalAccount } from 'viem';
+    import { connect } from 'bzzz-client';
+    import { deriveAddress } from 'bzzz-client/addresses';
+    import { taprootSigner } from 'bzzz-client/bitcoin';
+    import { solanaSigner } from 'bzzz-client/solana';
+    import { viemAccount } from 'bzzz-client/viem';
+    const args = [connect(), 'key', { path: 'm/0/7' }] as const;
+    const signers = [viemAccount(...args), solanaSigner(...args), taprootSigner(...args)] as const;
+    export const right: Promise<[LocalAccount, TransactionSigner, SignerAsync]> = Promise.all(signers);
+    export const wrong0: number = deriveAddress('solana', 'key', 'm');
+    signers[0].then(({ address }): number => address);
+    signers[1].then(({ address }): number => address);
+    signers[2].then(({ address }): number => address);`;
+  const compile = (file: string, module: string, resolution: string, more = ''): string =>
+    `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2022 --module ${module} \
+      --moduleResolution ${resolution} --typeRoots "$TOOLS/@types" --types node ${more} || true`;
+  const SETUPS = [
     ['typed.mts', 'node16', 'node16'],
     ['typed.cts', 'node16', 'node16'],
     ['typed.ts', 'commonjs', 'node10'],
     ['typed.ts', 'preserve', 'bundler'],
-  ])('has types for %s with module %s and resolution %s', async (file, module, resolution) => {
-    write(file, program);
-    const { stdout } = await shell(
-      24,
-      `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2022 --module ${module} \
-        --moduleResolution ${resolution} --typeRoots "$TOOLS/@types" --types node || true`,
-    );
-    // Only the deliberate error, which also shows that the types are not `any`.
-    expect(stdout.match(/^\S+ error TS\d+/gm)).toEqual([`${file}(3,18): error TS2322`]);
-  });
+  ] as const;
+
+  it.each(SETUPS)(
+    'has types for %s with module %s and resolution %s',
+    async (file, module, resolution) => {
+      write(file, program);
+      const { stdout } = await shell(24, compile(file, module, resolution));
+      // Only the deliberate error, which also shows that the types are not `any`.
+      expect(stdout.match(/^\S+ error TS\d+/gm)).toEqual([`${file}(3,18): error TS2322`]);
+    },
+  );
+
+  it.each(SETUPS)(
+    "has the adapters' types for %s with module %s and resolution %s",
+    async (file, module, resolution) => {
+      write(file, wallet);
+      const { stdout } = await withPeers(24, compile(file, module, resolution, '--skipLibCheck'));
+      expect(stdout.match(/\d+(?=,\d+\): error)/g), stdout).toEqual(['12', '13', '14', '15']);
+    },
+  );
 }

@@ -1,36 +1,37 @@
 /**
- * Follows "Build an application" outside the checkout, with the packed client, and on Node 20 if this
- * machine has it. The administrator is logged out from `user add` until the handover.
+ * Follows "Build an application" and the wallet example outside the checkout, with the packed client.
+ * The administrator is logged out from `user add` until the handover. The chains are local: anvil,
+ * LiteSVM, and the script interpreter of bitcore-lib.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { parseEther, parseTransaction, recoverTransactionAddress } from 'viem';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { getTransactionDecoder } from '@solana/kit';
+import * as viem from 'viem';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bzzzPath, projectRoot, run, until } from '../support/cluster.ts';
-import { node20 } from '../support/oldest-node.ts';
-import { steps } from '../support/pages.ts';
+import { freePort } from '../support/free-port.ts';
+import { readPage, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
+import { lacksRuntimes, NODES, TOOLS } from '../support/runtimes.ts';
+import { checkSpend } from '../support/taproot-spend.ts';
 
 const HOSTS = ['node1', 'node2', 'node3'];
 const CALLS = ['createKey', 'exportKey', 'sign', 'result', 'verify'];
-const RECIPIENT = '0x000000000000000000000000000000000000dead';
+const ANVIL = `@foundry-rs/anvil-linux-${process.arch === 'x64' ? 'amd64' : process.arch}/bin/anvil`;
+/** The amount of every payment in the example's README. */
+const AMOUNT = 1_000_000;
 
-const home = mkdtempSync(join(tmpdir(), 'bzzz-'));
-const app = join(home, 'wallet');
-/** A copy of the example whose `bzzz-client` is stepped-client.mjs. */
-const stepped = join(app, 'stepped');
-const env = {
-  PATH: [dirname(bzzzPath), dirname(node20 ?? process.execPath), process.env.PATH].join(delimiter),
-  HOME: home,
-  TMPDIR: home,
-  XDG_STATE_HOME: join(home, 'state'),
-  TEMPORARY_BZZZ_CLUSTER: '',
-};
+let home: string;
+let app: string;
+let env: Record<'PATH' | 'HOME' | 'TMPDIR' | 'XDG_STATE_HOME' | 'TEMPORARY_BZZZ_CLUSTER', string>;
 let dev: ChildProcess | undefined;
+let anvil: ChildProcess | undefined;
+let rpcUrl: string;
 
 const attempt = (script: string, ...args: string[]) =>
   run('bash', ['-eo', 'pipefail', '-c', script, 'bash', ...args], { env, cwd: app });
@@ -44,22 +45,37 @@ async function shell(script: string, ...args: string[]): Promise<string> {
 const evaluate = (program: string) => shell('node --input-type=module -e "$1"', program);
 const dirOf = (host: string): string => join(env.TEMPORARY_BZZZ_CLUSTER, host);
 
-async function expectPayment(signed: string, customer: string): Promise<void> {
-  const serializedTransaction = signed.trim() as `0x02${string}`;
-  expect(parseTransaction(serializedTransaction)).toMatchObject({
-    to: RECIPIENT,
-    value: parseEther('0.25'),
-  });
-  expect(await recoverTransactionAddress({ serializedTransaction })).toBe(
-    await shell(`bzzz --token-file relay.login key export customer-${customer} --format ethereum`),
-  );
+type Addresses = { ethereum: viem.Address; solana: string; bitcoin: string };
+
+async function addressesOf(customer: number): Promise<Addresses> {
+  const lines = await shell(steps('shop:deposit', { 42: String(customer) }));
+  return Object.fromEntries(lines.split('\n').map((line) => line.split(' ')));
 }
 
-beforeAll(async () => {
-  const installed = await run('sh', ['-ec', steps('app:install').replaceAll('~', home)], {
-    env: { npm_config_prefer_offline: 'true', npm_config_audit: 'false' },
-  });
-  expect(installed.code, installed.stderr).toBe(0);
+/** Links the example's dependencies to the installed copies, so that npm needs no network. */
+async function install(): Promise<void> {
+  const type = async (script: string): Promise<void> => {
+    const env = {
+      npm_config_offline: 'true',
+      npm_config_audit: 'false',
+      npm_config_ignore_scripts: 'true',
+    };
+    const { code, stderr } = await run('sh', ['-ec', script.replaceAll('~', home)], { env });
+    expect(code, stderr).toBe(0);
+  };
+  await type(steps('shop:copy'));
+  const manifest = JSON.parse(readPage('examples/wallet/package.json'));
+  const { dependencies } = manifest;
+  const viemSpec = `viem@${dependencies.viem}`;
+  for (const name of Object.keys(dependencies)) {
+    const copies = [join(projectRoot, 'node_modules', name), join(TOOLS, name)];
+    dependencies[name] = `file:${copies.find(existsSync)}`;
+  }
+  writeFileSync(join(app, 'package.json'), JSON.stringify(manifest));
+  await type(steps('app:install', { [viemSpec]: dependencies.viem }));
+}
+
+async function startCluster(): Promise<void> {
   dev = spawn('sh', ['-c', `exec ${steps('app:dev')}`], {
     env,
     cwd: projectRoot,
@@ -68,6 +84,7 @@ beforeAll(async () => {
   let printed = '';
   dev.stdout?.on('data', (chunk) => (printed += chunk));
   dev.stdin?.write(`set -e\n${steps('app:users')}bzzz user add other --may keys:device- --out other.login
+    bzzz user add reader --may read --out reader.login
     bzzz logout
     echo "folder=$TEMPORARY_BZZZ_CLUSTER"\n`);
   await until(
@@ -77,108 +94,41 @@ beforeAll(async () => {
   );
   expect(dev.exitCode, printed).toBeNull();
   env.TEMPORARY_BZZZ_CLUSTER = /folder=(.*)/.exec(printed)![1]!;
+}
 
-  cpSync(join(projectRoot, 'examples/wallet'), stepped, {
-    recursive: true,
-    filter: (file) => !file.endsWith('.test.js'),
-  });
-  const wrapper = join(stepped, 'node_modules/bzzz-client');
-  cpSync(join(projectRoot, 'test/support/stepped-client.mjs'), join(wrapper, 'index.mjs'));
-  writeFileSync(join(wrapper, 'package.json'), '{"exports": "./index.mjs"}');
-});
-afterAll(async () => {
-  if (dev?.kill('SIGTERM')) await once(dev, 'close');
-  rmSync(home, { recursive: true, force: true });
-});
+async function startAnvil(): Promise<void> {
+  const port = await freePort();
+  rpcUrl = `http://127.0.0.1:${port}`;
+  const args = ['--host', '127.0.0.1', '--port', String(port), '--chain-id', '11155111'];
+  anvil = spawn(join(TOOLS, ANVIL), args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  let printed = '';
+  anvil.stdout?.on('data', (chunk) => (printed += chunk));
+  await until('anvil listens', () => printed.includes('Listening on'));
+}
 
-it('signs a transaction, which a second process fetches and verifies', async () => {
-  await shell(steps('app:pay'));
-  await expectPayment(await shell(steps('app:relay')), '42');
-  const altered = await attempt('sed s/00dead/00beef/i payment.json | node relay.js');
-  expect(altered).toMatchObject({ code: 1, stderr: expect.stringContaining('did not sign') });
-});
-
-it("runs the README's program", async () => {
-  expect(await evaluate(steps('readme:library'))).toBe('true');
-});
-
-it("passes the example's own test with the mock", async () => {
-  expect(await shell(steps('app:test'))).toMatch(/ pass 1$/m);
-});
-
-it.skipIf(lacks('python3'))("runs the Python version with the client package's agent", async () => {
-  await expectPayment(
-    await shell(`PATH=$PWD/node_modules/.bin:$PATH\n${steps('app:python')}`),
-    '44',
-  );
-  const refused = await attempt(
-    'bzzz --token-file other.login agent --api -- python3 pay.py 44 0x00',
-  );
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringMatching(/^UNAUTHORISED: /m) });
-});
-
-it('returns one key to six concurrent calls on three hosts', async () => {
-  const printed = await evaluate(`import { connect, readTokens } from 'bzzz-client';
-    const tokens = await readTokens('shop.login');
-    const clients = ${JSON.stringify(HOSTS)}.flatMap((host) =>
-      [connect({ tokens }), connect({ tokens, endpoints: [host] })]);
-    const keys = await Promise.all(
-      clients.map((bzzz) => bzzz.createKey('customer-race', { suite: 'ecdsa-secp256k1' })));
-    for await (const key of clients[0].keys({ prefix: 'customer-race' })) keys.push(key);
-    for (const { keyId } of keys) console.log(keyId);
-    await Promise.all(clients.map((bzzz) => bzzz.close()));`);
-  expect(printed).toMatch(/^(\w{64})(?:\n\1){6}$/);
-});
-
-it("refuses other programs and the hosts' owners", async () => {
-  const refusal = async (command: string): Promise<string> => {
-    const { code, stdout, stderr } = await attempt(`bzzz ${command} --json`);
-    expect(code, command).not.toBe(0);
-    return stdout + stderr;
-  };
-  const sign = 'sign customer-42 --message other';
-  for (const login of ['other.login', 'relay.login']) {
-    expect(await refusal(`--token-file ${login} ${sign}`)).toContain('UNAUTHORISED');
-    expect(await refusal(`--token-file ${login} key create customer-9`)).toContain('UNAUTHORISED');
-  }
-  for (const host of HOSTS)
-    expect(await refusal(`--data-dir ${dirOf(host)} ${sign}`)).toMatch(/REFUSED_BY_POLICY.*guard/s);
-});
-
-it('serves an existing customer while a host is down, and a new one once it is back', async () => {
-  await expectPayment(await shell(steps('app:kill')), '42');
-  const restart = steps('app:restart', {
-    'sleep 15': 'until grep -q Retrying retries.log; do sleep 1; done',
-  });
-  const { stdout } = await attempt(`host=$1; exec 2> retries.log\n${restart}`, dirOf('node1'));
-  expect(readFileSync(join(app, 'retries.log'), 'utf8')).toMatch(
-    /^Retrying after (?:INSUFFICIENT_PERSISTENT_PARTIES|SESSION_).*Paying from/ms,
-  );
-  await expectPayment(stdout, '43');
-});
+const ethereum = () =>
+  viem.createTestClient({ mode: 'anvil', transport: viem.http(rpcUrl) }).extend(viem.publicActions);
 
 interface Step {
   readonly method: string;
   readonly port: number;
 }
 
-/** Runs a program of the example, which pauses after each call until `afterCall` returns. */
+/** Runs a program, which pauses after each call until `afterCall` returns. */
 async function runStepped(
   args: readonly string[],
-  input: string,
   afterCall: (step: Step) => void,
 ): Promise<string> {
   const child = spawn('node', args, {
     cwd: app,
     env: { ...env, REAL_CLIENT: join(app, 'node_modules/bzzz-client/dist/client/node.js') },
-    stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     timeout: 120_000,
   });
   child.on('message', (step) => {
     afterCall(step as Step);
     child.send('continue');
   });
-  child.stdin?.end(input);
   const [stdout, stderr, [code]] = await Promise.all([
     text(child.stdout!),
     text(child.stderr!),
@@ -195,47 +145,199 @@ const GAPS = ['the serving host', 'the next host', 'the third host'].flatMap((vi
   CALLS.slice(0, -1).map((call) => ({ victim, offset, call })),
 );
 
-it.each(GAPS)('completes a payment if $victim dies after $call', async ({ offset, call }) => {
-  const customer = `${call.toLowerCase()}-${offset}`;
-  const calls: string[] = [];
-  let killed: string | undefined;
-  const afterCall = ({ method, port }: Step): void => {
-    calls.push(method);
-    const serving = HOSTS.findIndex((host) => listensOn(host, port));
-    if (method !== call || serving < 0) return;
-    killed = dirOf(HOSTS[(serving + offset) % HOSTS.length]!);
-    process.kill(Number(readFileSync(`${killed}.pid`, 'utf8')), 'SIGKILL');
-  };
-  try {
-    const payment = await runStepped(
-      ['stepped/pay.js', customer, RECIPIENT, '0.25', '0'],
-      '',
-      afterCall,
+/** Makes every call of `CALLS`. A second client verifies the result. */
+const STEPPED_PROGRAM = `import { connect, readTokens } from './stepped-client.mjs';
+  const bzzz = connect({ tokens: await readTokens('shop.login') });
+  const reader = connect({ tokens: await readTokens('reader.login') });
+  const { keyId } = await bzzz.createKey(process.argv[2], { suite: 'ecdsa-secp256k1' });
+  await bzzz.exportKey(keyId, 'ethereum');
+  const { address } = await bzzz.sign(keyId, 'hello');
+  const { signature } = await reader.result(address);
+  console.log(await reader.verify(keyId, 'hello', signature));
+  await Promise.all([bzzz.close(), reader.close()]);`;
+
+describe.skipIf(lacksRuntimes())('an application', () => {
+  beforeAll(async () => {
+    home = mkdtempSync(join(tmpdir(), 'bzzz-'));
+    app = join(home, 'wallet');
+    env = {
+      PATH: [dirname(bzzzPath), dirname(process.execPath), process.env.PATH].join(delimiter),
+      HOME: home,
+      TMPDIR: home,
+      XDG_STATE_HOME: join(home, 'state'),
+      TEMPORARY_BZZZ_CLUSTER: '',
+    };
+    await install();
+    await Promise.all([startCluster(), startAnvil()]);
+    await shell(steps('shop:setup'));
+  }, 600_000);
+  afterAll(async () => {
+    for (const child of [dev, anvil]) if (child?.kill('SIGTERM')) await once(child, 'close');
+    rmSync(home, { recursive: true, force: true });
+  });
+
+  it("runs the guide's program on the oldest Node, and anvil mines its transfer", async () => {
+    await ethereum().setBalance({ address: (await addressesOf(42)).ethereum, value: 10n ** 18n });
+    writeFileSync(join(app, 'send.mjs'), steps('app:library'));
+    await shell('RPC_URL=$1 "$2" send.mjs', rpcUrl, NODES[20]);
+    const address = '0x000000000000000000000000000000000000dEaD';
+    await until(
+      'the transfer is mined',
+      async () => (await ethereum().getBalance({ address })) === 1n,
     );
-    await expectPayment(await runStepped(['stepped/relay.js'], payment, afterCall), customer);
-    expect(calls).toEqual(CALLS);
-    expect(killed).toBeDefined();
-  } finally {
-    if (killed !== undefined) await shell(`host=$1\n${steps('dev:restart')}`, killed);
-  }
-});
+  });
 
-it('fetches the first signature after the restarts', async () => {
-  await expectPayment(await shell(steps('app:relay')), '42');
-});
+  it("passes the example's own tests with the mock", async () => {
+    expect(await shell(steps('shop:test'))).toMatch(/ pass 3$/m);
+  });
 
-it('hands the keys to another user, and refuses the removed one', async () => {
-  await shell(
-    `export BZZZ_TOKEN_FILE=$TEMPORARY_BZZZ_CLUSTER/admin.login\n${steps('app:handover')}`,
-  );
-  const pay = `node pay.js 42 ${RECIPIENT} 0.25 2`;
-  for (const command of [
-    pay,
-    'bzzz --token-file shop.login sign customer-42 --message late --json',
-  ]) {
-    const { code, stdout, stderr } = await attempt(command);
-    expect(code).not.toBe(0);
-    expect(stdout + stderr).toMatch(/NO_TOKEN|UNAUTHORISED/);
-  }
-  await expectPayment(await shell(`mv shop2.login shop.login; ${pay} | node relay.js`), '42');
+  it.skipIf(lacks('python3'))("signs from Python with the client package's agent", async () => {
+    const script = `PATH=$PWD/node_modules/.bin:$PATH\n${steps('shop:python')}`;
+    const signature = `0x${await shell(script)}` as const;
+    const unsigned = /unsigned=(\w+)/.exec(script)?.[1] as viem.Hex;
+    expect(viem.parseTransaction(unsigned).value).toBe(BigInt(AMOUNT));
+    expect(await viem.recoverAddress({ hash: viem.keccak256(unsigned), signature })).toBe(
+      (await addressesOf(42)).ethereum,
+    );
+    const refused = await attempt(script.replace('shop.login', 'other.login'));
+    expect(refused).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/^(?:UNAUTHORISED|NOT_FOUND): /m),
+    });
+  });
+
+  it('returns one key to six concurrent calls on three hosts', async () => {
+    const printed = await evaluate(`import { connect, readTokens } from 'bzzz-client';
+    const tokens = await readTokens('shop.login');
+    const clients = ${JSON.stringify(HOSTS)}.flatMap((host) =>
+      [connect({ tokens }), connect({ tokens, endpoints: [host] })]);
+    const keys = await Promise.all(
+      clients.map((bzzz) => bzzz.createKey('wallet-race', { suite: 'ecdsa-secp256k1' })));
+    for await (const key of clients[0].keys({ prefix: 'wallet-race' })) keys.push(key);
+    for (const { keyId } of keys) console.log(keyId);
+    await Promise.all(clients.map((bzzz) => bzzz.close()));`);
+    expect(printed).toMatch(/^(\w{64})(?:\n\1){6}$/);
+  });
+
+  it("refuses other programs and the hosts' owners", async () => {
+    const refusal = async (command: string): Promise<string> => {
+      const { code, stdout, stderr } = await attempt(`bzzz ${command} --json`);
+      expect(code, command).not.toBe(0);
+      return stdout + stderr;
+    };
+    const sign = 'sign wallet-ethereum --message other';
+    for (const login of ['other.login', 'reader.login']) {
+      expect(await refusal(`--token-file ${login} ${sign}`)).toContain('UNAUTHORISED');
+      expect(await refusal(`--token-file ${login} key create wallet-9`)).toContain('UNAUTHORISED');
+    }
+    for (const host of HOSTS)
+      expect(await refusal(`--data-dir ${dirOf(host)} ${sign}`)).toMatch(
+        /REFUSED_BY_POLICY.*guard/s,
+      );
+  });
+
+  describe('with one host killed', () => {
+    let from: Addresses;
+    let to: Addresses;
+    let signed: { ethereum: string; solana: string; bitcoin: string };
+    /** Its types are not installed with the project's own dependencies. */
+    let litesvm: ReturnType<NodeJS.Require>;
+    let svm: typeof litesvm;
+
+    beforeAll(async () => {
+      litesvm = createRequire(join(TOOLS, 'index.js'))('litesvm');
+      svm = new litesvm.LiteSVM();
+      await shell(steps('shop:kill'));
+      // No host has seen this customer's path before.
+      [from, to] = await Promise.all([addressesOf(1_000_042), addressesOf(43)]);
+      const script = steps('shop:pay', {
+        42: '1000042',
+        ['1'.repeat(32)]: svm.latestBlockhash(),
+      });
+      const [ethereum = '', solana = '', bitcoin = ''] = (await shell(script)).split('\n');
+      signed = { ethereum, solana, bitcoin };
+    }, 240_000);
+    afterAll(() => shell(`host=$1\n${steps('dev:restart')}`, dirOf('node1')), 120_000);
+
+    it('anvil mines a transfer from a derived address', async () => {
+      const chain = ethereum();
+      await chain.setBalance({ address: from.ethereum, value: 10n ** 18n });
+      const hash = await chain.sendRawTransaction({
+        serializedTransaction: signed.ethereum as viem.Hex,
+      });
+      expect(await chain.waitForTransactionReceipt({ hash, pollingInterval: 100 })).toMatchObject({
+        status: 'success',
+        from: from.ethereum.toLowerCase(),
+      });
+      expect(await chain.getBalance({ address: to.ethereum })).toBe(BigInt(AMOUNT));
+    });
+
+    it('LiteSVM executes a transfer from a derived address, and rejects a wrong amount', () => {
+      svm.airdrop(from.solana, 10n ** 9n);
+      const send = (bytes: Uint8Array) =>
+        svm.sendTransaction(getTransactionDecoder().decode(bytes));
+      const bytes = Buffer.from(signed.solana, 'base64');
+      // The amount has eight bytes, and only the number of lookup tables follows it.
+      expect(bytes.readBigUInt64LE(bytes.length - 9)).toBe(BigInt(AMOUNT));
+      const altered = Uint8Array.from(bytes).fill(1, -9, -8);
+      expect(String(send(altered))).toContain('SignatureFailure');
+      expect(send(bytes)).toBeInstanceOf(litesvm.TransactionMetadata);
+      expect(svm.getBalance(to.solana)).toBe(BigInt(AMOUNT));
+    });
+
+    it('bitcore-lib accepts a Taproot spend from a derived address, and rejects a wrong amount', () => {
+      const spending = (satoshis: number) =>
+        checkSpend(signed.bitcoin, [{ address: from.bitcoin, satoshis }]);
+      expect(spending(2_000_000)).toEqual({
+        valid: [true],
+        outputs: [
+          { address: to.bitcoin, satoshis: AMOUNT },
+          { address: from.bitcoin, satoshis: 999_000 },
+        ],
+      });
+      expect(spending(2_000_001).valid).toEqual([false]);
+    });
+  });
+
+  it.each(GAPS)('needs no retry code if $victim dies after $call', async ({ offset, call }) => {
+    cpSync(join(projectRoot, 'test/support/stepped-client.mjs'), join(app, 'stepped-client.mjs'));
+    writeFileSync(join(app, 'stepped.mjs'), STEPPED_PROGRAM);
+    const calls: string[] = [];
+    let killed: string | undefined;
+    const afterCall = ({ method, port }: Step): void => {
+      calls.push(method);
+      const serving = HOSTS.findIndex((host) => listensOn(host, port));
+      if (method !== call || serving < 0) return;
+      killed = dirOf(HOSTS[(serving + offset) % HOSTS.length]!);
+      process.kill(Number(readFileSync(`${killed}.pid`, 'utf8')), 'SIGKILL');
+    };
+    try {
+      const name = `wallet-${call.toLowerCase()}-${offset}`;
+      expect(await runStepped(['stepped.mjs', name], afterCall)).toBe('true\n');
+      expect(calls).toEqual(CALLS);
+      expect(killed).toBeDefined();
+    } finally {
+      if (killed !== undefined) await shell(`host=$1\n${steps('dev:restart')}`, killed);
+    }
+  });
+
+  it('hands the keys to another user, and refuses the removed one', async () => {
+    await shell(
+      `export BZZZ_TOKEN_FILE=$TEMPORARY_BZZZ_CLUSTER/admin.login\n${steps('app:handover')}`,
+    );
+    const { ethereum: address } = await addressesOf(42);
+    const pay = `node pay.js ethereum 42 ${address} 1 2`;
+    for (const command of [
+      pay,
+      'bzzz --token-file shop.login sign wallet-ethereum --message late --json',
+    ]) {
+      const { code, stdout, stderr } = await attempt(command);
+      expect(code).not.toBe(0);
+      expect(stdout + stderr).toMatch(/NO_TOKEN|UNAUTHORISED/);
+    }
+    const serializedTransaction = (await shell(
+      `mv shop2.login shop.login; ${pay}`,
+    )) as `0x02${string}`;
+    expect(await viem.recoverTransactionAddress({ serializedTransaction })).toBe(address);
+  });
 });

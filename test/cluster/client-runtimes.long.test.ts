@@ -1,6 +1,12 @@
 /** The packed client with each supported runtime, module system, bundler and test runner. */
 import { describe } from 'vitest';
-import { testBackend, testCommands, testTypes, usePackedClient } from '../client/packed-client.ts';
+import {
+  testAdapters,
+  testBackend,
+  testCommands,
+  testTypes,
+  usePackedClient,
+} from '../client/packed-client.ts';
 import { lacksRuntimes } from '../support/runtimes.ts';
 
 describe.skipIf(lacksRuntimes())('the client package', () => {
@@ -10,5 +16,6 @@ describe.skipIf(lacksRuntimes())('the client package', () => {
   testBackend(20, ['import', 'require', 'esbuild to an ES module', 'webpack']);
   testBackend(22, ['import', 'require', 'esbuild from CommonJS', 'Jest', 'Vitest']);
   testBackend(24, ['import', 'require', 'esbuild', 'webpack from CommonJS', 'Jest', 'Vitest']);
+  testAdapters(24);
   testTypes();
 });

@@ -76,7 +76,7 @@ const sign = (node: TestNode, key: string, message: viem.Hex, options: object = 
 const exported = async (key: string, query: string): Promise<string> =>
   (await a.get<{ text: string }>(`/v1/keys/${key}/export?${query}`)).text.trim();
 
-/** Runs a program that imports the client library, viem and the adapter from the guide. */
+/** Runs a program that imports the client library and viem. */
 async function runProgram(
   source: string,
   env = a.env,
@@ -112,7 +112,6 @@ beforeAll(async () => {
   symlinkSync(projectRoot, join(a.home, 'node_modules/bzzz'));
   symlinkSync(join(projectRoot, 'node_modules/viem'), join(a.home, 'node_modules/viem'));
   writeFileSync(join(a.home, 'package.json'), '{ "type": "module" }');
-  writeFileSync(join(a.home, 'account.js'), steps('wallet:account'));
   await create('wallet');
   await create('web', { suite: 'ecdsa-p256' });
 });
@@ -264,9 +263,9 @@ it('the viem account signs legacy transactions, messages and typed data under ru
   const printed = await runProgram(`
     import { connect } from 'bzzz/client';
     import * as viem from 'viem';
-    import { bzzzAccount } from './account.js';
+    import { viemAccount } from 'bzzz/client/viem';
     const bzzz = connect();
-    const account = await bzzzAccount(bzzz, 'dapp', 'm/1');
+    const account = await viemAccount(bzzz, 'dapp', { path: 'm/1' });
     const member = (type, name) => ({ type, name });
     const types = {
       'Dex:Order': [member('uint256', 'amount'), member('Item[][1]', 'items')],

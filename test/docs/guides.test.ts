@@ -1,8 +1,7 @@
 /** Checks the promises of the README and SECURITY.md against the guides and their tests. */
-import { globSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { setupGuide } from '../support/guide-procedures.ts';
-import { blocksOf, guide, promptedLines, readPage } from '../support/pages.ts';
+import { guide, promptedLines, readPage } from '../support/pages.ts';
 
 it('the README has the bzzz commands of the production guide, and at most thirteen', () => {
   const readme = promptedLines(guide('package:setup'));
@@ -23,16 +22,14 @@ it('every "No" for a hardened cluster in SECURITY.md has a test with the title o
   );
 });
 
-it('"Build an application" shows every source file of the example unchanged', () => {
-  const shown = blocksOf('docs/how-to/build-an-application.md').flatMap(({ name, text }) =>
-    name?.startsWith('examples/') ? [[name, text]] : [],
-  );
-  const files = globSync('examples/wallet/*.{js,py}').map((file) => [file, readPage(file)]);
-  expect(files).not.toEqual([]);
-  expect(Object.fromEntries(shown)).toEqual(Object.fromEntries(files));
-});
-
-it("the example pins the project's version of viem", () => {
-  const { viem } = JSON.parse(readPage('package.json')).devDependencies;
-  expect(JSON.parse(readPage('examples/wallet/package.json')).dependencies).toEqual({ viem });
+it('the example and its guide pin the versions that the tests use', () => {
+  const manifestOf = (folder: string) => JSON.parse(readPage(`${folder}/package.json`));
+  const { dependencies, devDependencies } = manifestOf('.');
+  const tested = {
+    ...manifestOf('.ci/runtimes').dependencies,
+    ...dependencies,
+    ...devDependencies,
+  };
+  expect(tested).toMatchObject(manifestOf('examples/wallet').dependencies);
+  expect(guide('app:install')).toContain(`viem@${tested.viem})`);
 });

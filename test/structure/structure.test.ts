@@ -196,7 +196,11 @@ describe('the source tree', () => {
         used.add(pkg);
         // The page is bundled with what it imports.
         const isBuilt = type || file.startsWith('src/page/');
-        const known = { ...manifest.dependencies, ...(isBuilt ? manifest.devDependencies : {}) };
+        const known = {
+          ...manifest.dependencies,
+          ...manifest.peerDependencies,
+          ...(isBuilt ? manifest.devDependencies : {}),
+        };
         expect(Object.keys(known), `${file} imports ${name}`).toContain(pkg);
       }
       for (const [, name] of read(file).matchAll(/import\(\s*'([^'.][^']*)'\s*\)/g)) {
