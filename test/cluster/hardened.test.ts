@@ -242,7 +242,6 @@ describe('an ordinary cluster', () => {
     await a.post('/v1/keys', { name: 'planted', suite: 'ed25519', threshold: 2, participants });
     await a.json(['roster', 'remove', mole.name, '--yes', mole.name]);
     await mole.kill();
-    cluster.nodes.pop();
     await c.kill('SIGTERM');
     await until('the refusal', async () =>
       (await a.cli(['harden', '--yes', 'lab'])).stderr.includes('without n3'),
