@@ -247,6 +247,13 @@ it.each([0o000, 0o022, 0o027, 0o077])(
   },
 );
 
+it('key export never writes the share of a derived key', async () => {
+  const options = ['--format', 'zf-json', '--share', '--path', 'm/0', '--out', path('child')];
+  const ran = await run(['key', 'export', 'release', ...options]);
+  expect(ran.stderr).toContain('--path cannot be used with --share');
+  expect(() => statSync(path('child'))).toThrow('ENOENT');
+});
+
 it('ui reports the port that it cannot bind', async () => {
   const blocker = createServer().listen(0, '127.0.0.1');
   await once(blocker, 'listening');

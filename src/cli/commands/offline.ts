@@ -56,6 +56,7 @@ export function addOffline(program: Command, act: Act): void {
     .examples(
       'bzzz offline sign release --from lab.snap -i a.key -i b.key --file app.tar.gz',
       'bzzz offline sign release --from a.backup --from b.backup --file app.tar.gz --out app.sig',
+      'bzzz offline sign deposits --from lab.snap -i a.key -i b.key --path m/0/7 --file sighash.bin',
     );
   addFormats(addMessage(addSources(signing))).action(
     act<OfflineSignOptions>(async (context, options, [key = '', dash]) => {

@@ -22,15 +22,22 @@ import type { Work } from '../../threshold/dkls/work.ts';
 import { verifyEcdsa } from '../../threshold/suites/ecdsa.ts';
 import { encodeSignature } from '../../threshold/suites/ecdsa-encoding.ts';
 import { frostSuiteOf } from '../../threshold/suites/index.ts';
+import type { Derivation } from '../../threshold/types.ts';
 import type { Quorum } from './quorum.ts';
 
 /** Returns a FROST signature, after the suite's independent verifier has accepted it. */
 export function signFrost(
-  { key, shares }: Quorum,
+  quorum: Quorum,
+  derived: Derivation,
   message: Uint8Array,
   random: Random,
 ): Uint8Array {
-  const suite = frostSuiteOf(key.suite);
+  const suite = frostSuiteOf(quorum.key.suite);
+  const key = suite.derivePublic(quorum.key, derived);
+  using secrets = new DisposableStack();
+  const shares = quorum.shares.map((share) =>
+    secrets.adopt(suite.deriveShare(share, derived), ({ signingShare }) => signingShare.wipe()),
+  );
   const signers = shares.map((share) => ({ share, ...suite.commit(share, random) }));
   try {
     const commitments = signers.map(({ commitment }) => commitment);

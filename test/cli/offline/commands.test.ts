@@ -12,6 +12,8 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { schnorr } from '@noble/curves/secp256k1.js';
 import { bech32 } from '@scure/base';
 import { Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -19,6 +21,7 @@ import { collect } from '../../../src/backup/collect.ts';
 import type { BackupItem } from '../../../src/backup/contents.ts';
 import { encryptBackup } from '../../../src/backup/file.ts';
 import { encode } from '../../../src/base/codec.ts';
+import { derivePublicKey } from '../../../src/client/wallets/addresses.ts';
 import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { putEntry } from '../../../src/mpc/keys/key-rows.ts';
@@ -358,6 +361,28 @@ describe('offline sign', () => {
     const signature = Buffer.from(result.signature, 'hex');
     expect(result.publicKey).toBe(Buffer.from(publicKey).toString('hex'));
     expect(verifyEcdsa('ecdsa-secp256k1', publicKey, 'none', digest, signature)).toBe(true);
+  });
+
+  it.each([
+    ['taproot', 'secp256k1-tr', AB, schnorr],
+    ['solana', 'ed25519', AB, ed25519],
+    ['solana', 'ed25519', from('a2', 'b2'), ed25519],
+  ] as const)('signs for a derived %s address (%#)', async (chain, suite, sources, curve) => {
+    const path = 'm/0/7';
+    const message = randomBytes(32);
+    const ran = await run(`offline sign ${suite} ${sources} - --path ${path} --json`, message);
+    const result = JSON.parse(ran.stdout);
+    const { publicKey } = derivePublicKey(chain, cluster.node(0).party.key(suite), path);
+    expect(result).toMatchObject({ path, publicKey: Buffer.from(publicKey).toString('hex') });
+    expect(curve.verify(Buffer.from(result.signature, 'hex'), message, publicKey)).toBe(true);
+  });
+
+  it.each([
+    ['p256', 'raw', 'do not support derivation paths'],
+    ['ed25519', 'ssh', '--path cannot be used with --format ssh'],
+  ])('refuses a path for %s in %s format', async (suite, format, problem) => {
+    const ran = await run(`offline sign ${suite} ${AB} --hex 00 --path m/0 --format ${format}`);
+    expect(ran.stderr).toContain(problem);
   });
 
   it('warns if it signs hex as text for Ethereum, and reads the hex with `--hex -`', async () => {

@@ -2,9 +2,7 @@
  * `bzzz offline sign`. The input options and signature formats are those of `bzzz sign`.
  * @module
  */
-
 import { sha256, toHex } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { parseOptions, prepareSigning } from '../../../mpc/policy/request-options.ts';
 import { optionFields } from '../../../mpc/signing-options.ts';
@@ -68,21 +66,20 @@ export async function signOffline(
   const { key, files } = quorum;
   const { name, keyId, suite, epoch } = key;
   const chosen = parseOptions(key, options);
-  if (chosen.hash === undefined && chosen.path.length > 0)
-    throw new BzzzError('NOT_SUPPORTED', `cannot sign offline with a path for ${suite} keys`);
   const publicKey = toHex(suiteOf(suite).publicKeyBytes(key.groupKey));
   /** Describes the first signature. minisign needs a second one, for its comment. */
   let signed: object | undefined;
   const bytes = await create({ name, suite, publicKey }, async (message) => {
-    const { ecdsa: request } = prepareSigning(key, message, chosen);
+    const { derived, ecdsa: request } = prepareSigning(key, message, chosen);
     signed ??= {
       messageHash: toHex(sha256(message)),
       ...optionFields(chosen),
-      ...(request && { digest: toHex(request.digest), publicKey: toHex(request.publicKey) }),
+      publicKey: toHex(suiteOf(suite).publicKeyBytes(derived.publicKey)),
+      ...(request && { digest: toHex(request.digest) }),
       ...(request && isBinary && (await warnOfNearMiss(context, request, message))),
     };
     return request === undefined
-      ? signFrost(quorum, message, systemRandom)
+      ? signFrost(quorum, derived, message, systemRandom)
       : signEcdsa(quorum, request, message, systemRandom);
   });
   const file = output.path ?? null;
