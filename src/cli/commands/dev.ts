@@ -10,7 +10,7 @@ import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { programWords } from '../terminal/user-program.ts';
 
-const VARIABLES_AND_FILES = `
+const ENVIRONMENT_NOTES = `
 Variables (with --hardened, only the first):
   TEMPORARY_BZZZ_CLUSTER  The cluster's folder. While it is set, bzzz keeps its files there, and
                           ignores your real login, your own node and the system service.
@@ -23,7 +23,18 @@ Files in the cluster's folder (the last two rows only with --hardened):
   node1.pid, node1.log    Each daemon's process ID and log
   admin.login             The administrator's login file. Use it with another HOME or
                           XDG_STATE_HOME, or after \`bzzz logout\`.
-  hosts.txt, keys         The recovery list and the recovery keys`;
+  hosts.txt, keys         The recovery list and the recovery keys
+
+\`bzzz dev\` and \`bzzz demo\` isolate the cluster from your environment:
+
+- The program does not inherit \`BZZZ_\` and \`RUSTLE_\` variables, or those that select a Vault or
+  OpenBao server. Check that your shell's startup files do not set them again.
+- It inherits \`HOME\`, \`XDG_\` variables, \`NODE_OPTIONS\`, \`NODE_ENV\` and the umask, which do not
+  affect the hosts. It also inherits \`SSH_AUTH_SOCK\`, so \`ssh\` and \`git\` may still sign in a
+  real cluster.
+- \`127.0.0.1\` is added to \`NO_PROXY\` and \`no_proxy\`.
+- The cluster's folder is in \`TMPDIR\`. If that is missing, read-only or unsuitable for sockets,
+  it is in \`/tmp\`, \`/var/tmp\` or \`/dev/shm\`. Each host's data directory has its \`config.yaml\`.`;
 
 function parsePort(text: string | undefined): number {
   const port = text === undefined ? 0 : parseInteger('--port', text);
@@ -51,7 +62,7 @@ export function addDev(program: Command, act: Act): void {
       'Port of the HTTP and transit APIs on 127.0.0.1 (default: a free port)',
     )
     .option('--hardened', 'Set up the cluster as for production, and log in as its administrator')
-    .addHelpText('after', VARIABLES_AND_FILES)
+    .addHelpText('after', ENVIRONMENT_NOTES)
     .action(
       act<{ port?: string; hardened?: boolean }>(async (context, options, args) => {
         const words = programWords(program, 'dev', args);

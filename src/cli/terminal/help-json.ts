@@ -14,6 +14,10 @@ export const JSON_OUTPUT: HelpTable = {
           'channel subscribe',
           '{kind:"message", channel, sender, peerId, time, message} or {kind:"lagged", missed?, upstream?}',
         ],
+        [
+          'audit --cluster',
+          "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `user` is null for a token or a dispute. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs.",
+        ],
         ['audit archive', '{file, rows, first, last}'],
         ['doctor', 'With a login, it adds `hosts`.'],
       ],

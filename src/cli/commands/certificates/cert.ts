@@ -16,6 +16,17 @@ import { addManagedCommands } from './managed-commands.ts';
 import type { RenewOptions } from './renew.ts';
 import type { RevokeFlags } from './revoke-managed.ts';
 
+const RENEW_NOTES = `
+The file must have exactly one end-entity certificate, in PEM, DER or base64. It is locked and
+replaced atomically, and keeps its mode, encoding and other content, such as a private key. An
+intermediate in a PEM file is replaced if the hosts have a later one.
+
+--exec runs its program without a shell; put -- before the program's options. From the first
+such renewal, \`.NAME.loaded\` beside the certificate has the serial number for which the program
+last succeeded. The program runs whenever the certificate has another, even if you replaced it
+yourself. If that file is a symbolic link, read-only or has other content, the program runs only
+right after a renewal.`;
+
 const MAX_DAYS = 36_500;
 
 function parseDays(text: string): number {
@@ -108,6 +119,7 @@ export function addCertificates(program: Command, act: Act): void {
     .option('--days <n>', 'Validity in days (default: the same as before)', parseDays)
     .option('--ca <key>', 'Name or ID of the CA key (default: the one that signed the certificate)')
     .option('--meta <text>', META)
+    .addHelpText('after', RENEW_NOTES)
     .action(
       act<RenewOptions>(async (context, options, [file = '', ...args]) =>
         (await import('./renew.ts')).renew(

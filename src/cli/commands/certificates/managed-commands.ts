@@ -13,6 +13,23 @@ import type { InitOptions } from './init.ts';
 import type { ListOptions } from './list.ts';
 import type { SshOptions } from './ssh.ts';
 
+const LIST_NOTES = `
+With --ca or a filter, unexpired certificates are listed in order of expiry. --name ignores letter
+case, --user relies on the signers' reports, and --expiring includes certificates that have been
+renewed. --quiet prints only serial numbers.
+
+Besides \`valid\`, \`expired\` and \`revoked\`, a row can be:
+
+- \`possibly-issued\`: a holder agreed to sign, but the request failed or the requester withheld
+  the signature.
+- \`disputed\`: the hosts disagree. With a login, this includes a row that only one of several
+  asked hosts reports.
+
+A revocation that would expire before its certificate does not count.
+
+The command names holders that did not respond. If certificates may be missing, it warns and
+sets \`isComplete\` to false, but exits with 0.`;
+
 const addIssuanceOptions = (command: Command): Command =>
   command
     .option('--names <list>', "Names that an X.509 CA may certify, such as '*.lab'", commaList)
@@ -89,6 +106,7 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .option('--user <name>', 'Only certificates that this user requested')
     .option('--serial <number>', 'Only this serial number: hex for X.509, decimal for SSH')
     .option('--all', 'Include certificates that expired in the last week')
+    .addHelpText('after', LIST_NOTES)
     .action(
       act<ListOptions>(async (context, options) =>
         (await import('./list.ts')).list(context, options),
