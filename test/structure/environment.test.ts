@@ -52,6 +52,9 @@ const LOCATIONS = [
   'src/cli/local-cluster/cluster.ts: /tmp /var/tmp',
   'src/cli/terminal/file-owner.ts: /etc/passwd',
   'src/system/mounts.ts: /etc/fstab',
+  // Help texts only mention these.
+  'src/base/warning-causes.ts: /etc/fstab',
+  'src/cli/commands/dev.ts: /tmp /var/tmp',
 ];
 
 const root = resolve(import.meta.dirname, '../..');
