@@ -59,6 +59,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'member-away': 'Another host is unreachable.',
   detour: 'Another host is reachable only through a relay.',
   'one-way': 'Two hosts can connect in only one direction.',
+  'recovery-list-lost': 'A salvage lost the recovery list, so the keys are disabled on this host.',
   'key-cannot-sign':
     "Fewer than a threshold of a key's holders are online, ready and have their share. See docs/how-to/troubleshooting.md.",
   'policy-program':

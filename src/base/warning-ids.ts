@@ -80,6 +80,7 @@ const TABLE = {
   'one-way': { severity: 'warning' },
 
   // Signing, users and the cluster
+  'recovery-list-lost': { severity: 'error', joiner: '; ' },
   'key-cannot-sign': { severity: 'error', clusterWide: true },
   'policy-program': { severity: 'error', notify: 'each', joiner: '; ', releasedBare: true },
   'self-accused': { severity: 'error', notify: 'each', releasedBare: true },

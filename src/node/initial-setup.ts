@@ -35,6 +35,7 @@ import {
   type ListOwner,
   recoveryListView,
   refuseClusterKeys,
+  requireListNotLost,
   setRecoveryList,
 } from './recovery-list.ts';
 import { bindNames, mergeLines, omittedMembers } from './recovery-names.ts';
@@ -121,6 +122,7 @@ export class InitialSetup {
       const recovery = mergeLines(lines, pending.recovery, list, roster.view);
       checkRecoveryLines([...list.map((one) => ({ ...one, host: one.peerId })), ...recovery]);
       refuseClusterKeys(this.#node, recovery);
+      requireListNotLost(this.#node);
       // This write commits the addition. After a crash, the next start binds the lines.
       await savePendingSetup(this.#paths, { ...pending, recovery });
       await this.#bind(lines);

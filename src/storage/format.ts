@@ -173,6 +173,18 @@ export const raiseFormat = (root: KeyValue, file: string, feature: Feature): Pro
     await setFeatures(root, file, boot, [...new Set([...features, feature])]);
   });
 
+/**
+ * Lists the features that a damaged directory may have used. If its file has a higher format than the
+ * row explains, the row is lost or outdated, and any feature is possible.
+ * @throws SCHEMA_TOO_NEW, BAD_MESSAGE.
+ */
+export async function possibleFeatures(root: KeyValue, file: string): Promise<readonly string[]> {
+  const { features } = await readRow(root);
+  // An unreadable file is no evidence either way.
+  const format = await readFormat(file).catch(() => 1);
+  return format > formatFor(features) ? Object.keys(FEATURE_FORMATS) : features;
+}
+
 /** Reverses {@link raiseFormat}. Call it after the feature's data is gone. */
 export const lowerFormat = (root: KeyValue, file: string, feature: Feature): Promise<void> =>
   featureChanges.run(file, async () => {

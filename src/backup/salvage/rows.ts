@@ -7,17 +7,19 @@ import { decodeSignedList, type SignedList } from '../../access/list.ts';
 import { createReplica } from '../../access/replication/replica.ts';
 import { ACCESS_TABLE, loadReplica, rowsOf } from '../../access/replication/store.ts';
 import { decodeToken, SUSPENDED_TOKENS } from '../../auth/token-store.ts';
-import type { ClusterId } from '../../base/brands.ts';
+import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
 import { counted } from '../../base/counted.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import { loadHardState } from '../../election/store.ts';
 import { TermFence } from '../../election/term-fence.ts';
-import { markKeysRestored } from '../../mpc/keys/key-rows.ts';
+import { isHolder } from '../../mpc/keys/key-entry.ts';
+import { markKeysRestored, markStateLost } from '../../mpc/keys/key-rows.ts';
 import { RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
+import type { KeyInfo } from '../../mpc/types.ts';
 import { loadRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
-import { beginRun, formatFile } from '../../storage/format.ts';
+import { beginRun, formatFile, possibleFeatures } from '../../storage/format.ts';
 import { BALLOT_PREFIX, decodeBallot } from '../../ucxl/versions/conditional/ballot-store.ts';
 import { bootAfterRestore, markRestored, mustAbstain } from '../abstention.ts';
 import { suspendedRows } from '../access-lists.ts';
@@ -25,6 +27,7 @@ import { markAuthoritiesRestored } from '../authorities.ts';
 import type { BackupItem } from '../contents.ts';
 import { readBackupKeys } from '../read-keys.ts';
 import type { SalvagedHost } from './host-files.ts';
+import { checkRecoveryList } from './protection.ts';
 import { beyondRepair, unlessCorrupt } from './unless-corrupt.ts';
 
 /** Grants that may have been withdrawn, and that cannot be suspended. No backup has them either. */
@@ -70,7 +73,12 @@ async function suspendTokens(root: KeyValue): Promise<string[]> {
 }
 
 /** If the history has gaps, only the list with the highest serial number is kept. */
-async function suspendAccess(kv: KeyValue, clusterId: ClusterId): Promise<string[]> {
+async function suspendAccess(
+  kv: KeyValue,
+  clusterId: ClusterId,
+  mayHaveHadList: boolean,
+): Promise<string[]> {
+  const lost = ['the access list is lost; check `bzzz user ls` after the start'];
   await clear(kv, 'host/');
   const lists = new Map<string, SignedList>();
   for await (const [, row] of kv.entries('list/')) {
@@ -78,7 +86,7 @@ async function suspendAccess(kv: KeyValue, clusterId: ClusterId): Promise<string
     if (list) lists.set(list.hash, list);
   }
   const stored = await unlessCorrupt(() => loadReplica(kv, clusterId));
-  if (stored?.log.length === 0 && lists.size === 0) return [];
+  if (stored?.log.length === 0 && lists.size === 0) return mayHaveHadList ? lost : [];
   const logged = new Set(stored?.log.map(({ hash }) => hash));
   if (stored && logged.size === lists.size && stored.log.every(({ hash }) => lists.has(hash))) {
     const state = createReplica({ ...stored, suspension: { cause: 'restore' } }, []);
@@ -86,8 +94,7 @@ async function suspendAccess(kv: KeyValue, clusterId: ClusterId): Promise<string
   } else {
     const newest = [...lists.values()].sort((a, b) => a.list.serial - b.list.serial).slice(-1);
     await clear(kv);
-    if (newest.length === 0)
-      return ['the access list is lost; check `bzzz user ls` after the start'];
+    if (newest.length === 0) return lost;
     for (const row of suspendedRows(newest)) await kv.put(...row);
   }
   return [
@@ -129,11 +136,12 @@ async function dropUnreadableVotes(root: KeyValue): Promise<void> {
   if (!(await unlessCorrupt(load))) await clear(election);
 }
 
+/** @returns the keys that this host holds. */
 async function markKeys(
   root: KeyValue,
   { self, genesis }: SalvagedHost,
   nowMs: number,
-): Promise<void> {
+): Promise<readonly KeyInfo[]> {
   async function* items(): AsyncGenerator<BackupItem> {
     for await (const [key, value] of root.sub('keys').entries())
       yield { table: 'keys', row: [key, value] };
@@ -143,21 +151,42 @@ async function markKeys(
   const entries = Array.from(saved.keys.values(), ({ current }) => current);
   await markAuthoritiesRestored(root, entries, nowMs);
   await markKeysRestored(root.sub('keys'));
+  return entries.flatMap(({ key, retirement }) => (!retirement && isHolder(key, self) ? key : []));
+}
+
+/** @returns the number of active or disabled shares. */
+async function markSharesWithoutState(root: KeyValue): Promise<number> {
+  let shares = 0;
+  for (const prefix of ['a/', 's/']) {
+    for await (const [row] of root.sub('shares').entries(prefix)) {
+      await markStateLost(root.sub('keys'), row.slice(prefix.length) as KeyId);
+      shares++;
+    }
+  }
+  return shares;
 }
 
 /** @returns the number of shares, and what the owner has to do next. */
 export async function markSalvaged(
   root: KeyValue,
+  damaged: DataDirPaths,
   staged: DataDirPaths,
   host: SalvagedHost,
   nowMs: number,
 ): Promise<{ readonly shares: number; readonly warnings: readonly string[] }> {
-  const boot = await unlessCorrupt(() => beginRun(root, formatFile(staged.db)));
-  if (boot === undefined) throw beyondRepair('the record of the data format');
+  const file = formatFile(staged.db);
+  const features = await unlessCorrupt(() => possibleFeatures(root, formatFile(damaged.db)));
+  const boot = await unlessCorrupt(() => beginRun(root, file));
+  if (features === undefined || boot === undefined)
+    throw beyondRepair('the record of the data format');
   const warnings = [
     ...(await trimRoster(root.sub('roster'), host)),
     ...(await suspendTokens(root)),
-    ...(await suspendAccess(root.sub(ACCESS_TABLE), host.genesis.clusterId)),
+    ...(await suspendAccess(
+      root.sub(ACCESS_TABLE),
+      host.genesis.clusterId,
+      features.includes('access'),
+    )),
   ];
   for (const table of DISCARDED) await clear(root.sub(table));
   // A lost denial would bring back the approval of a signing request.
@@ -165,9 +194,9 @@ export async function markSalvaged(
   // The log of access lists may now end before its cursor, and new lists would revoke no tokens.
   await clear(root.sub('access-changes'));
   await dropUnreadableVotes(root);
-  await markKeys(root, host, nowMs);
+  const keys = await markKeys(root, host, nowMs);
+  warnings.push(...(await checkRecoveryList(root, file, features.includes('recovery'), keys)));
   await root.sub('node').put('boot', encode(bootAfterRestore(boot, nowMs)));
   await markRestored(root.sub('node'), nowMs);
-  const shares = root.sub('shares');
-  return { shares: (await count(shares, 'a/')) + (await count(shares, 's/')), warnings };
+  return { shares: await markSharesWithoutState(root), warnings };
 }

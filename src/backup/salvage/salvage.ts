@@ -44,7 +44,7 @@ export async function salvageDataDir(paths: DataDirPaths, nowMs: number): Promis
     await salvageRows(paths.db, root);
     await linkBlocks(join(paths.db, 'blocks'), join(staged.db, 'blocks'));
     const host = await salvageHostFiles(paths, staged, root);
-    const { shares, warnings } = await markSalvaged(root, staged, host, nowMs);
+    const { shares, warnings } = await markSalvaged(root, paths, staged, host, nowMs);
     result.resolve({
       peerId: host.self,
       cluster: host.genesis.name,

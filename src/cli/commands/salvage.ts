@@ -10,7 +10,7 @@ import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 
 const OUTDATED =
-  'some writes may be lost, so a key that you disabled on this host may sign again; check each key with `bzzz key show NAME`';
+  'some writes may be lost, so a key that you disabled on this host may sign again, and one that you forgot may return; check each key with `bzzz key show NAME`';
 
 async function salvage(context: Context): Promise<void> {
   const { salvageDataDir } = await import('../../backup/salvage/salvage.ts');

@@ -99,6 +99,14 @@ export interface RowDeps extends HistoryDeps {
 export const markKeysRestored = (kv: KeyValue): Promise<void> =>
   kv.put(RESTORED, new Uint8Array(1));
 
+/**
+ * Stores an empty state for a key whose share has outlived its state. It reads as corrupt, so the
+ * state that a peer supplies must be confirmed before the share is used.
+ */
+export async function markStateLost(kv: KeyValue, keyId: KeyId): Promise<void> {
+  if ((await kv.get(STATE + keyId)) === undefined) await kv.put(STATE + keyId, new Uint8Array(1));
+}
+
 const certificateFields = (entry: KeyEntry): object => ({
   v: 1,
   certificate: entry.certificate,

@@ -1,10 +1,11 @@
 /**
  * Whether this host may use a key, and what its operator must do if it may not. The state is derived
- * from four stored facts, and the first row that applies wins:
+ * from five stored facts, and the first row that applies wins:
  *
  * | state            | facts                                       |
  * | ---------------- | ------------------------------------------- |
  * | `retired`        | the key has a retirement                    |
+ * | `needs-list`     | the key is marked, and the list is lost     |
  * | `needs-recovery` | the key is marked as restored and protected |
  * | `needs-start`    | the key is marked as restored               |
  * | `stopped`        | the operator has stopped the key here       |
@@ -26,6 +27,8 @@
  * | `needs-recovery`  | a threshold of other holders prove the same  | `usable` (1)      |
  * |                   | rules; `key recover`                         |                   |
  * | `needs-recovery`  | `recovery clear`                             | `needs-start`     |
+ * | `needs-list`      | `recovery set` lists every holder            | `needs-recovery`  |
+ * | `needs-list`      | any other `recovery set` or `recovery clear` | `needs-start`     |
  * | any               | a threshold of holders agree to retire it    | `retired`         |
  *
  * (1) `stopped`, if the operator has also stopped the key.
@@ -38,28 +41,35 @@ import { BzzzError } from '../../base/errors.ts';
 import { OFF_CLUSTER, UNLOCK_COMMAND } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { isDecryptionSuite } from '../../threshold/suite-names.ts';
-import type { Protection } from '../protection/protection.ts';
+import { LOST_LIST_HINT, type Protection } from '../protection/protection.ts';
 import type { KeyEntry } from './key-entry.ts';
 import type { StoppedKeys } from './stopped-keys.ts';
 
-export type Usability = 'usable' | 'stopped' | 'needs-start' | 'needs-recovery' | 'retired';
+export type Usability =
+  | 'usable'
+  | 'stopped'
+  | 'needs-start'
+  | 'needs-recovery'
+  | 'needs-list'
+  | 'retired';
 
 type Entry = Pick<KeyEntry, 'key' | 'retirement' | 'isRestored'>;
 
 export interface UsabilityFacts {
   readonly stops: Pick<StoppedKeys, 'isStopped'>;
-  readonly protection: Pick<Protection, 'isProtected'>;
+  readonly protection: Pick<Protection, 'isProtected' | 'isListLost'>;
 }
 
 export function usabilityOf(entry: Entry, { stops, protection }: UsabilityFacts): Usability {
   if (entry.retirement !== undefined) return 'retired';
+  if (entry.isRestored && protection.isListLost) return 'needs-list';
   if (entry.isRestored) return protection.isProtected(entry.key) ? 'needs-recovery' : 'needs-start';
   return stops.isStopped(entry.key.keyId) ? 'stopped' : 'usable';
 }
 
 /** Whether the key is disabled until its rules are confirmed. */
 export const needsConfirmation = (usability: Usability): boolean =>
-  usability === 'needs-start' || usability === 'needs-recovery';
+  usability === 'needs-start' || usability === 'needs-recovery' || usability === 'needs-list';
 
 /** The error for a request to use the key in this state. Its hint leads out of the state. */
 export function refusalOf(usability: Exclude<Usability, 'usable'>, entry: Entry): BzzzError {
@@ -87,6 +97,12 @@ export function refusalOf(usability: Exclude<Usability, 'usable'>, entry: Entry)
       return unconfirmed(
         `run \`${UNLOCK_COMMAND}\` on each holder, and then \`bzzz key recover ${name} --participants HOST,... --dry-run\``,
       );
+    case 'needs-list':
+      return new BzzzError('REFUSED_BY_POLICY', `key ${name} is disabled on this host`, {
+        why: 'the recovery list was lost when this host was salvaged, and the key may be protected',
+        hint: LOST_LIST_HINT,
+        details: { rule: 'stopped' },
+      });
     case 'retired': {
       const { by, timeMs } = entry.retirement as NonNullable<Entry['retirement']>;
       return new BzzzError('REFUSED_BY_POLICY', `key ${name} was retired by ${by}`, {

@@ -3,7 +3,8 @@
  * on the roster or on a peer's announcements, which a thief of identity keys controls.
  *
  * A key is protected once the list covers all its holders. If it later has an unlisted holder, it
- * is pinned as protected until the owner empties the list.
+ * is pinned as protected until the owner empties the list. While the list is lost, every key counts
+ * as protected.
  * @module
  */
 
@@ -24,6 +25,8 @@ import type { Sealer } from './seal.ts';
 export const RECOVERY_TABLE = 'recovery';
 const LIST_ROW = 'list';
 const PIN_PREFIX = 'k/';
+/** Set by `bzzz salvage`, until the owner sets or clears the list. */
+const LOST_ROW = 'lost';
 /** The table and row of a pass that must survive a restart. Backups exclude it. */
 const STORED_PASS = 'pass';
 
@@ -81,6 +84,32 @@ export function readRecoveryList(rows: readonly KeyValueRow[]): RecoveryEntry[] 
   }
 }
 
+const pinsIn = (rows: readonly KeyValueRow[]): Set<KeyId> =>
+  new Set(
+    rows.flatMap(([key]) =>
+      key.startsWith(PIN_PREFIX) ? (key.slice(PIN_PREFIX.length) as KeyId) : [],
+    ),
+  );
+
+/** The keys that the rows of {@link RECOVERY_TABLE} do not protect. */
+export function unprotectedAmong<K extends HeldKey>(
+  keys: readonly K[],
+  rows: readonly KeyValueRow[],
+): K[] {
+  const [list, pins] = [byPeer(readRecoveryList(rows)), pinsIn(rows)];
+  return keys.filter((key) => !covers(list, key) && !pins.has(key.keyId));
+}
+
+/** @param table the namespace {@link RECOVERY_TABLE}. */
+export const markListLost = (table: KeyValue): Promise<void> =>
+  table.batch([
+    { type: 'del', key: LIST_ROW },
+    { type: 'put', key: LOST_ROW, value: Uint8Array.of(1) },
+  ]);
+
+export const LOST_LIST_HINT =
+  'run `bzzz recovery set FILE` with your own list, or `bzzz recovery clear` to continue without one';
+
 /** Sessions forward only an error's message, so the message includes the remedy. */
 export const passRequired = (host: string): BzzzError =>
   new BzzzError(
@@ -104,8 +133,9 @@ export class Protection {
   readonly #writes = new SerialQueue();
   readonly #changes: Listeners;
   readonly #unlocks: Listeners;
-  readonly #pinned = new Set<KeyId>();
+  readonly #pinned: Set<KeyId>;
   #list: List;
+  #isListLost: boolean;
   #pass: (IssuedPass & { readonly cancelExpiry: Cancel }) | undefined;
 
   private constructor(deps: ProtectionDeps, rows: readonly KeyValueRow[]) {
@@ -113,8 +143,8 @@ export class Protection {
     this.#changes = new Listeners(deps.log);
     this.#unlocks = new Listeners(deps.log);
     this.#list = byPeer(readRecoveryList(rows));
-    for (const [key] of rows)
-      if (key.startsWith(PIN_PREFIX)) this.#pinned.add(key.slice(PIN_PREFIX.length) as KeyId);
+    this.#pinned = pinsIn(rows);
+    this.#isListLost = this.#list.size === 0 && rows.some(([key]) => key === LOST_ROW);
   }
 
   /** @throws STORE_CORRUPT. */
@@ -132,6 +162,15 @@ export class Protection {
     return [...this.#list.values()];
   }
 
+  get isListLost(): boolean {
+    return this.#isListLost;
+  }
+
+  /** False on a host that protects no key, because it has no list and has not lost one. */
+  get isEnabled(): boolean {
+    return this.#list.size > 0 || this.#isListLost;
+  }
+
   recipientOf(peer: PeerId): string | undefined {
     return this.#list.get(peer)?.recipient;
   }
@@ -141,7 +180,11 @@ export class Protection {
    * holder, and the new shares must still be protected from the start.
    */
   isProtected(key: HeldKey, after: Holders = key): boolean {
-    return covers(this.#list, key) || covers(this.#list, after) || this.#pinned.has(key.keyId);
+    return this.#isListLost || this.#isCovered(key) || covers(this.#list, after);
+  }
+
+  #isCovered(key: HeldKey): boolean {
+    return covers(this.#list, key) || this.#pinned.has(key.keyId);
   }
 
   unlisted(peers: readonly PeerId[]): PeerId[] {
@@ -185,14 +228,16 @@ export class Protection {
     await this.#writes.run(async () => {
       const list = byPeer(plain);
       const isEmpty = list.size === 0;
-      const pins = keys.filter((key) => !isEmpty && this.isProtected(key) && !covers(list, key));
+      const pins = keys.filter((key) => !isEmpty && this.#isCovered(key) && !covers(list, key));
       const ops = pins.map(({ keyId }) => pin(keyId));
+      ops.push({ type: 'del', key: LOST_ROW });
       if (isEmpty) {
         ops.push({ type: 'del', key: LIST_ROW });
         for (const keyId of this.#pinned) ops.push({ type: 'del', key: PIN_PREFIX + keyId });
       } else ops.push({ type: 'put', key: LIST_ROW, value: encode(plain) });
       await this.#deps.store.sub(RECOVERY_TABLE).batch(ops, { sync: true });
       this.#list = list;
+      this.#isListLost = false;
       if (isEmpty) this.#pinned.clear();
       for (const { keyId } of pins) this.#pinned.add(keyId);
     });

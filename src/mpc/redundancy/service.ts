@@ -412,8 +412,7 @@ export class Redundancy {
     const erase = async (target: Target): Promise<void> => {
       const { keyId, link } = target;
       try {
-        const isSafe =
-          protection.list.length === 0 || (await this.sealSets.store.settle(keyId, link));
+        const isSafe = !protection.isEnabled || (await this.sealSets.store.settle(keyId, link));
         (isSafe && (await shares.eraseRetained(keyId, link)) ? done : failed).push(target);
       } catch (thrown) {
         failed.push(target);

@@ -16,7 +16,9 @@ import {
 import { proofsCodec } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { createEntry, type KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { dkgPeers, signProposal } from '../../../src/mpc/proposal.ts';
+import { markListLost, RECOVERY_TABLE } from '../../../src/mpc/protection/protection.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
@@ -377,4 +379,24 @@ it('recovers a 2-of-2 key that is newer than the disk of a holder', async () => 
   for (const node of [a, b]) await unlock(node, keys);
   await recover(a, b);
   await until('the share is active', () => a.party.key(key).status === 'active');
+});
+
+it('neither uses a key nor adopts an unproven state while the recovery list is lost', async () => {
+  const { a, b, c, cluster } = await start(3, { suite: 'ed25519' });
+  await protect(cluster.nodes);
+  await cluster.kill(a);
+  const root = memoryKeyValue(a.disk);
+  await markListLost(root.sub(RECOVERY_TABLE));
+  await markKeysRestored(root.sub('keys'));
+  await cluster.boot(a);
+  await a.party.checkHolders(60_000);
+  const before = entryAt(a);
+  const config = { ...keyConfigOf(before.key), requesters: [b.peerId] };
+  await a.deps.keyring.addChange(before.key.keyId, consented(before.key, 1, config, [b, c]));
+  expect(entryAt(a)).toMatchObject({ changeCount: 0, isRestored: true });
+  await protect([a], cluster.nodes);
+  await until('the other holders have confirmed it', () => !entryAt(a).isRestored);
+  await cluster.kill(a);
+  await cluster.boot(a);
+  expect(a.party.historyWarnings()).toEqual([]);
 });

@@ -228,7 +228,7 @@ export class World {
 
   /** Gives the prefix to a new user, and removes the old one. */
   async handOver(owner: string): Promise<void> {
-    const list = signedBy(nextList(this.#lists.slice(-1), { users: usersWith(owner) }), 'root');
+    const list = signedBy(nextList([this.#lists.at(-1)!], { users: usersWith(owner) }), 'root');
     this.#lists.push(list);
     for (const node of this.members) await listsOf(node).submit(list);
     this.owner = owner;

@@ -4,12 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { salvageDataDir } from '../../../src/backup/salvage/salvage.ts';
+import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { RESTORATION_TABLE } from '../../../src/mpc/restoration/rows.ts';
 import { resumablesOf } from '../../../src/node/resumable.ts';
 import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { lastRun } from '../../../src/storage/format.ts';
 import { decodeIdentity } from '../../../src/storage/identity.ts';
 import { withFlippedBit } from '../../../src/storage/leveldb/crc32c.ts';
+import type { Host } from '../../budget/world.ts';
+import { until } from '../../net/support.ts';
+import { testRandom } from '../../support/world.ts';
 import { contentsOf, copyDir, fileLike, filesIn, withStore } from './files.ts';
 import { createHosts, untilReady, withHost } from './stopped-host.ts';
 
@@ -43,10 +47,9 @@ it('signs after losing a revocation, but neither votes nor honors tokens', {
       join(top, 'cellar'),
       async (peer) => {
         await untilReady(host, peer);
-        const sign = () => call('POST', '/v1/sign', { key: 'release', message: 'abcd' });
-        await expect(sign()).rejects.toThrow('was restored');
+        await expect(sign(host)).rejects.toThrow('was restored');
         await call('POST', '/v1/keys/release/start', {});
-        return sign();
+        return sign(host);
       },
       { BZZZ_DHT_BOOTSTRAP_NODES: node.network.addresses().join(',') },
     );
@@ -89,6 +92,96 @@ it('drops the consents that may have been withdrawn, and the cursor into the acc
   await salvage();
   await withStore(paths.db, async (root) => {
     for (const key of keys) expect(await root.get(key), key).toBeUndefined();
+  });
+});
+
+const deleteRows = (...prefixes: string[]): Promise<void> =>
+  withStore(paths.db, async (root) => {
+    for (const prefix of prefixes)
+      for await (const [key] of root.entries(prefix)) await root.del(key);
+  });
+
+/** Starts the salvaged host together with `cellar`. */
+const withBoth = (work: (host: Host, peer: Host) => Promise<void>): Promise<void> => {
+  const peerDir = join(top, 'copy', 'cellar');
+  copyDir(join(top, 'cellar'), peerDir);
+  return withHost(paths.dir, (host) =>
+    withHost(
+      peerDir,
+      async (peer) => {
+        await untilReady(host, peer);
+        await work(host, peer);
+      },
+      { BZZZ_DHT_BOOTSTRAP_NODES: host.node.network.addresses().join(',') },
+    ),
+  );
+};
+
+const sign = ({ call }: Host) => call('POST', '/v1/sign', { key: 'release', message: 'abcd' });
+
+/** Gives the host a list that covers the first `count` members. */
+const setList = (count: number) =>
+  withHost(paths.dir, async ({ node, call }) => {
+    const random = testRandom('recovery keys');
+    const hosts = [...node.roster.view.members.keys()].slice(0, count).map((host) => {
+      const { recipient, passKey } = RecoveryKey.generate(random);
+      return { host, recipient, passKey };
+    });
+    await call('POST', '/v1/recovery', { hosts });
+    return hosts;
+  });
+
+it('disables the keys of a host that lost its recovery list, until the owner declines one', {
+  timeout: 60_000,
+}, async () => {
+  const hosts = await setList(2);
+  await deleteRows('recovery!');
+  expect((await salvage()).warnings.join()).toContain('the recovery list is lost');
+  await withBoth(async (host) => {
+    const { call, node } = host;
+    const warnings = () => node.party.historyWarnings().map(({ id }) => id);
+    const startKey = () => call('POST', '/v1/keys/release/start', {});
+    expect(warnings()).toContain('recovery-list-lost');
+    await expect(startKey()).rejects.toThrow('is disabled on this host');
+    await expect(sign(host)).rejects.toThrow('is disabled on this host');
+    await expect(call('POST', '/v1/recovery/add', { hosts })).rejects.toThrow('because it is lost');
+    await call('POST', '/v1/recovery', { hosts: [] });
+    expect(warnings()).not.toContain('recovery-list-lost');
+    await startKey();
+    expect(await sign(host)).toHaveProperty('signature');
+  });
+  expect((await salvage()).warnings.join()).toContain('no recovery list was found');
+});
+
+it.each([
+  [
+    'is undecodable',
+    () => withStore(paths.db, (root) => root.put('recovery!list', Uint8Array.of(255))),
+  ],
+  ['is lost with the record of its use', () => deleteRows('recovery!', 'node!format')],
+])('notices a recovery list that %s', { timeout: 30_000 }, async (_what, damage) => {
+  await setList(2);
+  await damage();
+  expect((await salvage()).warnings.join()).toContain('the recovery list is lost');
+  await withHost(paths.dir, async ({ node }) =>
+    expect(node.party.protection.isListLost).toBe(true),
+  );
+});
+
+it('names the keys that an outdated list does not protect, and a lost access list', async () => {
+  await setList(1);
+  await deleteRows('access!');
+  const warnings = (await salvage()).warnings.join();
+  expect(warnings).toMatch(/does not protect (ca, release|release, ca);/);
+  expect(warnings).toContain('the access list is lost');
+});
+
+it('does not use a share whose lost rules one peer has supplied', { timeout: 60_000 }, async () => {
+  await deleteRows('keys!');
+  await salvage();
+  await withBoth(async (host) => {
+    await until('it has the keys', () => host.node.party.keyCount === 2);
+    await expect(sign(host)).rejects.toThrow('was restored');
   });
 });
 

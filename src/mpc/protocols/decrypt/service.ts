@@ -120,7 +120,12 @@ export class Decryption {
     const entry = keyring.get(name);
     const { key } = entry;
     // Nobody could decrypt for a retired key. A key that is only stopped here still works elsewhere.
-    checkInUse(entry, this.#services.deps, ['stopped', 'needs-start', 'needs-recovery']);
+    checkInUse(entry, this.#services.deps, [
+      'stopped',
+      'needs-start',
+      'needs-recovery',
+      'needs-list',
+    ]);
     return { ciphertext: encryptTo(key, message, random), key };
   }
 

@@ -75,6 +75,7 @@ function sourceOfShares(
   scalar: Secret | undefined,
 ): Pick<DkgVariant, 'dealing' | 'channel' | 'beforeAttesting'> {
   const { imports, shares } = context;
+  const { protection } = context.deps;
   const { sid, proposal } = signed;
   const { imported } = proposal;
   if (imported !== undefined) {
@@ -91,7 +92,7 @@ function sourceOfShares(
     dealing: (deps) => privateKeyDealing(signed, deps, scalar),
     // The key is already valuable, so a stolen identity key must not be enough to obtain a share.
     channel: {
-      isProtected: context.deps.protection.unlisted(dkgPeers(proposal)).length === 0,
+      isProtected: protection.isListLost || protection.unlisted(dkgPeers(proposal)).length === 0,
       link: undefined,
     },
     async beforeAttesting({ public: { groupKey } }) {

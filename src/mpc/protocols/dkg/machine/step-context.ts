@@ -42,6 +42,7 @@ export const beginStep = (state: KeygenState, deps: KeygenDeps): StepContext => 
     statements: new Map(state.statements),
     culprits: new Set(state.culprits),
     responded: new Set(state.responded),
+    removed: new Set(state.removed),
     reportedSenders: new Set(state.reportedSenders),
   },
 });

@@ -1,0 +1,48 @@
+/**
+ * Checks the salvaged recovery list. A missing row reads as an empty list, which would turn the
+ * protection of every key off.
+ * @module
+ */
+import { truncatedList } from '../../base/counted.ts';
+import type { KeyValue, KeyValueRow } from '../../base/ports.ts';
+import {
+  markListLost,
+  RECOVERY_TABLE,
+  readRecoveryList,
+  unprotectedAmong,
+} from '../../mpc/protection/protection.ts';
+import type { KeyInfo } from '../../mpc/types.ts';
+import { raiseFormat } from '../../storage/format.ts';
+import { unlessCorrupt } from './unless-corrupt.ts';
+
+const SET_LIST = 'start the daemon, then run `bzzz recovery set FILE` with your own list';
+
+/**
+ * @param file the format file of the salvaged directory.
+ * @param mayHaveHadList whether the data format suggests that the host had a list.
+ * @param keys the keys that this host holds.
+ * @returns warnings. There is always one, because a recent change can be lost without a trace.
+ */
+export async function checkRecoveryList(
+  root: KeyValue,
+  file: string,
+  mayHaveHadList: boolean,
+  keys: readonly KeyInfo[],
+): Promise<string[]> {
+  const table = root.sub(RECOVERY_TABLE);
+  const rows: KeyValueRow[] = [];
+  for await (const row of table.entries()) rows.push(row);
+  const list = await unlessCorrupt(() => readRecoveryList(rows));
+  if (list?.length) {
+    const names = unprotectedAmong(keys, rows).map(({ name }) => name);
+    const effect = names.length > 0 ? `, and does not protect ${truncatedList(names, 5)}` : '';
+    return [`the recovery list may be outdated${effect}; ${SET_LIST}`];
+  }
+  if (rows.length === 0 && !mayHaveHadList)
+    return [`no recovery list was found; if this host had one, ${SET_LIST}`];
+  await raiseFormat(root, file, 'recovery');
+  await markListLost(table);
+  return [
+    `the recovery list is lost, so this host's keys are disabled; ${SET_LIST}, or \`bzzz recovery clear\` to continue without one`,
+  ];
+}
