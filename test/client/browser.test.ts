@@ -3,8 +3,9 @@
  * uses a real daemon.
  */
 import type { Browser, BrowserContext } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { Connector } from '../../src/client/types.ts';
+import { connect } from '../../src/daemon/connector.ts';
 import { LAB, lacksBrowser, newContext, openTab, startBrowser } from '../support/browser.ts';
 import { freePort } from '../support/free-port.ts';
 import { connectIn, lossySubjectIn, subjectIn } from './in-page.ts';
@@ -54,6 +55,29 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
   });
   clientSuite('on a network that loses connections', () => {
     return lossySubjectIn(browser, url, named('lossy'));
+  });
+
+  it('derives the exported addresses, also on a page that came over plain HTTP', async () => {
+    const context = await newContext(browser);
+    onTestFinished(() => context.close());
+    const page = await openTab(context, `http://${LAB}:${daemon.port}/`);
+    await connectIn(page, { backend: 'mock' });
+    const mock = connect({ backend: 'mock' });
+    onTestFinished(() => mock.close());
+    const derive = (...args: readonly unknown[]) =>
+      page.evaluate(`import('/connector/addresses-browser.js').then((module) =>
+        module.deriveAddress(...${JSON.stringify(args)}))`);
+    for (const [chain, suite, format] of [
+      ['ethereum', 'ecdsa-secp256k1', 'xpub'],
+      ['taproot', 'secp256k1-tr', 'xpub'],
+      ['solana', 'ed25519', 'pem'],
+    ] as const) {
+      const key = await mock.createKey(chain, { suite });
+      const address = await mock.exportKey(chain, chain, { path: 'm/0/7' });
+      for (const one of [key, await mock.exportKey(chain, format)])
+        expect(await derive(chain, one, 'm/0/7')).toBe(address);
+      await expect(derive(chain, key, "m/0'")).rejects.toThrow('hardened');
+    }
   });
 
   describe('the outbox', () => {

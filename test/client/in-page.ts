@@ -42,8 +42,10 @@ export async function connectIn(page: Page, options: ConnectOptions): Promise<Pa
     const name = route.request().url().split(FOLDER)[1] ?? '';
     await route.fulfill({ contentType: 'text/javascript', body: all.get(name)?.code ?? '' });
   });
-  // Preload all files, so that request interception can be turned off afterwards.
-  const paths = JSON.stringify([...all.keys()].map((name) => FOLDER + name));
+  // Preload all files, so that request interception can be turned off afterwards. The adapters import
+  // other packages, which only an application's bundler can resolve.
+  const own = [...all].filter(([, { imports }]) => imports.every((name) => all.has(name)));
+  const paths = JSON.stringify(own.map(([name]) => FOLDER + name));
   await page.evaluate(`Promise.all(${paths}.map((path) => import(path))).then(() => undefined)`);
   await page.unroute(pattern);
   const made = `import('${FOLDER}browser.js').then((m) => m.connect(${JSON.stringify(options)}))`;
