@@ -96,7 +96,7 @@ export const JSON_OUTPUT: HelpTable = {
         ],
         [
           'snapshot rehearse',
-          "{INFO, passed, hosts, keys:[{name, keyId, suite, status, test, reason}], files:{addresses, versions, contents, bytes, missing, missingExamples, undecryptable}}. docs/how-to/back-up.md describes a key's `status`. Its `test` is `signature`, `decryption`, `possession` or null.",
+          "{INFO, passed, hosts, keys:[{name, keyId, suite, status, test, reason}], files:{addresses, versions, contents, bytes, missing, missingExamples, undecryptable}}. `bzzz help snapshot rehearse` describes a key's `status`. Its `test` is `signature`, `decryption`, `possession` or null.",
         ],
         [
           'snapshot restore',
