@@ -123,6 +123,7 @@ type OtherField =
   | 'pid'
   | 'piece'
   | 'pin'
+  | 'pinnedKeyId'
   | 'position'
   | 'prev'
   | 'problems'

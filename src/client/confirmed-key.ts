@@ -6,7 +6,7 @@
 import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
-import { checkName } from './known-names.ts';
+import { checkOwnedName, pinName, readKey, viewOfKey } from './known-names.ts';
 import { quorumRead } from './quorum-read.ts';
 import type { RouteInput, Routes } from './types.ts';
 
@@ -115,22 +115,20 @@ export async function confirmedKey(
   input: Lookup,
   mayFallBack = false,
 ): Promise<Key> {
-  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', input);
-  const subject = `key ${input.path.name}`;
-  if ((await client.witnesses()) === undefined) return read(client);
+  const { name } = input.path;
+  if ((await client.witnesses()) === undefined) {
+    const key = await viewOfKey(client, input);
+    checkOwnedName(client.login, name, key.keyId);
+    return key;
+  }
+  const read = (host: HostClient) => readKey(host, input);
+  const subject = `key ${name}`;
   let isConfirmed = true;
   const key = await quorumRead(client, read, stateOf, mayFallBack, (only) => {
     isConfirmed = false;
     return stateOf(only) === client.login?.recall(subject);
   });
-  const isOwned = key.owner !== undefined;
-  // A faulty holder can still abort it, and nobody could then sign for its public key.
-  if (isOwned && key.status === 'pending') {
-    throw new BzzzError('NOT_FOUND', `key ${key.name} is still being created`, {
-      hint: 'repeat the request that creates it',
-    });
-  }
-  await checkName(client, input.path.name, key.keyId, isConfirmed, isOwned);
+  await pinName(client, name, key, { isConfirmed });
   if (isConfirmed) await client.login?.remember(subject, stateOf(key));
   return key;
 }

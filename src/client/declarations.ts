@@ -1,6 +1,6 @@
 /**
  * Looks up what the daemon's operations declare: how a client may retry a request, and how it can
- * trust the response. Pure.
+ * trust the response. Also says where a request names its key. Pure.
  * @module
  */
 import { DECLARED } from './routes/declared.ts';
@@ -55,4 +55,27 @@ export function routeOf(method: string, path: string): string {
 export function retryOf(route: string): Retry {
   if (isDeclared(route)) return DECLARED[route][0];
   return route.startsWith('GET ') ? 'always' : 'if-unsent';
+}
+
+/**
+ * Where a request names an existing key: in the path parameter `name` or `key`, in the field `key` of
+ * its body or query, or in the header of key-selection.ts.
+ */
+export type KeyField = 'name' | 'key' | 'request' | 'header';
+
+/** The routes whose path does not show it. The checks of those with null look the key up themselves. */
+const KEY_FIELDS: Readonly<Record<string, KeyField | null>> = {
+  'POST /v1/sign': 'request',
+  'POST /v1/decrypt': 'header',
+  'POST /v1/decrypt/age': 'header',
+  'GET /v1/keys/{name}': null,
+  'POST /v1/keys/{name}/encrypt': null,
+  'POST /v1/ca/{key}/revoke': null,
+} satisfies Partial<Record<keyof Declared, KeyField | null>>;
+
+/** Returns the field in which a login must replace a key's name with its pinned ID, if there is one. */
+export function keyFieldOf(route: string): KeyField | undefined {
+  if (!isDeclared(route)) return undefined;
+  if (route in KEY_FIELDS) return KEY_FIELDS[route] ?? undefined;
+  return / \/v1\/(?:keys|ca)\/\{(name|key)\}/.exec(route)?.[1] as KeyField | undefined;
 }

@@ -6,10 +6,10 @@
 import { BzzzError } from '../base/errors.ts';
 import { escapeText } from '../base/escape.ts';
 import { UNVERIFIED_REMEDY, unverifiedHolders } from '../mpc/key-origin.ts';
-import type { Key } from './confirmed-key.ts';
 import type { HostClient } from './host-client.ts';
 import { withoutObservers } from './known-hosts.ts';
 import { quorumRead } from './quorum-read.ts';
+import type { Key } from './types.ts';
 
 /** The hosts of release 0.6 report no unverified holders, so they vouch for every key. */
 function witnessesVouchFor(client: HostClient, { keyId }: Key): Promise<boolean> {

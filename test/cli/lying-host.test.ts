@@ -22,13 +22,19 @@ import { FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts
 import { inProcess } from './harness.ts';
 
 const ESCAPE = '\u001b[2J';
-const KEY = { name: 'k', suite: 'ed25519', publicKey: toHex(keyOf('k').publicKey) };
+const KEY = {
+  name: 'k',
+  keyId: 'a1'.repeat(32),
+  suite: 'ed25519',
+  publicKey: toHex(keyOf('k').publicKey),
+};
 const OTHER = toHex(keyOf('eve').publicKey);
 
 function serve(hosts: readonly FakeHost[], routes: Record<string, unknown>): void {
   for (const host of hosts) {
     host.serve = ({ path }) => {
-      if (path.slice(4) in routes) return routes[path.slice(4)];
+      const route = path.slice(4).replace(KEY.keyId, 'k');
+      if (route in routes) return routes[route];
       throw new BzzzError('NOT_FOUND', 'not found');
     };
   }
@@ -92,7 +98,7 @@ describe('facts about a key', () => {
     'have a note if one host vouches for them: %j',
     async ({ hardened, terminal, flags, isNoted }) => {
       const { hosts, link, home } = await fakeCluster();
-      const ca = { ...KEY, keyId: 'a1'.repeat(32), ca: { kind: 'ssh' }, allow: [] };
+      const ca = { ...KEY, ca: { kind: 'ssh' }, allow: [] };
       serve(hosts, { 'keys/k': ca, 'keys/k/export': { text: 'pem\n' }, 'ca/k': ca });
       const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, ...(hardened && { hardened }) }) };
       for (const line of ['key export k', 'cert show k --out -']) {
@@ -115,7 +121,7 @@ describe('facts about a key', () => {
     const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, hosts: a.view }) };
     const result = await inProcess(['key', 'export', 'k', '--format', 'pem'], { home, env });
     expect(result.stdout).toBe('pem\n');
-    expect(result.stderr).toContain('warning: no other host');
+    expect(result.stderr.match(/warning: no other host/g)).toHaveLength(1);
   });
 
   it.each([

@@ -45,16 +45,16 @@ it('connect() refuses tokens that are not an array', () => {
     expect(() => connect({ tokens })).toThrow('tokens must be an array');
 });
 
-it("decrypt() distinguishes another key's ciphertext from a guard's other refusals", async () => {
-  const { bzzz, serve } = await setUp();
-  serve(({ path }) => {
-    if (path !== '/v1/decrypt') return KEY;
-    throw new BzzzError('REFUSED_BY_POLICY', 'refused', { details: { rule: 'evidence' } });
-  });
-  const decrypt = (publicKey: string) =>
-    bzzz.decrypt(KEY.name, Uint8Array.of(1, ...keyHintOf(Buffer.from(publicKey, 'hex'))));
+it('decrypt() sends no ciphertext of another key', async () => {
+  const { bzzz, hosts, serve } = await setUp();
+  serve(({ path }) => (path === '/v1/decrypt' ? { ...KEY, plaintext: btoa('text') } : KEY));
+  const decrypt = (publicKey: string) => {
+    const hint = keyHintOf(Buffer.from(publicKey, 'hex'));
+    return bzzz.decrypt(KEY.name, Uint8Array.of(1, ...hint, ...new Uint8Array(200)));
+  };
   await expect(decrypt('07')).rejects.toMatchObject({ code: 'NOT_DECRYPTABLE' });
-  await expect(decrypt(KEY.publicKey)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+  expect(hosts.flatMap((host) => host.requests('/v1/decrypt'))).toEqual([]);
+  expect(Buffer.from(await decrypt(KEY.publicKey)).toString()).toBe('text');
 });
 
 describe('keys()', () => {

@@ -13,6 +13,7 @@ import { connect } from '../../src/client/node/connect.ts';
 import type { LoginDeps } from '../../src/client/node/login.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { user } from '../access/support.ts';
+import { KEY } from '../api/fake-node.ts';
 import { inProcess } from '../cli/harness.ts';
 import { FakeHost, fakeCluster, loginText, mesh, verifier } from './login-hosts.ts';
 
@@ -512,6 +513,7 @@ describe('the known hosts', () => {
 it("uses the caller's operation ID as the nonce", async () => {
   const { hosts, library } = await setUp();
   const [bzzz, operationId] = [library(), 'ab'.repeat(16)];
+  for (const host of hosts) host.serve = () => KEY;
   await expect(bzzz.sign('k', 'text', { operationId, fresh: true })).rejects.toThrow();
   const { evidence } = hosts.flatMap((host) => host.requests('/v1/sign'))[0]!.fields;
   const { body } = await verifier.verify('request', Buffer.from(evidence!, 'base64'));

@@ -19,7 +19,7 @@ import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
 import { pemChain } from '../../src/ca/x509/pem.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import type { CheckedRoute } from '../../src/client/declarations.ts';
-import { checkName } from '../../src/client/known-names.ts';
+import { pinName } from '../../src/client/known-names.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
 import { connectCluster } from '../../src/client/node/connect-cluster.ts';
 import { Login } from '../../src/client/node/login.ts';
@@ -553,7 +553,8 @@ describe('a name that gets another key', () => {
       }).start();
     }
     expect(reports).toEqual([CHANGED]);
-    await checkName({ login: cluster.login, warn: (text) => reports.push(text) }, 'k', OTHER);
+    const next = { login: cluster.login, warn: (text: string) => reports.push(text) };
+    await pinName(next as never, 'k', { ...key, keyId: OTHER } as never);
     expect(reports).toEqual([CHANGED, CHANGED]);
   });
 

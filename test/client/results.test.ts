@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { acceptKey } from '../../src/client/known-names.ts';
 import { connect } from '../../src/client/node/connect.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import type { SignOptions } from '../../src/client/types.ts';
 import { relaySignature } from '../../src/frontends/api-agent/sign.ts';
 import { openResult, signResult } from '../../src/mpc/protocols/sign/machine/result.ts';
@@ -87,6 +89,7 @@ async function setUp(key = 'ed25519', options: Options = {}) {
     c,
     hosts,
     bzzz,
+    tokens,
     serve,
     signed,
     target,
@@ -141,6 +144,31 @@ it('confirms a key once for many signatures', async () => {
   const { a, bzzz } = await setUp();
   await Promise.all([1, 2, 3].map(() => bzzz.sign('ed25519', 'pay')));
   expect(a.requests('/v1/keys/ed25519').length).toBeLessThanOrEqual(1);
+});
+
+it('needs no other request for a signature with a pinned key', async () => {
+  const { b, c, hosts, bzzz } = await setUp();
+  b.delay = c.delay = async () => undefined;
+  await bzzz.sign('ed25519', 'pay');
+  const count = (path: string) => hosts.flatMap((host) => host.requests(path)).length;
+  await until('all lookups', () => count('/v1/keys/ed25519') >= 2);
+  for (let i = 0; i < 5; i++) await bzzz.sign('ed25519', 'pay');
+  expect(count('/v1/sign')).toBe(6);
+  expect(count('/v1/keys/ed25519')).toBeLessThanOrEqual(hosts.length);
+});
+
+it.each([true, false])('compares a result with the pinned key (owned: %s)', async (isOwned) => {
+  const { bzzz, tokens, address, truth, warnings } = await setUp();
+  const owner = isOwned ? {} : undefined;
+  const pin = (keyId: string) =>
+    acceptKey(loginFromTokens(tokens, process.env, {}), { name: 'ed25519', keyId, owner });
+  await pin(truth.keyId);
+  expect(await bzzz.result(address)).toEqual(truth);
+  expect(warnings).toEqual([]);
+  await pin('9e'.repeat(32));
+  if (isOwned) await expect(bzzz.result(address)).rejects.toThrow('now refers to another key');
+  else expect(await bzzz.result(address)).toEqual(truth);
+  expect(warnings).toEqual(isOwned ? [] : [expect.stringContaining('is pinned to key 9e9e')]);
 });
 
 it.each(['down', 'lagging'])('signs with one host, if the second is %s', async (state) => {

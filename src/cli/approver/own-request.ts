@@ -12,11 +12,11 @@ import { sessionOf } from './session-view.ts';
 export async function findOwnRequest(
   login: Login,
   hosts: readonly ApprovalHost[],
-  isOwn: (subject: Subject) => boolean,
+  isOwn: (subject: Subject, keyName: string) => boolean,
 ): Promise<SessionResponse | undefined> {
   const { user } = await login.signer();
   const isWanted = ({ view, request }: Pending): boolean =>
-    view.state === 'waiting' && request.user === user && isOwn(request.subject);
+    view.state === 'waiting' && request.user === user && isOwn(request.subject, view.key.name);
   const { requests } = await listRequests(login.link.clusterId, hosts, isWanted);
   const found = requests.find(isWanted);
   return found && sessionOf(found);

@@ -1,10 +1,10 @@
 /**
- * The `key create`, `key ls` and `key show` commands. This file also registers the other `key`
- * subcommands.
+ * The `key create`, `key ls`, `key show` and `key pin` commands. This file also registers the other
+ * `key` subcommands.
  * @module
  */
 
-import { toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { DEFAULT_SUITE, isDecryptionSuite, SUITES } from '../../threshold/suite-names.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -137,7 +137,7 @@ async function listKeys(context: Context): Promise<void> {
  */
 async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
   const own = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
-  if ((await client.witnesses()) === undefined) return own;
+  if (client.login === undefined) return own;
   const { confirmedKey, differenceOf } = await import('../../client/confirmed-key.ts');
   try {
     const confirmed = await confirmedKey(client, { path: { name } });
@@ -146,8 +146,8 @@ async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
     client.warn(`ignored the view of ${client.name}, because two hosts contradict it in: ${field}`);
     return confirmed;
   } catch (thrown) {
-    const { code, message } = toBzzzError(thrown);
-    if (code === 'INTERRUPTED') throw thrown;
+    const { code, message, details } = toBzzzError(thrown);
+    if (code === 'INTERRUPTED' || details.pinnedKeyId !== undefined) throw thrown;
     client.warn(`no second host confirms the view of ${client.name}: ${message}`);
     return own;
   }
@@ -163,6 +163,25 @@ async function showKey(context: Context, name: string): Promise<void> {
     ({ keyId }) => [keyId],
   );
   if (!context.quiet) context.warn(key.ruleWarnings ?? []);
+}
+
+async function pinKey(context: Context, keyId: string): Promise<void> {
+  const { acceptKey, isKeyId } = await import('../../client/known-names.ts');
+  if (!isKeyId(keyId)) {
+    throw new BzzzError('BAD_USAGE', `invalid key ID "${keyId}"`, {
+      hint: 'specify all 64 digits of the ID, as `bzzz key ls --full` shows them',
+    });
+  }
+  const client = await context.client({ waitForStart: true });
+  if (client.login === undefined) {
+    throw new BzzzError('BAD_USAGE', 'only a login pins keys', {
+      hint: 'select the saved login with --login, or a login file with --token-file FILE',
+    });
+  }
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name: keyId } });
+  await acceptKey(client.login, key);
+  const { name } = key;
+  context.result({ name, keyId }, () => `${visible(`pinned the name ${name} to key ${keyId}`)}\n`);
 }
 
 export function addKeys(program: Command, act: Act): void {
@@ -222,6 +241,12 @@ The status of a key on this host is one of:
     .examples('bzzz key show release')
     .argument('<name>', 'Key name or ID')
     .action(act((context, _o, [name = '']) => showKey(context, name)));
+  key
+    .command('pin')
+    .description('Accept a key for its name, in place of the one that this login has pinned')
+    .examples('bzzz key pin 7c41e09b3d5a86f2c17e4b90a3d8f6251e0c9b7a4f83d265c0b1e7a9d4f35c82')
+    .argument('<id>', 'ID of the key')
+    .action(act((context, _o, [keyId = '']) => pinKey(context, keyId)));
   addKeyExchange(key, act);
   addKeyLifecycle(key, act);
   addKeyRecover(key, act);
@@ -231,7 +256,7 @@ The status of a key on this host is one of:
     'Common commands': ['create', 'import', 'ls', 'show', 'export'],
     'Change a key': ['refresh', 'reshare', 'rules', 'repair', 'recover'],
     'Stop using a key': ['stop', 'start', 'retire', 'forget'],
-    'Resolve conflicts': ['resolve', 'trust'],
+    'Resolve conflicts': ['resolve', 'trust', 'pin'],
     'Other commands': ['share', 'passphrase'],
   });
 }

@@ -16,7 +16,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
-import { isChecked, retryOf, routeOf } from '../../client/declarations.ts';
+import { isChecked, keyFieldOf, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
@@ -80,6 +80,8 @@ export interface ClientOptions {
   readonly onRemoteHeaders?: HeaderObserver;
   /** Shared by the clients that derive from one another. See {@link ControlClient.clockAheadMs}. */
   readonly measured?: { clockAheadMs?: number };
+  /** Shared in the same way. The checks of one request can have the same warning. */
+  readonly warned?: Set<string>;
   /** Times calls, streams and reconnection. */
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
@@ -100,6 +102,8 @@ const OCTETS = 'application/octet-stream';
 const RETRY_MS = 50;
 /** The delay before a request is sent again after a network failure. */
 const RESEND_MS = 1_000;
+/** How long a request that needs only one host waits for witnesses to confirm its key. */
+const WITNESS_MS = 5_000;
 /** The least time that a daemon gets to start its response to a request for a stream. */
 const STREAM_OPEN_MS = 30_000;
 
@@ -120,7 +124,7 @@ export class ControlClient implements HostClient {
   #attempt: { readonly connection: Connection | undefined; readonly call: object } | undefined;
 
   constructor(options: ClientOptions) {
-    this.#options = { measured: {}, ...options };
+    this.#options = { measured: {}, warned: new Set(), ...options };
     const { socketPath, endpoint } = options;
     const path = endpoint?.name ?? (typeof socketPath === 'string' ? socketPath : '');
     this.#socket = { path, access: 'owner' };
@@ -195,7 +199,9 @@ export class ControlClient implements HostClient {
   }
 
   warn(text: string): void {
-    this.#options.onWarning?.(text);
+    const { warned, onWarning } = this.#options;
+    if (!warned?.has(text)) onWarning?.(text);
+    warned?.add(text);
   }
 
   /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
@@ -208,7 +214,7 @@ export class ControlClient implements HostClient {
 
   /**
    * Calls an operation by its route. The compiler checks the input and infers the result. A login
-   * verifies or confirms the response if the route declares so.
+   * sends a key's pinned ID, and verifies or confirms the response if the route declares so.
    * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
@@ -219,11 +225,18 @@ export class ControlClient implements HostClient {
     // The client library has other names for the same things.
     const { params: path, json: body, ...rest } = given ?? {};
     const route = name.replaceAll(/:(\w+)/g, '{$1}') as keyof Routes;
-    const input = { ...rest, path, body } as never;
-    if (this.login === undefined || !isChecked(route))
-      return (await this.unchecked(route, input)) as RouteResult<Name>;
-    const { runCheck } = await import('../../client/checks/checks.ts');
-    return (await runCheck(this, route, input, false)) as RouteResult<Name>;
+    const input = { ...rest, path, body };
+    const send = async (request: object): Promise<RouteResult<Name>> => {
+      if (this.login === undefined || !isChecked(route))
+        return (await this.unchecked(route, request as never)) as RouteResult<Name>;
+      const { runCheck } = await import('../../client/checks/checks.ts');
+      return (await runCheck(this, route, request as never, false)) as RouteResult<Name>;
+    };
+    if (this.login === undefined || keyFieldOf(route) === undefined) return send(input);
+    const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
+    const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
+    const lookup = isChecked(route) ? {} : { mayFallBack: true, timeoutMs };
+    return withPinnedKey(this, route, input, send, lookup);
   }
 
   /** Like `invoke`, but believes the serving host. Use it if a false response can do no harm. */

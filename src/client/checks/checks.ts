@@ -8,7 +8,6 @@ import { isPaged } from '../../base/key-page.ts';
 import { confirmedKey } from '../confirmed-key.ts';
 import type { CheckedRoute } from '../declarations.ts';
 import type { HostClient } from '../host-client.ts';
-import { checkName } from '../known-names.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { changeKey } from './key-change.ts';
@@ -21,40 +20,11 @@ type Check<R extends CheckedRoute> = (
   mayFallBack: boolean,
 ) => Promise<Routes[R]['result']>;
 
-type NamingRoute =
-  | 'GET /v1/keys/{name}/export'
-  | 'POST /v1/keys/{name}/verify'
-  | 'GET /v1/ca/{key}';
-
-/** Every witness gets the request, and two must agree on these facts and on the key's ID. */
+/** Every witness gets the request, and two must agree on these facts. */
 const agreeing =
-  <R extends NamingRoute>(route: R, factOf: (result: Routes[R]['result']) => unknown): Check<R> =>
-  async (client, input, mayFallBack) => {
-    if ((await client.witnesses()) === undefined) return client.unchecked(route, input);
-    const { path } = input as { readonly path?: { readonly name?: string; readonly key?: string } };
-    const name = path?.name ?? path?.key ?? '';
-    const read = async (host: HostClient) => {
-      const result = await host.unchecked(route, input);
-      const { keyId } =
-        'keyId' in result
-          ? result
-          : await host.unchecked('GET /v1/keys/{name}', { path: { name } });
-      return { result, keyId: String(keyId) };
-    };
-    let isConfirmed = true;
-    const { result, keyId } = await quorumRead(
-      client,
-      read,
-      (one) => [one.keyId, factOf(one.result)],
-      mayFallBack,
-      () => {
-        isConfirmed = false;
-        return false;
-      },
-    );
-    await checkName(client, name, keyId, isConfirmed);
-    return result;
-  };
+  <R extends CheckedRoute>(route: R, factOf: (result: Routes[R]['result']) => unknown): Check<R> =>
+  (client, input, mayFallBack) =>
+    quorumRead(client, (host) => host.unchecked(route, input), factOf, mayFallBack);
 
 const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
 

@@ -1,24 +1,37 @@
 /**
- * Encrypts to a `tdh2` key on the client, so that no host sees the plaintext.
+ * Encrypts to a `tdh2` key on the client, so that no host sees the plaintext, and finds out whether a
+ * ciphertext belongs to a key.
  * @module
  */
 import { validate } from '../../base/api-input.ts';
 import { toBase64 } from '../../base/base64.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
-import { encryptTo, keyHintOf } from '../../threshold/decrypt/tdh2.ts';
+import { encryptTo, keyHintOf, parseCiphertext } from '../../threshold/decrypt/tdh2.ts';
 import { checkEncryptable, confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostRandom } from '../host-clock.ts';
 import { wrongKey } from '../key-requests.ts';
-import type { Key, RouteInput, Routes } from '../types.ts';
+import type { PinnedKey } from '../known-names.ts';
+import type { RouteInput, Routes } from '../types.ts';
 
 type Route = 'POST /v1/keys/{name}/encrypt';
 
-/** @throws NOT_DECRYPTABLE if the key hint, which follows the version byte, is that of another key. */
-export function checkEncryptedTo({ name, publicKey }: Key, ciphertext: Uint8Array | string): void {
-  const bytes = typeof ciphertext === 'string' ? Buffer.from(ciphertext, 'base64') : ciphertext;
-  const hint = keyHintOf(Buffer.from(publicKey, 'hex'));
-  if (Buffer.compare(hint, bytes.subarray(1, 1 + hint.length)) !== 0) throw wrongKey(name);
+/**
+ * The ciphertext or the age identity selects the key of a decryption, and only the holders of a
+ * guarded key compare it with the one that the user named. The host explains a malformed request.
+ * @param body the unvalidated body of a request to decrypt.
+ * @throws NOT_DECRYPTABLE if it selects another key.
+ */
+export function checkEncryptedTo({ name, publicKey }: PinnedKey, body: unknown): void {
+  const { ciphertext, identity } = Object(body);
+  const groupKey = Buffer.from(publicKey, 'hex');
+  const recipient = typeof identity === 'string' && parseAgeIdentity(identity);
+  if (recipient && !equalBytes(recipient, groupKey)) throw wrongKey(name);
+  if (typeof ciphertext !== 'string') return;
+  const hint = parseCiphertext(Buffer.from(ciphertext, 'base64'), new Uint8Array())?.keyHint;
+  if (hint && !equalBytes(hint, keyHintOf(groupKey))) throw wrongKey(name);
 }
 
 export async function encrypt(

@@ -8,7 +8,7 @@ import { pause } from '../../base/pause.ts';
 import { configOf, differenceOf, type Key, type Lookup } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
-import { checkName } from '../known-names.ts';
+import { viewOfKey } from '../known-names.ts';
 import { quorumRead } from '../quorum-read.ts';
 
 export const falseResult = (message: string, hint: string): BzzzError =>
@@ -31,7 +31,7 @@ export async function keyAfterChange(
   factOf: (key: Key) => unknown,
   isCurrent: (key: Key) => boolean = () => true,
 ): Promise<Key> {
-  const read = (host: HostClient) => host.unchecked('GET /v1/keys/{name}', { path: { name } });
+  const read = (host: HostClient) => viewOfKey(host, { path: { name } });
   for (let attempt = 1; ; attempt++) {
     const isLast = attempt === CATCH_UP.attempts;
     try {
@@ -69,7 +69,6 @@ export async function changeKey(
     (host) => host.unchecked('GET /v1/keys/{name}', { path }),
     factOf,
   );
-  await checkName(client, path.name, before.keyId, false);
   const result = await send();
   const what = `the change of key ${before.name}`;
   const isCurrent = ({ epoch }: Key): boolean =>

@@ -12,7 +12,7 @@ import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import { configOf, differenceOf, type Key } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
-import { checkName } from '../known-names.ts';
+import { pinName } from '../known-names.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
@@ -107,7 +107,7 @@ export async function confirmNewKey(
   const field = mismatchIn(key) ?? (isComplete(key) ? undefined : 'status');
   if (field !== undefined)
     throw falseResult(`${what} differs from the request in: ${field}`, `do not use this ${noun}`);
-  await checkName(client, name, key.keyId);
+  await pinName(client, name, key);
   // One compromised voter can admit hosts of its own, and would then have a threshold of shares.
   const unknown = key.parties
     .map(({ peerId }) => peerId)

@@ -10,7 +10,7 @@ import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { isRetired, type Key, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { checkOrigin } from '../key-origin.ts';
-import { checkName } from '../known-names.ts';
+import { pinName, viewOfKey } from '../known-names.ts';
 import { bestEffortRead, quorumRead } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
@@ -80,7 +80,7 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   // Reading first keeps one host from withholding an existing key. If the read fails, so will the
   // request or its confirmation, unless the key merely does not exist yet.
   const read = (host: HostClient) =>
-    host.unchecked('GET /v1/keys/{name}', { path: { name } }).catch((thrown: unknown) => {
+    viewOfKey(host, { path: { name } }).catch((thrown: unknown) => {
       if (toBzzzError(thrown).code === 'NOT_FOUND') return null;
       throw thrown;
     });
@@ -100,6 +100,6 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   if (field !== undefined)
     throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
   await checkOrigin(client, key, body);
-  await checkName(client, name, key.keyId, trusted !== undefined, true);
+  await pinName(client, name, key, { isConfirmed: trusted !== undefined, isCreated: true });
   return key;
 }

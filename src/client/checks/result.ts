@@ -9,14 +9,16 @@ import { decodeField } from '../../base/api-input.ts';
 import { toHex } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { escapeText } from '../../base/escape.ts';
 import { openResult } from '../../mpc/protocols/sign/machine/result.ts';
 import { examineSignature } from '../../mpc/protocols/sign/signed-request.ts';
 import { parseResultAddress, type ResultAddress } from '../../ucxl/result-address.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
+import { checkOwnedName, knownKeyId } from '../known-names.ts';
+import { cachedKey, lookUpKey } from '../pinned-key.ts';
 import { mayTrustOne, sharedRefusal, tooFewWitnesses } from '../quorum-read.ts';
 import { mostTelling } from '../retry-policy.ts';
 import type { Result, Routes } from '../types.ts';
-import { signingKey } from './signing-key.ts';
 
 /** Derives every field from the record and the confirmed key. @throws BAD_MESSAGE. */
 async function examineRecord(
@@ -31,7 +33,7 @@ async function examineRecord(
   if (record.requestId !== requestId || cluster !== login.link.clusterName || !isSelected)
     throw falseResult(address);
   const { keyId } = record;
-  const key = await signingKey(client, login, keyId);
+  const key = cachedKey(login, keyId) ?? (await lookUpKey(client, login, keyId));
   if (key.keyId !== keyId || key.suite !== record.suite || key.purpose !== record.purpose)
     throw falseResult(address);
   const { isValid, fields } = examineSignature(key, record, message);
@@ -41,10 +43,29 @@ async function examineRecord(
 }
 
 /**
+ * Returns a proven result. A program takes its `key` for the key that it uses under that name, so
+ * the name must not be pinned to another key.
+ * @throws CONFLICT if it is pinned to another owned key; the errors of {@link provenResult}.
+ */
+export async function verifiedResult(
+  ...[client, ...request]: Parameters<typeof provenResult>
+): Promise<Result> {
+  const result = await provenResult(client, ...request);
+  const { key, keyId } = result;
+  checkOwnedName(client.login, key, keyId);
+  const pinned = knownKeyId(client.login, key) ?? keyId;
+  if (pinned !== keyId)
+    client.warn(
+      escapeText(`the result is from key ${keyId}, but the name ${key} is pinned to key ${pinned}`),
+    );
+  return result;
+}
+
+/**
  * Asks all witnesses at once, and returns the first result that is proven.
  * @throws NO_QUORUM if a result exists but is unproven; BAD_MESSAGE; the hosts' errors.
  */
-export async function verifiedResult(
+async function provenResult(
   client: HostClient,
   address: string,
   read: (host: HostClient) => Promise<Result>,

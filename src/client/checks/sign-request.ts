@@ -19,7 +19,6 @@ export function parseSignRequest(query: Fields = {}, body: Fields = {}): SignReq
     path: body.path ?? query.path,
   });
   return {
-    key: String(body.key ?? query.key),
     message: decodeField('message', message, encoding),
     hash,
     path,

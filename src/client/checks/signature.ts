@@ -1,5 +1,5 @@
 /**
- * Checks the response to a signing request against the request and the confirmed key.
+ * Checks the response to a signing request against the request and the pinned key.
  * @module
  */
 
@@ -14,18 +14,17 @@ import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import { messageDigest } from '../../threshold/suites/ecdsa-encoding.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
+import type { PinnedKey } from '../known-names.ts';
 import { isTransient } from '../retry-policy.ts';
 import type { Signature, SignOptions } from '../types.ts';
-import { type SigningKey, signingKey } from './signing-key.ts';
 
 export interface SignRequest extends Pick<SignOptions, 'hash' | 'path' | 'fresh'> {
-  readonly key: string;
   readonly message: Uint8Array;
 }
 
 function isGenuine(
   { link: { clusterId, clusterName } }: LoginState,
-  key: SigningKey,
+  key: PinnedKey,
   { message, hash, path }: SignRequest,
   signed: Signature,
 ): boolean {
@@ -59,42 +58,25 @@ function isGenuine(
 }
 
 /**
- * @param mayFallBack only warns if too few witnesses are available.
- * @throws BAD_MESSAGE if the signature, its key or its address is false; the errors of `quorumRead`.
- */
-async function checkSignature(
-  client: HostClient,
-  request: SignRequest,
-  signed: Signature,
-  mayFallBack: boolean,
-): Promise<void> {
-  const { login } = client;
-  if (login === undefined || (await client.witnesses()) === undefined) return;
-  // The cached key is outdated if its name has been reused.
-  for (const age of [{}, { maxAgeMs: 0 }]) {
-    const key = await signingKey(client, login, request.key, { mayFallBack, ...age });
-    if (isGenuine(login, key, request, signed)) return;
-  }
-  throw new BzzzError('BAD_MESSAGE', `a host returned a false signature for key ${request.key}`, {
-    why: 'the response does not match the request, or the key that the other hosts report',
-    hint: 'name a host that you trust with --endpoint NAME or the `endpoints` option',
-  });
-}
-
-/**
- * Signs, and tries each host in turn after a false response, unless the request is `fresh`. It ignores
- * `requireQuorum`, with which released programs sign through one reachable host.
+ * Signs, and tries each host in turn after a false response, unless the request is `fresh`.
+ * @param key is absent if the user trusts the host.
+ * @throws BAD_MESSAGE if the signature, its key or its address is false.
  */
 export async function checkedSignature(
   client: HostClient,
+  key: PinnedKey | undefined,
   request: SignRequest,
   sign: (choice: HostChoice) => Promise<Signature>,
-  mayFallBack = true,
 ): Promise<Signature> {
+  const { login } = client;
+  if (login === undefined || key === undefined) return sign({});
   const attempt = async (choice: HostChoice): Promise<Signature> => {
     const signed = await sign(choice);
-    await checkSignature(client, request, signed, mayFallBack);
-    return signed;
+    if (isGenuine(login, key, request, signed)) return signed;
+    throw new BzzzError('BAD_MESSAGE', `a host returned a false signature for key ${key.name}`, {
+      why: 'the response does not match the request, or the key that the other hosts report',
+      hint: 'name a host that you trust with --endpoint NAME or the `endpoints` option',
+    });
   };
   try {
     return await attempt({});
@@ -103,7 +85,7 @@ export async function checkedSignature(
     for (const { peerId } of client.allHosts()) {
       try {
         const signed = await attempt({ isEligible: (host) => host.peerId === peerId });
-        client.warn(`ignored a false signature for key ${request.key}; a host may be compromised`);
+        client.warn(`ignored a false signature for key ${key.name}; a host may be compromised`);
         return signed;
       } catch (thrown) {
         if (!isBadMessage(thrown) && !isTransient(toBzzzError(thrown))) throw thrown;

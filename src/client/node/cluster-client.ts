@@ -1,19 +1,21 @@
 /**
- * The client for Node. With a login, it verifies or confirms the responses of the routes that declare
- * so, and gives the checks their access to single hosts.
+ * The client for Node. With a login, it pins keys, verifies or confirms the responses of the routes
+ * that declare so, and gives the checks their access to single hosts.
  * @module
  */
 
-import { toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { watchWarnings } from '../../ucxl/unlisted.ts';
 import { bodyOf } from '../arguments.ts';
+import { withPinnedKey } from '../checks/pinned-request.ts';
 import { Client, type Platform } from '../client.ts';
-import { isChecked, routeOf } from '../declarations.ts';
+import { isChecked, keyFieldOf, routeOf } from '../declarations.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
-import { encryptInput, keyPath, verifyInput } from '../key-requests.ts';
+import { decryptInput, encryptInput, keyPath, verifyInput } from '../key-requests.ts';
+import { KEY_NAME_HEADER } from '../key-selection.ts';
+import type { PinnedKey } from '../known-names.ts';
 import { oncePerText } from '../options.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type {
@@ -96,22 +98,20 @@ export class ClusterClient extends Client {
     return (await encrypt(this.#clientOf(undefined, options.signal), input)).ciphertext;
   }
 
-  /** A guard reports another key's ciphertext as invalid evidence, like a request that has expired. */
   override async decrypt(
     key: string,
     ciphertext: Uint8Array | string,
     options: EncryptionOptions = {},
   ): Promise<Uint8Array> {
-    try {
-      return await super.decrypt(key, ciphertext, options);
-    } catch (thrown) {
-      if (toBzzzError(thrown).details.rule === 'evidence') {
-        const { checkEncryptedTo } = await import('../checks/encrypt.ts');
-        const { signal, timeoutMs } = options;
-        checkEncryptedTo(await this.key(key, { signal, timeoutMs }), ciphertext);
-      }
-      throw thrown;
-    }
+    const { body } = decryptInput(ciphertext, options);
+    const { signal } = options;
+    return withPinnedKey(
+      this.#clientOf(undefined, signal),
+      'POST /v1/decrypt',
+      { body, headers: { [KEY_NAME_HEADER]: key }, signal },
+      (_, pinned) => super.decrypt(pinned?.reference ?? key, ciphertext, options),
+      { mayFallBack: true },
+    );
   }
 
   override async leader(options: CallOptions = {}): Promise<Leader> {
@@ -155,18 +155,25 @@ export class ClusterClient extends Client {
     const { login, isChosen } = this.#options;
     if (login === undefined) return super.call(route, input);
     const [declared, values] = withPlaceholders(route, input ?? {});
+    if (!isChecked(declared) && keyFieldOf(declared) === undefined) return super.call(route, input);
     const client = this.#clientOf(undefined, input?.signal);
-    if (declared === 'POST /v1/sign' && !isChosen) {
+    const send = async (request: object, key?: PinnedKey): Promise<unknown> => {
+      if (isChecked(declared)) {
+        const { runCheck } = await import('../checks/checks.ts');
+        return runCheck(client, declared, request as never, !requireQuorum);
+      }
+      if (declared !== 'POST /v1/sign' || isChosen)
+        return this.send(declared as R, request as RouteInput<R>);
       const { parseSignRequest } = await import('../checks/sign-request.ts');
       const { checkedSignature } = await import('../checks/signature.ts');
-      const given = values as RouteInput<'POST /v1/sign'>;
-      return checkedSignature(client, parseSignRequest(given.query, given.body), (choice) =>
+      const given = request as RouteInput<'POST /v1/sign'>;
+      return checkedSignature(client, key, parseSignRequest(given.query, given.body), (choice) =>
         this.send('POST /v1/sign', { ...given, ...choice }),
-      ) as Promise<Routes[R]['result']>;
-    }
-    if (!isChecked(declared)) return super.call(route, input);
-    const { runCheck } = await import('../checks/checks.ts');
-    return runCheck(client, declared, values as never, !requireQuorum) as Promise<
+      );
+    };
+    // Released programs sign through one reachable host, even with `requireQuorum`.
+    const mayFallBack = !(requireQuorum && isChecked(declared));
+    return withPinnedKey(client, declared, values, send, { mayFallBack }) as Promise<
       Routes[R]['result']
     >;
   }
@@ -177,14 +184,20 @@ export class ClusterClient extends Client {
     content: Uint8Array | string,
     options: SignOptions = {},
   ): Promise<Signature> {
-    const { login, isChosen } = this.#options;
-    if (login === undefined || isChosen) return super.sign(key, content, options);
+    if (this.#options.login === undefined) return super.sign(key, content, options);
     const message = bodyOf('message', content);
     const { checkedSignature } = await import('../checks/signature.ts');
-    return checkedSignature(
-      this.#clientOf(undefined, options.signal),
-      { ...options, key, message },
-      (choice) => super.sign(key, message, { ...options, ...choice }),
+    const { signal } = options;
+    const client = this.#clientOf(undefined, signal);
+    return withPinnedKey(
+      client,
+      'POST /v1/sign',
+      { query: { key }, signal },
+      ({ query }, pinned) =>
+        checkedSignature(client, pinned, { ...options, message }, (choice) =>
+          super.sign(query.key, message, { ...options, ...choice }),
+        ),
+      { mayFallBack: true },
     );
   }
 

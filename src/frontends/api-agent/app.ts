@@ -26,7 +26,7 @@ import { type HttpContext, type HttpEnv, responseMeta } from '../http/request.ts
 import { weightOf } from '../transit-agent/listener.ts';
 import { checkedResult } from './checked.ts';
 import { relayEvents } from './events.ts';
-import { type Reply, relay, replyBehind, type Upstream } from './relay.ts';
+import { type Reply, relay, replyBehind, type Upstream, withKeyId } from './relay.ts';
 import { type AgentRequest, readRequest } from './request.ts';
 
 interface AppDeps extends Upstream {
@@ -108,7 +108,7 @@ async function serve(deps: AppDeps, c: HttpContext, request: AgentRequest): Prom
     await send(c, jsonReply(status, body));
   } else if (isEventStream) {
     await relayEvents({ dispatcher: client.dispatcher, clock }, request, c.env.outgoing);
-  } else await send(c, await relay(deps, request));
+  } else await send(c, await withKeyId(deps, request, (pinned) => relay(deps, pinned)));
 }
 
 function errorReply({ clock }: AppDeps, c: HttpContext, error: BzzzError, ucxi: boolean): Reply {

@@ -12,7 +12,7 @@ import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
 import type { CreateKeyOptions, Routes } from '../../client/types.ts';
 import { createKeyRequest, ownedKeyRequest } from '../../mpc/api/requests.ts';
 import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
-import { hostTimeoutOf, relayJson, timeoutOf, type Upstream } from './relay.ts';
+import { hostTimeoutOf, relayJson, timeoutOf, type Upstream, withKeyId } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 import { relaySignature } from './sign.ts';
 
@@ -53,13 +53,9 @@ async function callChecked(
     : upstream.client.call(route, input);
 }
 
-async function decryptWith(
-  key: string,
-  upstream: Upstream,
-  request: AgentRequest,
-): Promise<unknown> {
+async function decryptWithKey(upstream: Upstream, request: AgentRequest): Promise<unknown> {
   const result = await relayJson<Routes['POST /v1/decrypt']['result']>(upstream, request);
-  checkDecryptedBy(key, result);
+  checkDecryptedBy(request.headers[KEY_NAME_HEADER] ?? '', result);
   return result;
 }
 
@@ -70,11 +66,11 @@ export function checkedResult(
 ): Promise<unknown> | undefined {
   const { client, timeoutMs } = upstream;
   const { route, headers, signal } = request;
-  const key = headers[KEY_NAME_HEADER];
   if (isChecked(route)) return callChecked(upstream, route, request);
   if (route === 'POST /v1/sign' && client.login !== undefined)
     return relaySignature(upstream, request);
-  if (route === 'POST /v1/decrypt' && key !== undefined) return decryptWith(key, upstream, request);
+  if (route === 'POST /v1/decrypt' && headers[KEY_NAME_HEADER] !== undefined)
+    return withKeyId(upstream, request, (pinned) => decryptWithKey(upstream, pinned));
   if (route === 'GET /v1/leader') return client.leader({ signal, timeoutMs });
   return undefined;
 }

@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { slowestMs } from '../../base/progress-deadline.ts';
+import { withPinnedKey } from '../../client/checks/pinned-request.ts';
 import { retryOf } from '../../client/declarations.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { HostRequest, HostResponse } from '../../client/host.ts';
@@ -125,6 +126,16 @@ export async function relay(
     },
   });
 }
+
+/** Runs `send` with the pinned ID in place of the name of the request's key, if it has one. */
+export const withKeyId = <T>(
+  { client }: Upstream,
+  request: AgentRequest,
+  send: (request: AgentRequest) => Promise<T>,
+): Promise<T> =>
+  withPinnedKey(client.hostClient(request.signal), request.route, request, send, {
+    mayFallBack: true,
+  });
 
 /** Like {@link relay}, but parses the body. @throws BAD_MESSAGE if it is not JSON. */
 export async function relayJson<T>(

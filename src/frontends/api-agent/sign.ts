@@ -4,9 +4,10 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { withPinnedKey } from '../../client/checks/pinned-request.ts';
 import { parseSignRequest } from '../../client/checks/sign-request.ts';
 import { checkedSignature, type SignRequest } from '../../client/checks/signature.ts';
-import type { HostChoice } from '../../client/dispatcher.ts';
+import type { PinnedKey } from '../../client/known-names.ts';
 import type { Signature } from '../../client/types.ts';
 import { relayJson, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
@@ -31,8 +32,10 @@ export async function relaySignature(
   upstream: Upstream,
   request: AgentRequest,
 ): Promise<Signature> {
-  const sign = (choice: HostChoice) => relayJson<Signature>(upstream, request, choice);
   const client = upstream.client.hostClient(request.signal);
+  const parsed = await parse(request);
+  const send = (pinned: AgentRequest, key?: PinnedKey) =>
+    checkedSignature(client, key, parsed, (choice) => relayJson(upstream, pinned, choice));
   // The program would not see the warning that only one host reports the key.
-  return checkedSignature(client, await parse(request), sign, false);
+  return withPinnedKey(client, request.route, request, send, { mayFallBack: false });
 }

@@ -267,8 +267,28 @@ it.each([
   ['mine', 'NOT_DECRYPTABLE'],
   ['theirs', 'c2VjcmV0'],
 ])('returns a plaintext only for the named key: %s', async (key, expected) => {
-  const { ask } = await start(() => json({ key: 'theirs', keyId: 'id', plaintext: 'c2VjcmV0' }));
+  const { ask } = await start((_, sent) =>
+    sent.method === 'GET'
+      ? json({ keyId: `id-${key}`, publicKey: '' })
+      : json({ key: 'theirs', keyId: 'id-theirs', plaintext: 'c2VjcmV0' }),
+  );
   expect((await ask('POST /v1/decrypt', '{}', { 'x-bzzz-key': key })).text).toContain(expected);
+});
+
+it("sends a key's confirmed ID in place of its name", async () => {
+  const keyId = 'a1'.repeat(32);
+  const { ask, sent } = await start(() =>
+    json({ keyId, name: 'mine', suite: 'tdh2', publicKey: '' }),
+  );
+  await ask('POST /v1/sign?key=mine', Buffer.alloc(2_000_000), BINARY);
+  await ask('POST /v1/sign', '{"key":"mine","message":""}');
+  await ask('POST /v1/decrypt/age', '{}', { 'x-bzzz-key': 'mine' });
+  await ask('POST /v1/ca/mine/certificates', '{}');
+  const posts = sent
+    .filter(({ method }) => method === 'POST')
+    .map(({ path, body, headers }) => `${path} ${body} ${headers?.['x-bzzz-key']}`);
+  expect(new Set(posts).size).toBe(4);
+  for (const text of posts) expect(text).toContain(keyId);
 });
 
 it('sends no plaintext to a host, even with host tokens', async () => {

@@ -98,16 +98,16 @@ const DEADLINE_JITTER_MS = 5_000;
 /** Recognizes the subject of a signing request. @param messageHash SHA-256, in hex. */
 export const isSigning =
   (key: string, messageHash: string, path?: string) =>
-  (subject: Subject): boolean =>
+  (subject: Subject, keyName: string): boolean =>
     subject.action === 'sign' &&
-    subject.key === key &&
+    (subject.key === key || keyName === key) &&
     (path === undefined || (subject.path ?? 'm') === path) &&
     Buffer.from(subject.messageHash).toString('hex') === messageHash;
 
 /** Returns the logged-in user's request that waits for approval by other users, if there is one. */
 export async function ownRequest(
   context: Context,
-  isOwn: (subject: Subject) => boolean,
+  isOwn: (subject: Subject, keyName: string) => boolean,
   signal: AbortSignal,
 ): Promise<SessionResponse | undefined> {
   const login = await context.login();
@@ -129,7 +129,7 @@ export async function whileDeciding<T extends Pick<SignResponse, 'decisions'>>(
   context: Context,
   client: ControlClient,
   request: Promise<T>,
-  isOwn: (subject: Subject) => boolean,
+  isOwn: (subject: Subject, keyName: string) => boolean,
   printer = new ApprovalPrinter(context),
 ): Promise<T> {
   let lastText = '';
@@ -178,7 +178,8 @@ export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
   const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash();
   const printer = new ApprovalPrinter(context);
   const running = whileRunning(context, client, 'the signature', request, isOwn, printer);
-  const isOwnSubject = (subject: Subject): boolean => isSigning(key, messageHash())(subject);
+  const isOwnSubject = (subject: Subject, keyName: string): boolean =>
+    isSigning(key, messageHash())(subject, keyName);
   return whileDeciding(context, client, running, isOwnSubject, printer);
 }
 

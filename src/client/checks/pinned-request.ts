@@ -1,0 +1,118 @@
+/**
+ * Replaces the name of a key in a login's request with the pinned ID. The library, the command line
+ * and the API agent pass all their requests through it. The user's evidence is derived from the
+ * outgoing request, so it has the ID too, and the holders of a guarded key use no other key.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { unlessAborted } from '../../base/pause.ts';
+import { type KeyField, keyFieldOf, retryOf } from '../declarations.ts';
+import type { HostClient, LoginState } from '../host-client.ts';
+import { keyPath } from '../key-requests.ts';
+import { KEY_NAME_HEADER } from '../key-selection.ts';
+import { isNameChanged, knownKeyId, ownedKeyId, type PinnedKey } from '../known-names.ts';
+import { cachedKey, type LookupOptions, lookUpKey } from '../pinned-key.ts';
+import { isUnavailable } from '../retry-policy.ts';
+import { interrupted } from '../signals.ts';
+
+/** The parts that the requests of all three callers have in common. Nothing is validated. */
+export interface KeyRequest {
+  readonly path?: unknown;
+  readonly query?: unknown;
+  readonly body?: unknown;
+  readonly headers?: unknown;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Returns the part of a request that names its key, and the name of the field. */
+function placeOf(field: KeyField, { body }: KeyRequest): readonly [keyof KeyRequest, string] {
+  if (field === 'header') return ['headers', KEY_NAME_HEADER];
+  if (field === 'request') return [Object(body).key === undefined ? 'query' : 'body', 'key'];
+  return ['path', field];
+}
+
+/** The failures of a request for a key whose name may have passed to another key. */
+function mayBeReplaced({ code, details }: BzzzError): boolean {
+  if (code === 'REFUSED_BY_POLICY')
+    return ['retired', 'stopped', 'evidence', 'user'].includes(String(details.rule));
+  return code === 'NOT_FOUND' || code === 'UNAUTHORISED' || code === 'NOT_DECRYPTABLE';
+}
+
+/** A host quotes the ID in the permission that it suggests, but permissions have names. */
+function withName(thrown: unknown, reference: string, name: string): unknown {
+  const { code, message, why, hint, details } = toBzzzError(thrown);
+  if (code !== 'UNAUTHORISED' || !message.includes(reference)) return thrown;
+  const named = (text: string): string => text.replaceAll(reference, name);
+  const texts = { ...(why && { why: named(why) }), hint: named(hint) };
+  return new BzzzError(code, named(message), { ...texts, details });
+}
+
+/** A host that the user has chosen resolves names itself, except those of pinned owned keys. */
+const needsPin = async (client: HostClient, login: LoginState, name: string): Promise<boolean> =>
+  (await client.witnesses()) !== undefined || ownedKeyId(login, name) !== undefined;
+
+/**
+ * Signatures and decryptions use a cached key, and look the name up again if that key is gone. Other
+ * requests always look it up.
+ * @param send gets no key if the request has none, or if the user trusts the host.
+ * @throws CONFLICT if the name of an owned key refers to another key; the errors of the lookup.
+ */
+export async function withPinnedKey<Request extends KeyRequest, Result>(
+  client: HostClient,
+  route: string,
+  request: Request,
+  send: (request: Request, key?: PinnedKey) => Promise<Result>,
+  options: LookupOptions,
+): Promise<Result> {
+  const { login } = client;
+  const field = keyFieldOf(route);
+  if (login === undefined || field === undefined) return send(request);
+  const [part, property] = placeOf(field, request);
+  const given: unknown = Object(request[part])[property];
+  // The host explains a missing or malformed key.
+  if (!given || typeof given !== 'string') return send(request);
+  const { name } = keyPath(given);
+
+  const { signal } = request;
+  const lookUp = async (): Promise<PinnedKey> => {
+    const lookup = lookUpKey(client, login, name, options);
+    return (signal ? unlessAborted(signal, lookup) : lookup).catch((thrown: unknown) => {
+      throw signal?.aborted ? interrupted() : thrown;
+    });
+  };
+  const sendFor = (reference: string, key?: PinnedKey): Promise<Result> => {
+    const pinned = { ...request, [part]: { ...Object(request[part]), [property]: reference } };
+    return send(pinned, key).catch((thrown: unknown) => {
+      throw withName(thrown, reference, name);
+    });
+  };
+  const sendWith = async (key: PinnedKey): Promise<Result> => {
+    if (field === 'header') (await import('./encrypt.ts')).checkEncryptedTo(key, request.body);
+    return sendFor(key.reference, key);
+  };
+
+  const cached = retryOf(route) === 'joined' ? cachedKey(login, name, options) : undefined;
+  if (cached !== undefined) {
+    return sendWith(cached).catch(async (thrown: unknown) => {
+      if (name === cached.keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
+      const current = await lookUp().catch((later: unknown) => {
+        throw isNameChanged(later) || signal?.aborted ? later : thrown;
+      });
+      if (current.keyId === cached.keyId) throw thrown;
+      return sendWith(current);
+    });
+  }
+  if (!(await needsPin(client, login, name))) return send(request);
+  let key: PinnedKey;
+  try {
+    key = await lookUp();
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (isUnavailable(error)) throw error.withDetails({ sent: false });
+    // Every permission for a key includes reading it, so the request will be refused too. Its error
+    // names the permission that the user lacks, and the host audits the attempt.
+    if (error.code === 'UNAUTHORISED') await sendFor(knownKeyId(login, name) ?? name);
+    throw thrown;
+  }
+  return sendWith(key);
+}

@@ -1,0 +1,131 @@
+/**
+ * Turns a key's name into the ID that two witnesses have confirmed, and that the login has pinned
+ * (known-names.ts). The result is cached, so that a signature normally needs no other request.
+ * @module
+ */
+
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { SingleFlight } from '../base/single-flight.ts';
+import { identityOf, type Key } from './confirmed-key.ts';
+import type { HostClient, LoginState } from './host-client.ts';
+import { hostClock } from './host-clock.ts';
+import { cacheOf, knownKeyId, type PinnedKey, pinName, pinOf, readKey } from './known-names.ts';
+import { bestEffortRead, quorumRead, tooFewWitnesses } from './quorum-read.ts';
+import { isUnavailable } from './retry-policy.ts';
+
+/** An administrator may give the name of an ordinary key to another key. */
+const MAX_AGE_MS = 600_000;
+/** One host's claim must not outlast the outage of the others for long. */
+const UNCONFIRMED_AGE_MS = 30_000;
+
+export interface LookupOptions {
+  /** Lets one host suffice, with a warning, even if the others lag or were replaced. */
+  readonly mayFallBack?: boolean | undefined;
+  /** How long to wait for the witnesses. @default the client's timeout */
+  readonly timeoutMs?: number | undefined;
+}
+
+const lookups = new WeakMap<LoginState, SingleFlight<string, PinnedKey>>();
+
+/** Returns a key that needs no new lookup. An ID and the name of an owned key never expire. */
+export function cachedKey(
+  login: LoginState,
+  name: string,
+  { mayFallBack }: LookupOptions = {},
+): PinnedKey | undefined {
+  const key = cacheOf(login).get(name);
+  if (key === undefined) return undefined;
+  const ageMs = hostClock.now() - key.at;
+  if (!key.isConfirmed) return mayFallBack && ageMs < UNCONFIRMED_AGE_MS ? key : undefined;
+  return key.isOwned || name === key.keyId || ageMs < MAX_AGE_MS ? key : undefined;
+}
+
+/**
+ * Asks the witnesses for a key, and pins it. Concurrent calls share one lookup, and its failure. An
+ * earlier result is used while too few hosts respond.
+ * @param name a key's name or ID.
+ * @throws the errors of `quorumRead` and `pinName`.
+ */
+export async function lookUpKey(
+  client: HostClient,
+  login: LoginState,
+  name: string,
+  options: LookupOptions = {},
+): Promise<PinnedKey> {
+  const running = lookups.get(login) ?? new SingleFlight<string, PinnedKey>();
+  lookups.set(login, running);
+  for (let isOwn = false; ; ) {
+    try {
+      return await running.run(`${options.mayFallBack === true} ${name}`, () => {
+        isOwn = true;
+        return lookUp(client, login, name, options);
+      });
+    } catch (thrown) {
+      // The signal of another caller has ended the shared lookup.
+      if (isOwn || toBzzzError(thrown).code !== 'INTERRUPTED') throw thrown;
+    }
+  }
+}
+
+async function lookUp(
+  client: HostClient,
+  login: LoginState,
+  name: string,
+  options: LookupOptions,
+): Promise<PinnedKey> {
+  const cache = cacheOf(login);
+  const cached = cache.get(name);
+  const known = cached?.isConfirmed || options.mayFallBack ? cached : undefined;
+  const keep = (key: PinnedKey): PinnedKey => {
+    cache.set(name, { ...key, at: hostClock.now() });
+    return key;
+  };
+  try {
+    const { view, isConfirmed } = await readView(client, name, options);
+    if (isConfirmed) return await pinName(client, name, view);
+    // One host cannot overrule what two have confirmed.
+    if (known?.isConfirmed) return keep(known);
+    const keyId = knownKeyId(login, name);
+    if (keyId !== undefined && keyId !== view.keyId) throw tooFewWitnesses(login);
+    await pinName(client, name, view, { isConfirmed });
+    // One host could report the ID of any other key, whereas the holders check a name.
+    return keep({ ...pinOf(view), isConfirmed, reference: keyId ?? name });
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (known && (isUnavailable(error) || error.code === 'NO_QUORUM')) return known;
+    throw thrown;
+  }
+}
+
+const factOf = (key: Key): unknown => [identityOf(key), key.purpose, key.owner];
+
+async function readView(
+  client: HostClient,
+  name: string,
+  { mayFallBack, timeoutMs }: LookupOptions,
+): Promise<{ readonly view: Key; readonly isConfirmed: boolean }> {
+  const read = (host: HostClient) => readKey(host, { path: { name }, timeoutMs });
+  if (!mayFallBack) {
+    let isConfirmed = true;
+    const view = await quorumRead(client, read, factOf, false, () => {
+      isConfirmed = false;
+      return false;
+    });
+    return { view, isConfirmed };
+  }
+  const { responses, isConfirmed } = await bestEffortRead(client, read, factOf).catch(
+    async (thrown: unknown) => {
+      if (!isUnavailable(toBzzzError(thrown))) throw thrown;
+      const view = await readKey(client, { path: { name } });
+      return { responses: [view] as const, isConfirmed: false };
+    },
+  );
+  if (responses.length > 1) {
+    throw new BzzzError('CONFLICT', `the hosts report different keys for ${name}`, {
+      why: 'one of them is outdated or compromised, and no other host confirms either',
+      hint: 'start the other hosts, or name one that you trust with --endpoint NAME',
+    });
+  }
+  if (!isConfirmed) client.warn(`no second host of your link confirms key ${name}`);
+  return { view: responses[0], isConfirmed };
+}

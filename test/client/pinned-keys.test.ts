@@ -1,0 +1,254 @@
+/** A login sends a key's pinned ID in place of its name, in the library and on the command line. */
+import { Readable } from 'node:stream';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { z } from 'zod';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
+import { toBase64 } from '../../src/base/base64.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { Context } from '../../src/cli/terminal/context.ts';
+import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
+import { ageIdentity } from '../../src/formats/age-key.ts';
+import { keyHintOf } from '../../src/threshold/decrypt/tdh2.ts';
+import { KEY } from '../api/fake-node.ts';
+import { inProcess } from '../cli/harness.ts';
+import { fakeCluster, loginText, verifier } from './login-hosts.ts';
+
+const [FIRST, SECOND] = ['1a'.repeat(32), '2b'.repeat(32)];
+const PUBLIC_KEY = Buffer.from(KEY.publicKey, 'hex');
+const CIPHERTEXT = toBase64(Uint8Array.of(1, ...keyHintOf(PUBLIC_KEY), ...new Uint8Array(200)));
+/** The hosts end every use of a key with this error. */
+const USED = { code: 'NOT_SUPPORTED' };
+const CHANGED = { code: 'CONFLICT', hint: expect.stringContaining(`bzzz key pin ${SECOND}`) };
+
+async function setUp({ isOwned = true } = {}) {
+  const cluster = await fakeCluster();
+  const { home, link, hosts } = cluster;
+  const env = { HOME: home, BZZZ_TOKEN: loginText(link), BZZZ_GROUP_SOCKET: 'off' };
+  const holders = link.hosts.map(({ peerId }) => peerId);
+  const owner = isOwned ? { prefix: 'k', user: 'ada', holders, threshold: 2 } : undefined;
+  const warnings: string[] = [];
+  /** The path of each use that a host accepted, and the key in its request and its evidence. */
+  const uses: { path: string; key: string | undefined; signed: string | undefined }[] = [];
+  /** Makes this the only key of the hosts, with the name `k`. */
+  const give = (keyId: string, some = [...hosts]): void => {
+    for (const host of some) {
+      host.serve = async ({ path, fields: { key, evidence } }) => {
+        const bytes = evidence && Buffer.from(evidence, 'base64');
+        const signed = bytes
+          ? (await verifier.verify('request', bytes)).body.subject.key
+          : undefined;
+        const named = /^\/v1\/(?:keys|ca)\/([^/]+)/.exec(path)?.[1] ?? key;
+        if (![keyId, 'k', undefined].includes(named)) throw new BzzzError('NOT_FOUND', 'no key');
+        if (path === `/v1/keys/${named}`) return { ...KEY, name: 'k', keyId, owner };
+        if (signed === FIRST && keyId === SECOND)
+          throw new BzzzError('REFUSED_BY_POLICY', 'refused', { details: { rule: 'evidence' } });
+        uses.push({ path, key: named, signed });
+        throw new BzzzError('NOT_SUPPORTED', 'used');
+      };
+    }
+  };
+  give(FIRST);
+  /** Each client is like a new process with the same login file. */
+  const library = (more: ConnectOptions = {}) => {
+    const login = loginFromTokens([env.BZZZ_TOKEN], env, {});
+    const onWarning = (text: string) => warnings.push(text);
+    const options = { login, onWarning, outbox: `${home}/outbox`, timeoutMs: 30_000 };
+    const client = connect({ backend: 'real', ...options, ...more });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  const bzzz = (line: string) => inProcess(line.split(' '), { home, env });
+  return { ...cluster, env, warnings, uses, give, library, bzzz };
+}
+
+type Library = ReturnType<Awaited<ReturnType<typeof setUp>>['library']>;
+
+describe('every route that takes a key', () => {
+  /** The routes with a field `key`, `keyId` or `name` that does not select a key to use. */
+  const EXEMPT: Readonly<Record<string, RegExp>> = {
+    'creates a key': /^POST \/v1\/(?:keys|owned-keys|ca|keys\/import(?:-private)?)$/,
+    'takes only an ID': /^GET \/ca\/:keyId/,
+    'searches for every key that had the name': /^GET \/v1\/audit$/,
+    'is only for the owner of a host, who has no login': /^POST \/v1\/keys\/forget$/,
+    'names something else': /^POST \/v1\/(?:config|tokens|leader\/lease)$/,
+  };
+  const fieldsOf = (schema: unknown) => Object.keys((schema as z.ZodObject)?.shape ?? {});
+  const routes = ALL_ROUTES.filter(({ name, operation: { scope, query, body } }) => {
+    const fields = [...name.split(/\/:?/).filter((one) => name.includes(`:${one}`))];
+    fields.push(...fieldsOf(query), ...fieldsOf(body));
+    const hasKey = scope === 'decrypt' || fields.some((one) => /^(?:key|keyId|name)$/.test(one));
+    return hasKey && !Object.values(EXEMPT).some((pattern) => pattern.test(name));
+  }).map(({ name }) => name);
+
+  const BODIES: Readonly<Record<string, object>> = {
+    'POST /v1/sign': { key: 'k', message: '00' },
+    'POST /v1/decrypt': { ciphertext: CIPHERTEXT },
+    'POST /v1/decrypt/age': { identity: ageIdentity(PUBLIC_KEY), stanzas: [] },
+    'POST /v1/keys/:name/encrypt': { plaintext: '' },
+  };
+  const params = { name: 'k', key: 'k' };
+
+  async function transportsOf({ env, library }: Awaited<ReturnType<typeof setUp>>) {
+    const silent = { write() {} };
+    const io = { out: silent, err: silent, stdin: Readable.from([]), env };
+    const context = new Context({}, new Map(), new AbortController().signal, io);
+    const [command, client] = [await context.client({ waitForStart: false }), library()];
+    return {
+      library: (route: string): Promise<unknown> =>
+        route.includes('/decrypt')
+          ? client.decrypt('k', CIPHERTEXT)
+          : client.call(
+              route.replaceAll(/:(\w+)/g, '{$1}') as never,
+              { path: params, body: BODIES[route] } as never,
+            ),
+      cli: (route: string): Promise<unknown> =>
+        command.invoke(
+          route as 'POST /v1/keys/:name/repair',
+          { params, json: BODIES[route], headers: { 'x-bzzz-key': 'k' } } as never,
+        ),
+    };
+  }
+
+  it.each(['library', 'cli'] as const)('uses only the pinned key in the %s', async (name) => {
+    const setup = await setUp();
+    const { uses, give } = setup;
+    const send = (await transportsOf(setup))[name];
+    expect(routes.length).toBeGreaterThan(30);
+    await Promise.allSettled(routes.map(send));
+    expect(uses.length).toBeGreaterThan(20);
+    for (const { path, key, signed } of uses) {
+      expect(key ?? signed, path).toBe(FIRST);
+      if (/sign|decrypt/.test(path)) expect(signed, path).toBe(FIRST);
+    }
+    give(SECOND);
+    for (const route of routes) await expect(send(route), route).rejects.toMatchObject(CHANGED);
+    expect(uses.filter(({ key, signed }) => (key ?? signed) !== FIRST)).toEqual([]);
+  });
+});
+
+const SIGNATURES: Readonly<Record<string, (client: Library) => Promise<unknown>>> = {
+  sign: (client) => client.sign('k', 'text'),
+  'a large message': (client) => client.sign('k', new Uint8Array(2_000_000)),
+  call: (client) => client.call('POST /v1/sign', { body: { key: 'k', message: '00' } }),
+  'call with a query': (client) =>
+    client.call('POST /v1/sign?key=k' as 'POST /v1/sign', { body: { message: '00' } as never }),
+};
+
+describe.each(Object.entries(SIGNATURES))('%s', (_, sign) => {
+  it('never uses the next key with the name of an owned key', async () => {
+    const { library, give, uses } = await setUp();
+    const running = library();
+    await expect(sign(running)).rejects.toMatchObject(USED);
+    give(SECOND);
+    for (const client of [running, library(), library({ endpoints: ['a'] })])
+      await expect(sign(client)).rejects.toMatchObject(CHANGED);
+    expect(uses).toEqual([{ path: '/v1/sign', key: FIRST, signed: FIRST }]);
+  });
+
+  it('uses the next key with the name of an ordinary key, with a warning', async () => {
+    const { library, give, uses, warnings } = await setUp({ isOwned: false });
+    const client = library();
+    await expect(sign(client)).rejects.toMatchObject(USED);
+    give(SECOND);
+    await expect(sign(client)).rejects.toMatchObject(USED);
+    expect(uses.map(({ signed }) => signed)).toEqual([FIRST, SECOND]);
+    expect(warnings).toEqual([expect.stringContaining(`k now refers to key ${SECOND}`)]);
+  });
+});
+
+it('`key pin` accepts the next owned key, also for a program that is running', async () => {
+  const { library, give, uses, bzzz } = await setUp();
+  const client = library();
+  await client.key('k');
+  give(SECOND);
+  for (const line of ['key show k', 'sign k --message m'])
+    expect((await bzzz(line)).stderr).toContain(`bzzz key pin ${SECOND}`);
+  expect((await bzzz('key pin k')).stderr).toContain('invalid key ID');
+  expect(await bzzz(`key pin ${SECOND}`)).toMatchObject({ code: 0 });
+  await expect(client.sign('k', 'text')).rejects.toMatchObject(USED);
+  expect(uses).toMatchObject([{ signed: SECOND }]);
+});
+
+describe('with one reachable host', () => {
+  it("the holders check the name, and not the host's ID for it", async () => {
+    const { b, c, library, uses } = await setUp();
+    b.mode = c.mode = 'down';
+    await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
+    expect(uses).toMatchObject([{ key: 'k', signed: 'k' }]);
+  });
+
+  it.each([true, false])('the pinned key is used (owned: %s)', async (isOwned) => {
+    const { b, c, library, give, uses } = await setUp({ isOwned });
+    await library().key('k');
+    b.mode = c.mode = 'down';
+    await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
+    give(SECOND);
+    await expect(library().sign('k', 'text')).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    expect(uses).toMatchObject([{ key: FIRST, signed: FIRST }]);
+  });
+});
+
+it('uses the pinned key if the hosts have two with its name', async () => {
+  const { hosts, library, uses } = await setUp();
+  await library().key('k');
+  const details = { keyIds: [SECOND, FIRST] };
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      request.path === '/v1/keys/k'
+        ? Promise.reject(new BzzzError('CONFLICT', '2 keys are named k', { details }))
+        : serve(request, response);
+  }
+  expect(await library().key('k')).toMatchObject({ keyId: FIRST });
+  await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
+  expect(uses).toMatchObject([{ signed: FIRST }]);
+});
+
+it('rejects another key than the one with the requested ID', async () => {
+  const { hosts, library } = await setUp();
+  for (const host of hosts) host.serve = () => ({ ...KEY, keyId: SECOND });
+  const client = library();
+  for (const use of [
+    () => client.key(FIRST),
+    () => client.exportKey(FIRST, 'pem'),
+    () => client.sign(FIRST, 'text'),
+    () => library({ endpoints: ['a'] }).key(FIRST),
+  ])
+    await expect(use()).rejects.toThrow('returned another key');
+});
+
+it.each([true, false])('names the missing permission (pinned: %s)', async (isPinned) => {
+  const { hosts, library } = await setUp();
+  if (isPinned) await library().key('k');
+  for (const host of hosts) {
+    host.serve = ({ fields: { key } }) => {
+      const hint = key ? `add sign:${key}` : 'add read';
+      throw new BzzzError('UNAUTHORISED', `no permission for key ${key}`, { hint });
+    };
+  }
+  await expect(library().sign('k', 'text')).rejects.toMatchObject({ hint: 'add sign:k' });
+});
+
+it("does not end a call with another caller's signal", async () => {
+  const { hosts, library } = await setUp();
+  const [client, first] = [library(), new AbortController()];
+  const asked = Promise.withResolvers<void>();
+  const resumed = Promise.withResolvers<void>();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = async (request, response) => {
+      asked.resolve();
+      await resumed.promise;
+      return serve(request, response);
+    };
+  }
+  const calls = Promise.allSettled([
+    client.sign('k', 'one', { signal: first.signal }),
+    client.sign('k', 'two'),
+  ]);
+  await asked.promise;
+  first.abort();
+  resumed.resolve();
+  expect(await calls).toMatchObject([{ reason: { code: 'INTERRUPTED' } }, { reason: USED }]);
+});
