@@ -57,7 +57,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     "This host's join request needs a second host's approval. `doctor` reports it as `not-admitted`.",
   'closed-port': 'No other host can connect to this host.',
   'member-away': 'Another host is unreachable.',
-  detour: 'Another host is reachable only through a relay.',
+  detour:
+    'Another host is reachable only through a relay. Ignore it if a firewall separates them by design.',
   'one-way': 'Two hosts can connect in only one direction.',
   'recovery-list-lost': 'A salvage lost the recovery list, so the keys are disabled on this host.',
   'key-cannot-sign':
@@ -82,7 +83,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'access-suspended':
     'A restored or new host refuses users until its list is confirmed. See docs/how-to/restore.md.',
   'file-missing':
-    'A key, certificate, configuration file or socket was removed while the daemon was running. See docs/how-to/troubleshooting.md.',
+    'A key, certificate, configuration file or socket was removed while the daemon was running. Ignore it if you remove the passphrase file after each start. See docs/how-to/troubleshooting.md.',
   'address-missing': 'An address in `BZZZ_LISTEN` is no longer assigned to this host.',
   'slow-disk': 'Disk writes take 3 seconds or more.',
   'clock-elsewhere': "Another host's clock is wrong.",
@@ -90,7 +91,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   versions: 'Hosts run different releases.',
   voters: 'The cluster has one, two or four voters.',
   'key-needs-all': "A key's threshold equals its number of holders.",
-  'no-backup': 'A host has shares but no backup.',
+  'no-backup':
+    'A host has shares but no backup. Ignore it if the keys are replaceable, or you back them up in a way that bzzz cannot see.',
   backup: "A host's backup is older than its shares or their keys' rules.",
   'key-backups': 'The newest backups of all hosts together could not restore a key.',
   'recovery-mismatch':
@@ -107,7 +109,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'The latest version of a file is encrypted only for former members. See docs/how-to/encrypt-files.md.',
   'ca-certificate': 'A managed X.509 CA has no certificate, or its chain expires within 90 days.',
   'ca-constraints':
-    "The name constraints in a CA's chain have an invalid DNS name, so Firefox and rustls reject its certificates. Renew the root to correct it. See docs/how-to/upgrade.md.",
+    "The name constraints in a CA's chain have an invalid DNS name, so Firefox and rustls reject its certificates. Renew the root to correct it, or ignore this if no client uses either. See docs/how-to/upgrade.md.",
   'ca-restored':
     'This holder signs no revocation list until it resumes. It was restored, has an older disk or a corrupt list, got its first list from such a host, or has become a holder and not reached the others since. See docs/how-to/restore.md.',
   'ca-list': "A CA's revocation list is over two days old, or its first list could not be signed.",
