@@ -43,6 +43,22 @@ it('refuses a key from before the hardening, although one host vouches for it', 
   const { client, hosts, report } = await setUp(true);
   report({}, [hosts[0]]);
   for (const host of hosts.slice(1)) host.delay = () => new Promise((done) => setTimeout(done, 20));
+  for (const use of [
+    () => client.createKey('k'),
+    () => client.key('k'),
+    () => client.exportKey('k', 'pem'),
+    () => client.sign('k', 'withdraw'),
+  ])
+    await expect(use()).rejects.toMatchObject(REFUSED);
+  expect(hosts.flatMap((host) => host.requests('/v1/sign'))).toEqual([]);
+  expect(await client.key(KEY.keyId)).toMatchObject({ name: 'k' });
+  await expect(client.key('k')).rejects.toMatchObject(REFUSED);
+});
+
+it('warns when it reads such a key with an ordinary link, and still refuses to create it', async () => {
+  const { client, warnings } = await setUp(false);
+  await client.key('k');
+  expect(warnings).toEqual([expect.stringContaining(FORMER)]);
   await expect(client.createKey('k')).rejects.toMatchObject(REFUSED);
 });
 
@@ -60,6 +76,10 @@ it('accepts the key of a former host if two witnesses of a hardened cluster vouc
   await expect(client.createKey('k')).rejects.toMatchObject(REFUSED);
   for (const host of hosts) host.removed = [FORMER];
   expect(await client.createKey('k')).toMatchObject({ keyId: KEY.keyId });
+  // A pinned key stays usable if new hosts no longer vouch for it.
+  report({ unverifiedHolders: [FORMER] });
+  for (const method of ['createKey', 'key'] as const)
+    expect(await client[method]('k')).toMatchObject({ keyId: KEY.keyId });
   expect(warnings).toEqual([]);
 });
 

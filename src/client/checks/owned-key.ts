@@ -10,7 +10,7 @@ import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { isRetired, type Key, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { checkOrigin } from '../key-origin.ts';
-import { pinName, viewOfKey } from '../known-names.ts';
+import { checkOwnedName, pinName, viewOfKey } from '../known-names.ts';
 import { bestEffortRead, quorumRead } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
@@ -99,7 +99,9 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   const field = mismatchIn(key, body);
   if (field !== undefined)
     throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
-  await checkOrigin(client, key, body);
+  // With a link that is not hardened, reading a key pins it despite a warning.
+  const isVerified = client.login?.link.hardened && checkOwnedName(client.login, name, key.keyId);
+  if (!isVerified) await checkOrigin(client, key, body);
   await pinName(client, name, key, { isConfirmed: trusted !== undefined, isCreated: true });
   return key;
 }
