@@ -83,6 +83,11 @@ export function addDht(program: Command, act: Act): void {
     .command('peers')
     .description("Show this host's Kademlia routing table")
     .examples('bzzz dht peers')
+    .addHelpText(
+      'after',
+      `
+BUCKET is the number of leading bits that the peer's Kademlia ID shares with this host's.`,
+    )
     .action(act(peers));
   dht
     .command('find')

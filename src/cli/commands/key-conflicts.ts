@@ -205,6 +205,10 @@ export function addKeyConflicts(key: Command, act: Act): void {
     .option('--creator <host>', 'Forget all current and future keys created by this host')
     .option('--undo', 'Stop ignoring the key ID or the creator')
     .option(...YES)
-    .addHelpText('after', '\nOn a former holder, naming a key also erases its retained shares.')
+    .addHelpText(
+      'after',
+      '\nOn a former holder, naming a key also erases its retained shares.\n' +
+        'A blocked creator can still select this host as a holder.',
+    )
     .action(act<ForgetOptions>((context, options, [name]) => forget(context, name, options)));
 }

@@ -45,6 +45,10 @@ export function addSnapshot(program: Command, act: Act): void {
     )
     .option('--match-login', 'Refuse a cluster or a host that your login does not trust')
     .addHelpText('after', OFF_CLUSTER_HELP)
+    .addHelpText(
+      'after',
+      '\nA host that holds no key, such as a removed one, is listed as unproven, which is no fault.',
+    )
     .action(
       act<VerifyFlags>(async (context, flags, [file = '']) =>
         (await import('./snapshot-verify.ts')).verifySnapshot(context, file, flags),

@@ -374,6 +374,12 @@ export function addSigning(program: Command, act: Act): void {
     .option('--share <file>', 'Sign with a delegated key share from this file')
     .option('--fresh', 'Create a new signature even if a cached one exists')
     .option('--meta <text>', 'Unsigned note for approvers and policy programs')
+    .addHelpText(
+      'after',
+      `
+Except for raw, new signature files have mode 0644. The command asks before it overwrites
+anything but a signature. In a script it fails instead, unless the format is raw.`,
+    )
     .action(
       act<SignOptions>((context, options, [name = '', dash]) => sign(context, name, dash, options)),
     );
