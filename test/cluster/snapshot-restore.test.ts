@@ -245,7 +245,7 @@ it('does not let a second restore vote in the recovered cluster', async () => {
 
 it('rejoins the living cluster and gets current shares, with one command', async () => {
   const filled = { attic: 'cellar', 'lab.snap': 'new.snap', restore: 'restore --force' };
-  await machines.follow(guide('restore:host', filled));
+  await machines.follow(guide('restore:host', filled), 'lab');
   await cellar.start();
   await holdsAllKeys(cellar, 3);
   const epochsOn = async (node: Machine) => (await keysOn(node)).map(({ epoch }) => epoch);
