@@ -106,21 +106,29 @@ it('reports the keys that one host could have created before the hardening', asy
 it('reports a name with two keys as ambiguous, unless it helped to create both', async () => {
   const world = await World.start(4);
   const [b, c, other] = world.honest as readonly [TestNode, TestNode, TestNode];
-  const options = { name, participants: idsOf([world.faulty, b, c]) };
-  const certificate = await world.completeInSecret(options);
+  const options = { name, participants: idsOf([world.faulty, b]) };
+  const participants = [...options.participants, c.peerId];
+  const certificate = await world.completeInSecret({ name, participants });
   const twinId = (await other.deps.keyring.add(certificate)).entry.key.keyId;
   // An ordinary key would keep its name after this time.
   vi.spyOn(other.clock, 'wallMs').mockReturnValue(other.clock.wallMs() + 660_000);
   const { keyId } = await world.create(b, options);
-  await b.deps.keyring.add(certificate);
-  await until('both keys', () => other.deps.keyring.size === 2);
+  for (const { deps } of [b, c]) await deps.keyring.add(certificate);
+  await until('both keys', () => [c, other].every(({ deps }) => deps.keyring.size === 2));
   vi.mocked(other.clock.wallMs).mockRestore();
   expect(b.party.key(name).keyId).toBe(keyId);
   const ambiguous = { code: 'CONFLICT', details: { keyIds: [keyId, twinId].sort() } };
-  await expect(other.party.exportKey(name, 'pem')).rejects.toMatchObject(ambiguous);
+  for (const { party } of [c, other])
+    await expect(party.exportKey(name, 'pem')).rejects.toMatchObject(ambiguous);
   await expect(world.create(other, options)).rejects.toMatchObject(ambiguous);
   for (const id of [keyId, twinId]) expect(other.party.key(id).keyId).toBe(id);
-  expect(await world.misuse(keyId, 'shop')).toEqual(['accepted', 'accepted']);
+  await world.faulty.deps.keyring.add(certificate);
+  await until('active shares', () =>
+    [b, c].every(({ party }) => party.key(twinId).status === 'active'),
+  );
+  expect(await world.misuse(twinId, 'shop')).toEqual(['accepted', 'accepted']);
+  await other.deps.keyring.forget([twinId], twinId);
+  expect(other.party.key(name).keyId).toBe(keyId);
 });
 
 it('chooses three holders among four fixed hosts, of which one may be offline', async () => {
