@@ -73,9 +73,10 @@ const sign = (
   node: TestNode,
   key: string,
   agent: Agent,
+  path: string | undefined,
 ): Promise<{ readonly attempts: number }> => {
   const message = Buffer.from(`message ${process.pid} ${serial++}`).toString('hex');
-  return post(node, '/v1/sign', { key, message }, agent);
+  return post(node, '/v1/sign', { key, message, path }, agent);
 };
 
 /** The outcome of a batch of signatures. */
@@ -94,6 +95,7 @@ export interface SignedMany {
  * Signs `total` messages, `inFlight` at a time, over keep-alive connections as a busy service
  * would.
  * @param boundMs no new signature starts after this time.
+ * @param nextPath returns the derivation path of each signature.
  */
 export async function signMany(
   node: TestNode,
@@ -101,6 +103,7 @@ export async function signMany(
   total: number,
   inFlight: number,
   boundMs = 60_000,
+  nextPath?: () => string,
 ): Promise<SignedMany> {
   const latencies: number[] = [];
   const errors: Record<string, number> = {};
@@ -113,7 +116,7 @@ export async function signMany(
     while (left-- > 0 && performance.now() - started < boundMs) {
       try {
         const ms = await timed(async () => {
-          const signature = await sign(node, key, agent);
+          const signature = await sign(node, key, agent, nextPath?.());
           attempts += signature.attempts;
         });
         latencies.push(ms);

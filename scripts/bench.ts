@@ -42,6 +42,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     notify: { summary: 'Signing latency with a webhook' },
     'offline-host': { summary: 'Idle CPU time while one host is switched off' },
     page: { summary: 'Size and load time of the web UI' },
+    paths: { summary: 'CPU time and stored state of signatures with derivation paths' },
     peers: { summary: 'Files, signing and decryption, against etcd and Vault' },
     'reads-under-kills': { summary: 'Read latency while daemons are killed' },
     records: { summary: 'DHT writes and reads, against plain kad-dht' },

@@ -169,6 +169,6 @@ export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: stri
 /** @param outdated the holders that lack the tag of a feature of release 0.7. */
 export const needsUpgrade = (message: string, outdated: readonly PeerId[]): BzzzError =>
   new BzzzError('NOT_SUPPORTED', message, {
-    why: `these holders are not known to run bzzz 0.7 or later: ${outdated.join(', ')}`,
-    hint: 'upgrade them, and check that they are online',
+    why: `these holders run a release before 0.7: ${outdated.join(', ')}`,
+    hint: 'upgrade bzzz on those hosts',
   });

@@ -16,7 +16,7 @@ import {
   type SuiteName,
 } from '../threshold/suite-names.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../threshold/suite-sizes.ts';
-import type { SigningOptions, WireOptions } from './types.ts';
+import type { Party, SigningOptions, WireOptions } from './types.ts';
 
 const steps = z.array(z.int().min(0).max(MAX_PATH_INDEX)).max(MAX_PATH_STEPS);
 
@@ -40,6 +40,10 @@ export function wireOptions({ hash, path }: SigningOptions): WireOptions {
 /** Whether a peer can read a proposal or result record with these options. */
 export const canRead = (tags: TagSupport, peer: PeerId, { frost }: WireOptions): boolean =>
   frost === undefined || tags.supports(peer, 'paths/1');
+
+/** Returns the holders that are connected and known to lack `paths/1`. */
+export const outdatedHolders = (parties: readonly Party[], tags: TagSupport): readonly PeerId[] =>
+  parties.map(({ peerId }) => peerId).filter((peer) => tags.support(peer, 'paths/1') === 'no');
 
 /** Whether exactly the ECDSA suites have a hash, and only suites with derivation have a path. */
 export function optionsFitSuite(wire: WireOptions & { readonly suite: SuiteName }): boolean {

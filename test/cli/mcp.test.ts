@@ -268,6 +268,13 @@ describe('a slow signature', () => {
     return { requests, signing: new McpSignRequests(fake, systemClock, waitMs) };
   }
 
+  it('is not shared between paths', async () => {
+    const { requests, signing } = daemon();
+    for (const path of [undefined, 'm', 'm/1', 'm/2'])
+      await signing.sign({ key: 'k', message: 'm', path }, NEVER);
+    expect(requests).toHaveLength(3);
+  });
+
   it('is requested once, and its result is kept until a call collects it', async () => {
     const { requests, signing } = daemon();
     expect(await signing.sign({ key: 'k', message: 'm' }, NEVER)).toMatchObject({

@@ -1,9 +1,10 @@
 /** The contract of the library's key and leader methods, for the mock and for real daemons. */
-import { secp256k1 } from '@noble/curves/secp256k1.js';
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
 import { keccak_256 } from '@noble/hashes/sha3.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Connector, CreateKeyOptions, ListKeysOptions } from '../../src/client/types.ts';
-import { deriveAddress } from '../../src/client/wallets/addresses.ts';
+import { deriveAddress, derivePublicKey } from '../../src/client/wallets/addresses.ts';
 
 const fails = (call: Promise<unknown>, code: string) =>
   expect(call).rejects.toMatchObject({ code });
@@ -98,6 +99,24 @@ export function keySuite(title: string, begin: () => Connector): void {
       expect(await bzzz.verify(name, 'pay', signature, { hash: 'keccak256' })).toBe(false);
       for (const size of [0, 2 ** 20])
         expect(await bzzz.verify(name, new Uint8Array(size), signature, options)).toBe(false);
+    });
+
+    it.each([
+      ['ed25519', 'solana', ed25519],
+      ['secp256k1-tr', 'taproot', schnorr],
+    ] as const)('signs and verifies with derived %s keys', async (suite, chain, curve) => {
+      const key = await bzzz.createKey(`lib-paths-${chain}`, { suite });
+      for (const path of ['m/0/1', 'm/0/2', 'm/0/3', 'm/1']) {
+        const signed = await bzzz.sign(key.name, 'pay', { path });
+        const publicKey = Buffer.from(derivePublicKey(chain, key, path).publicKey);
+        const expected = { path, publicKey: publicKey.toString('hex') };
+        expect(signed).toMatchObject(expected);
+        const signature = Buffer.from(signed.signature, 'hex');
+        expect(curve.verify(signature, Buffer.from('pay'), publicKey)).toBe(true);
+        expect(await bzzz.verify(key.name, 'pay', signature, { path })).toBe(true);
+        expect(await bzzz.verify(key.name, 'pay', signature)).toBe(false);
+        expect(await bzzz.result(signed.address!, { message: 'pay' })).toMatchObject(expected);
+      }
     });
 
     it('exports the addresses that a client derives by itself', async () => {

@@ -19,6 +19,8 @@ type Options = Pick<SignOptions, 'hash' | 'path'>;
 const CASES: readonly (readonly [string, Options])[] = [
   ['ed25519', {}],
   ['secp256k1-tr', {}],
+  ['ed25519', { path: 'm/0/7' }],
+  ['secp256k1-tr', { path: 'm/0/7' }],
   ['ecdsa-secp256k1', { hash: 'keccak256', path: 'm/0/7' }],
   ['ecdsa-secp256k1', {}],
 ];

@@ -10,7 +10,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
 import { testCsr } from '../ca/support.ts';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, run, runInProcess, type TestNode, until } from '../support/cluster.ts';
@@ -155,6 +155,13 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
         await expect(tooLong, where).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
       }
     }
+  }
+
+  async function signsAtPath(node: TestNode): Promise<SignResponse & { address: string }> {
+    const request = { ...newRequest('two', 9), path: 'm/0/7' };
+    const signed = await post<SignResponse & { address: string }>(node, '/v1/sign', request);
+    expect(isSigned(signed.publicKey, request.message, signed.signature)).toBe(true);
+    return signed;
   }
 
   /** Creates a 2-of-3 key, and waits until every host can use it. */
@@ -508,6 +515,19 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     }
   });
 
+  it('signs with derivation paths on the upgraded hosts, and sends none to the old one', async () => {
+    const { address } = await signsAtPath(a);
+    await signsAtPath(b);
+    await expect
+      .poll(() => b.get(`/v1/results?${new URLSearchParams({ address })}`), POLL)
+      .toMatchObject({ path: 'm/0/7', verified: true });
+    const request = { ...newRequest('three', 9), path: 'm/0/7' };
+    for (const node of [a, c])
+      await expect(post(node, '/v1/sign', request)).rejects.toMatchObject({
+        code: 'NOT_SUPPORTED',
+      });
+  });
+
   it('reshares from the old host to the upgraded ones, and back', async () => {
     await reshare(c, 'two', 2, [a, b]);
     await signsWithinRules();
@@ -525,6 +545,8 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     await refresh(a, 'two');
     await limit(b, 'two', 600);
     await signsWithinRules();
+    // The host must still start on these rows after its downgrade.
+    await signsAtPath(c);
   });
 
   it('loses nothing on a host that is downgraded', async () => {
@@ -559,5 +581,9 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     expect(logs.flatMap((log) => log.split('\n')).filter((line) => REJECTED.test(line))).toEqual(
       [],
     );
+    for (const node of cluster.nodes)
+      expect(await succeeds(node, 'audit', '--json', '--action', 'peer.violation')).not.toContain(
+        'records',
+      );
   });
 });

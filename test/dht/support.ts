@@ -296,6 +296,7 @@ export async function storeNode(
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       speed: options.speed ?? NONE_SLOW,
+      canRead: () => true,
       direct: options.direct?.(bare.id) ?? directOf(bare),
       datastore,
       journal,

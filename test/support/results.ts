@@ -1,6 +1,7 @@
 /**
  * Builds a record store with the real record kinds, and cheap fake signing results to put in it.
  */
+
 import type { KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { Clock, Signer } from '../../src/base/ports.ts';
@@ -17,6 +18,7 @@ import {
   signResult,
 } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
+import type { WireOptions } from '../../src/mpc/types.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { prepareRecord } from '../../src/ucxl/locations.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
@@ -51,8 +53,14 @@ export function storable(kinds: RecordRules, address: string, body: Uint8Array):
 }
 
 /** Returns a signing result for `text` with an invalid signature. */
-export function resultOf(kinds: RecordRules, author: Signer, text: string): Storable {
+export function resultOf(
+  kinds: RecordRules,
+  author: Signer,
+  text: string,
+  options: WireOptions = {},
+): Storable {
   const parts = {
+    ...options,
     clusterId,
     keyId: 'aa'.repeat(32) as KeyId,
     purpose: 'releases',

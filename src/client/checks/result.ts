@@ -1,6 +1,6 @@
 /**
  * Verifies the result at an address. The address is a hash of the key's ID, the message's hash and
- * the ECDSA options, and two witnesses confirm the public key. If the signature cannot be verified
+ * the request's options, and two witnesses confirm the public key. If the signature cannot be verified
  * without the message, two witnesses must vouch for it. A host vouches as the author of the record,
  * or by reporting that it has verified the signature itself. Merely storing a record does not count.
  * @module

@@ -1,4 +1,5 @@
 /** A host's pending requests together with the approver's client, and hosts that lie to it. */
+
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { signStatement } from '../../../src/access/statements.ts';
@@ -29,6 +30,8 @@ import {
 import { pendingId } from '../../../src/mpc/api/approval-schemas.ts';
 import { authorize } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
+import { parseOptions } from '../../../src/mpc/policy/request-options.ts';
+import { row } from '../../../src/mpc/review/detail.ts';
 import type { PendingApproval } from '../../../src/mpc/runtime/decisions.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { PendingRequests } from '../../../src/node/users/pending-requests.ts';
@@ -129,9 +132,14 @@ function setUp() {
     timers,
     hostFor,
     find,
-    async request(message: Uint8Array = utf8Bytes('v1.2'), name = 'dev') {
-      const content = hashRequest(KEY, { message }, CLUSTER);
-      const subject = { action: 'sign', key: 'release', messageHash: content.messageHash } as const;
+    async request(message: Uint8Array = utf8Bytes('v1.2'), name = 'dev', path?: string) {
+      const content = hashRequest(KEY, { message, options: parseOptions(KEY, { path }) }, CLUSTER);
+      const subject = {
+        action: 'sign',
+        key: 'release',
+        messageHash: content.messageHash,
+        ...(path && { path }),
+      } as const;
       const body = { user: name, subject, via: VIA, nonce: randomBytes(16), expires: NOW + 60_000 };
       const bytes = signStatement('request', body, loginKeyOf(name, NOW));
       const request = await verifier.verify('request', bytes);
@@ -179,6 +187,15 @@ describe('a pending request', () => {
       decisions: [{ by: 'login alice' }, { by: 'login carol' }],
     });
     expect(timers.size).toBe(0);
+  });
+
+  it('shows its path, also without its message', async () => {
+    const world = setUp();
+    await world.request(undefined, 'dev', 'm/0/7');
+    for (const lies of [{}, { message: {} }]) {
+      const { details } = await reviewRequest(await world.find('bob', lies));
+      expect(details).toContainEqual(row('path', 'm/0/7'));
+    }
   });
 
   it('is hidden from other users, even administrators', async () => {

@@ -671,6 +671,12 @@ const signedWithEcdsa = {
   suite: 'ecdsa-secp256k1',
   requestId: requestIdOf(ecdsaRequest),
 } as const;
+const pathRequest = { ...signed, frost: { path: [0, 7] } } as const;
+const signedWithPath = {
+  ...pathRequest,
+  suite: 'ed25519',
+  requestId: requestIdOf(pathRequest),
+} as const;
 const firstEvent = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
 
 export const payloads: Record<string, Samples> = {
@@ -740,6 +746,14 @@ export const payloads: Record<string, Samples> = {
     'sign, ECDSA': proposal({
       ...request,
       ...signedWithEcdsa,
+      kind: 'sign',
+      keyEpoch: 1,
+      threshold: 2,
+      fresh: false,
+    }),
+    'sign, FROST with a path': proposal({
+      ...request,
+      ...signedWithPath,
       kind: 'sign',
       keyEpoch: 1,
       threshold: 2,
@@ -838,6 +852,17 @@ export const payloads: Record<string, Samples> = {
         ...signedWithEcdsa,
         groupKey: bytes(33),
         signature: bytes(65),
+        signers: requesters,
+      },
+      (record) => signing.packResult(signResult(record, ada)),
+      (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
+    ),
+    'result, FROST with a path': sample(
+      {
+        ...head,
+        ...signedWithPath,
+        groupKey: bytes(32),
+        signature: bytes(64),
         signers: requesters,
       },
       (record) => signing.packResult(signResult(record, ada)),

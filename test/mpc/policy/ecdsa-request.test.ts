@@ -92,6 +92,22 @@ describe('a proposal', () => {
     expect(() => propose(change)).toThrow(expect.objectContaining({ code: 'BAD_MESSAGE' }));
   });
 
+  it('has one encoding of a FROST path, which its request id covers', () => {
+    const frost = { suite: 'ed25519', ecdsa: undefined, frost: { path: [0, 7] } };
+    const { requestId } = propose(frost).proposal;
+    for (const change of [
+      { frost: { path: [0, 8] }, requestId },
+      { frost: { path: [] } },
+      { frost: { path: [2 ** 31] } },
+      { frost: { path: [0, 7], tweak: message } },
+      { suite: 'secp256k1' },
+      { suite: 'ecdsa-secp256k1', ecdsa: options },
+    ])
+      expect(() => propose({ ...frost, ...change })).toThrow(
+        expect.objectContaining({ code: 'BAD_MESSAGE' }),
+      );
+  });
+
   it('S2: matches only the message, hash and path that the holder processed itself (rule 18)', () => {
     const { proposal } = propose();
     checkMessageHash(proposal, request);

@@ -129,6 +129,13 @@ describe('a request to a managed CA', () => {
     await until('b has the signature', () => authorityOf(b).steps.includes('signed'));
   });
 
+  it('has no derivation path', async () => {
+    const { a, b } = await start();
+    const derived = { ...MAINTENANCE, path: 'm/0' };
+    await expect(sign(a, derived)).rejects.toEqual(refusedBy('ca'));
+    expect(await propose(a, b, plan(a, derived))).toBe('ca');
+  });
+
   it('has no choice of ECDSA hash', async () => {
     const { a, b } = await start({ suite: 'ecdsa-p256' });
     const digest = { ...MAINTENANCE, message: new Uint8Array(32).fill(1), hash: 'none' } as const;

@@ -2,6 +2,7 @@
  * Test fixture for pairs.test.ts: four hosts with an access list, and one 2-of-3 key. It keeps its own
  * record of the key's holders, public key and controls, and judges the hosts by that record.
  */
+
 import { createHash } from 'node:crypto';
 import { ed25519, x25519 } from '@noble/curves/ed25519.js';
 import { p256 } from '@noble/curves/nist.js';
@@ -13,13 +14,18 @@ import type { Subject } from '../../../src/access/statements.ts';
 import { fromHex, sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
+import { derivePublicKey } from '../../../src/client/wallets/addresses.ts';
 import { ageIdentity, ageRecipient } from '../../../src/formats/age-key.ts';
 import { key as keySchema } from '../../../src/mpc/api/responses.ts';
 import { keyToJson, publicToJson } from '../../../src/mpc/keys/key-package.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { Caller } from '../../../src/mpc/protocols/decrypt/service.ts';
 import { Secret } from '../../../src/threshold/secret.ts';
-import { isDecryptionSuite, isFrostSuite } from '../../../src/threshold/suite-names.ts';
+import {
+  isDecryptionSuite,
+  isDerivationSuite,
+  isFrostSuite,
+} from '../../../src/threshold/suite-names.ts';
 import { frostSuiteOf } from '../../../src/threshold/suites/index.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
 import { inParts } from '../../dht/blocks-support.ts';
@@ -252,16 +258,25 @@ export class KeyWorld {
     });
   }
 
-  signature(message = utf8Bytes(`message ${this.#messages++}`)): Use {
+  /** Returns the public key at a path, as a client derives it from the key's first public key. */
+  #publicKeyAt(path: string | undefined): Uint8Array {
+    if (path === undefined) return this.publicKey;
+    const chain = this.suite === 'ed25519' ? 'solana' : 'taproot';
+    const root = { suite: this.suite, keyId: '00'.repeat(32), publicKey: toHex(this.publicKey) };
+    return derivePublicKey(chain, root, path).publicKey;
+  }
+
+  signature(message = utf8Bytes(`message ${this.#messages++}`), path?: string): Use {
     return {
-      subject: { action: 'sign', key, messageHash: sha256(message) },
+      subject: { action: 'sign', key, messageHash: sha256(message), ...(path && { path }) },
       run: async ({ party }, credentials) => {
         const body = message.length > LIMITS.signMessageBytes ? inParts(message) : message;
-        const request = { key, message: body, fresh: false, ...credentials };
+        const request = { key, message: body, path, fresh: false, ...credentials };
         const signature = fromHex((await party.sign(request, forever())).signature)!;
         const suite = SUITES[this.suite];
-        expect('verify' in suite && suite.verify(signature, message, this.publicKey)).toBe(true);
-        expect(party.verify(key, message, signature)).toBe(true);
+        const publicKey = this.#publicKeyAt(path);
+        expect('verify' in suite && suite.verify(signature, message, publicKey)).toBe(true);
+        expect(party.verify(key, message, signature, { path })).toBe(true);
       },
     };
   }
@@ -357,6 +372,11 @@ export class KeyWorld {
   async checkUsable(): Promise<void> {
     await this.cluster.kill(this.holders[1]);
     await this.perform(this.use, this.holders[2]);
+    if (!isDerivationSuite(this.suite)) return;
+    const [derived, host] = [this.signature(undefined, 'm/0/7'), this.holders[2]];
+    // The rules of these keys name no path.
+    if (!this.controls.allow) await this.perform(derived, host);
+    else expect(await refusalOf(derived.run(host, this.credentials(host, derived)))).toBe('form');
   }
 
   /** The errors that hosts logged or reported in the background. A repair needs a lost share. */

@@ -22,7 +22,7 @@ import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
-import { wireOptions } from '../../signing-options.ts';
+import { outdatedHolders, wireOptions } from '../../signing-options.ts';
 import type { SignatureResult } from '../../types.ts';
 import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
@@ -382,10 +382,8 @@ export class SignRequests {
     const { key, until } = request;
     const { parties, threshold, name } = key;
     const { deps } = this.#context;
-    const all = parties.map(({ peerId }) => peerId);
-    const needsTag = wireOptions(request.options).frost !== undefined;
-    const outdated = all.filter((peer) => needsTag && deps.tags.support(peer, 'paths/1') === 'no');
-    const holders = all.filter((peer) => !outdated.includes(peer));
+    const outdated = wireOptions(request.options).frost ? outdatedHolders(parties, deps.tags) : [];
+    const holders = parties.map(({ peerId }) => peerId).filter((peer) => !outdated.includes(peer));
     if (holders.length < threshold)
       throw needsUpgrade(`key ${name} cannot sign with a derivation path yet`, outdated);
     const maxMs = until - deps.clock.now();

@@ -1,15 +1,19 @@
 /** Tests which messages a key's rules allow, and the syntax of rules. */
+
 import { describe, expect, it } from 'vitest';
 import { der, TAG } from '../../../../src/formats/der.ts';
 import { parseMessage } from '../../../../src/formats/parse-message.ts';
+import { describeRaw, rawMessage } from '../../../../src/formats/raw.ts';
 import type { ParsedMessage } from '../../../../src/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
 } from '../../../../src/formats/x509-cert.ts';
+import { checkRules } from '../../../../src/mpc/changes/rule-checks.ts';
 import { parseRule, parseRules, ruleText } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
+import type { SuiteName } from '../../../../src/threshold/suite-names.ts';
 import { signed } from '../../../formats/vectors/vectors.ts';
 import { encodeName } from '../../../support/x509-bytes.ts';
 
@@ -286,5 +290,36 @@ describe('rule syntax', () => {
       'a key cannot allow both minisign and raw',
     );
     expect(parseRules(['minisign', 'ssh', 'jws'])).toHaveLength(3);
+  });
+});
+
+describe('the limit path', () => {
+  const raw = describeRaw(rawMessage(new Uint8Array(1)));
+  const why = (rule: string, suite: SuiteName, path: number[], parsed = raw) =>
+    whyNotAllowed([parseRule(rule)], parsed, 0, undefined, { suite, path });
+
+  it('is needed for a derived key, except with ECDSA', () => {
+    for (const suite of ['ed25519', 'secp256k1-tr'] as const) {
+      expect(why('raw', suite, [])).toBeUndefined();
+      expect(why('raw', suite, [0, 7])).toContain('add path=m/0/7 or path=any');
+      expect(why('raw:path=any', suite, [0, 7])).toBeUndefined();
+    }
+    expect(why('ssh', 'ed25519', [0], { ...raw, form: 'ssh-sig' })).toContain('path m/0');
+    expect(why('raw', 'ecdsa-secp256k1', [0, 7])).toBeUndefined();
+  });
+
+  it('applies to structured formats', () => {
+    const parsed = { ...raw, form: 'eth-message' } as const;
+    expect(why('eth-message:path=m/*/1', 'ecdsa-secp256k1', [9, 1], parsed)).toBeUndefined();
+    expect(why('eth-message:path=m/*/1', 'ecdsa-secp256k1', [1, 9], parsed)).toContain('m/1/9');
+  });
+
+  it.each(['0/7', 'm/', "m/0'", 'm/07', 'm/**', 'm/2147483648', `m${'/0'.repeat(9)}`])(
+    'rejects %s',
+    (value) => expect(() => parseRule(`raw:path=${value}`)).toThrow('invalid limit'),
+  );
+
+  it('needs a suite with derivation', () => {
+    expect(() => checkRules(['raw:path=m/0'], 'p256')).toThrow('do not support derivation paths');
   });
 });
