@@ -251,6 +251,29 @@ export function testAdapters(version: NodeVersion): void {
   );
 }
 
+export function testBrowserAdapters(): void {
+  it("has wallet adapters that a bundler resolves without Node's modules", async () => {
+    write(
+      'page.mjs',
+      `import { deriveAddress } from 'bzzz-client/addresses';
+      import { taprootSigner } from 'bzzz-client/bitcoin';
+      import { solanaSigner } from 'bzzz-client/solana';
+      import { viemAccount } from 'bzzz-client/viem';
+      import key from './key.json';
+      const path = 'm/0/7';
+      console.log(deriveAddress('ethereum', key, path), (await viemAccount({}, key, { path })).address);
+      for (const create of [solanaSigner, taprootSigner]) await create({}, key, { path }).catch(({ code }) => console.log(code));`,
+    );
+    const { stdout } = await withPeers(
+      24,
+      `client --token-file shop.login key export shop-wallet --format ethereum --path m/0/7
+      client --token-file shop.login key show shop-wallet --json > key.json
+      ${esbuild('page.mjs', 'bundled.mjs', '--platform=browser --format=esm')}`,
+    );
+    expect(stdout).toMatch(/^(0x\w{40})\n\1 \1\nBAD_REQUEST\nBAD_REQUEST$/);
+  });
+}
+
 export function testTypes(): void {
   const program = `import { BzzzError, connect, type Signature } from 'bzzz-client';
     export const signed: Promise<Signature> = connect().sign('release', 'hello');

@@ -3,6 +3,7 @@ import { describe } from 'vitest';
 import {
   testAdapters,
   testBackend,
+  testBrowserAdapters,
   testCommands,
   testTypes,
   usePackedClient,
@@ -17,5 +18,6 @@ describe.skipIf(lacksRuntimes())('the client package', () => {
   testBackend(22, ['import', 'require', 'esbuild from CommonJS', 'Jest', 'Vitest']);
   testBackend(24, ['import', 'require', 'esbuild', 'webpack from CommonJS', 'Jest', 'Vitest']);
   testAdapters(24);
+  testBrowserAdapters();
   testTypes();
 });
