@@ -279,8 +279,8 @@ export function testTypes(): void {
     export const signed: Promise<Signature> = connect().sign('release', 'hello');
     export const wrong: number = new BzzzError('BUSY', 'busy').code;`;
   const wallet = `import type { TransactionSigner } from '@solana/kit';
-    import type { SignerAsync } from 'bitcoinjs-lib';
-    import type { LocalAccount } from 'viem';
+    import type { SignerAsync } from 'bitcoinjs-lib' with { 'resolution-mode': 'import' };
+    import type { LocalAccount } from 'viem' with { 'resolution-mode': 'import' };
     import { connect } from 'bzzz-client';
     import { deriveAddress } from 'bzzz-client/addresses';
     import { taprootSigner } from 'bzzz-client/bitcoin';

@@ -3,7 +3,6 @@
  * outputs in a PSBT.
  * @module
  */
-import type { SignerAsync } from 'bitcoinjs-lib';
 import { BzzzError } from '../../base/errors.ts';
 import { type AddressOptions, deriveAddress } from './addresses.ts';
 import {
@@ -12,6 +11,9 @@ import {
   type WalletClient,
   type WalletKey,
 } from './derived-signer.ts';
+
+// bzzz's published declarations are CommonJS, and those of bitcoinjs-lib are an ES module.
+type SignerAsync = import('bitcoinjs-lib', { with: { 'resolution-mode': 'import' }}).SignerAsync;
 
 export interface TaprootSignerOptions extends SignerOptions, AddressOptions {}
 

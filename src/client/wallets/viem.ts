@@ -11,9 +11,7 @@ import {
   type Hex,
   hashStruct,
   hexToBytes,
-  type NonceManager,
   numberToHex,
-  type PrivateKeyAccount,
   serializeSignature,
   serializeTransaction,
   type TypedDataDomain,
@@ -28,6 +26,10 @@ import {
   type WalletClient,
   type WalletKey,
 } from './derived-signer.ts';
+
+// bzzz's published declarations are CommonJS, and viem's are an ES module.
+type NonceManager = import('viem', { with: { 'resolution-mode': 'import' }}).NonceManager;
+type PrivateKeyAccount = import('viem', { with: { 'resolution-mode': 'import' }}).PrivateKeyAccount;
 
 export interface ViemAccountOptions extends SignerOptions {
   readonly nonceManager?: NonceManager | undefined;
