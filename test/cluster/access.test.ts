@@ -50,7 +50,7 @@ const hasGo = (() => {
 })();
 
 /** These programs check that their TLS libraries accept the host's certificate. */
-const pythonClient = (host) => `cat > sign.py <<'END'
+const pythonClient = (host: string | undefined) => `cat > sign.py <<'END'
 import json, ssl, urllib.request
 url = 'https://${host}/v1/sign?key=release'
 token = open('ci.token').read().strip()
@@ -61,7 +61,7 @@ print(json.load(urllib.request.urlopen(request, context=trust))['signature'])
 END
 python3 sign.py
 `;
-const goClient = (host) => `cat > sign.go <<'END'
+const goClient = (host: string | undefined) => `cat > sign.go <<'END'
 package main
 
 import ("crypto/tls"; "crypto/x509"; "io"; "net/http"; "os"; "strings")
