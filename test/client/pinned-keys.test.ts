@@ -170,6 +170,15 @@ it('`key pin` accepts the next owned key, also for a program that is running', a
   expect(uses).toMatchObject([{ signed: SECOND }]);
 });
 
+it('needs no witness for a command that signs with an ID or a pinned owned key', async () => {
+  const { b, c, library, uses, bzzz } = await setUp();
+  await library().key('k');
+  b.mode = c.mode = 'down';
+  for (const key of ['k', FIRST])
+    expect((await bzzz(`sign ${key} --message m`)).stderr).not.toContain('warning');
+  expect(uses).toMatchObject([{ signed: FIRST }, { signed: FIRST }]);
+});
+
 describe('with one reachable host', () => {
   it("the holders check the name, and not the host's ID for it", async () => {
     const { b, c, library, uses } = await setUp();

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, projectRoot, run } from '../support/cluster.ts';
+import { Cluster, projectRoot, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { type RunningAgent, startAgent } from '../support/transit-agent.ts';
@@ -12,6 +12,7 @@ import { Users } from '../support/users.ts';
 const ADDRESS = 'ucxl://shared:crl@shop:files/large';
 
 let cluster: Cluster;
+let users: Users;
 let agent: RunningAgent;
 let env: NodeJS.ProcessEnv;
 
@@ -33,7 +34,7 @@ async function ask(path: string, body?: object, status = 200): Promise<Response>
 
 beforeAll(async () => {
   cluster = await Cluster.start(3);
-  const users = await Users.init(cluster);
+  users = await Users.init(cluster);
   const shape = { suite: 'ed25519', threshold: 2, parties: 3, guard: { approvals: 0 } };
   await cluster.founder.post('/v1/keys', {
     name: 'release',
@@ -73,6 +74,30 @@ it("creates a key with the library's defaults", async () => {
   const { address, signature } = (await signed.json()) as Record<string, string>;
   expect(await (await ask(`/v1/results?address=${address}`)).json()).toMatchObject({ signature });
   await ask('/v1/keys/missing', undefined, 404);
+});
+
+it('does not sign with the next key that gets the name of an owned key', async () => {
+  const name = 'customer-2';
+  const first = (await (await ask('/v1/keys', { name }, 201)).json()) as { keyId: string };
+  const other = await users.add('other', '--may', 'keys:customer-');
+  for (const node of cluster.nodes)
+    await node.cli(['key', 'retire', first.keyId, '--wipe', '--yes', name]);
+  for (const node of cluster.nodes) {
+    const forget = () => node.cli(['key', 'forget', name, '--yes', name]);
+    await until('the key is forgotten', async () => (await forget()).code === 0);
+  }
+  const created = await other.cli(['key', 'create', name, '--json']);
+  expect(created.code, created.stderr).toBe(0);
+  const { keyId } = JSON.parse(created.stdout);
+  const request = { key: name, message: '00' };
+  expect(await (await ask('/v1/sign', request, 409)).text()).toContain(`key pin ${keyId}`);
+  expect((await sh(`bzzz sign ${name} --message m`)).stderr).toContain(`key pin ${keyId}`);
+  for (const node of cluster.nodes) {
+    const signed = expect.objectContaining({ kind: 'sign', keyId });
+    expect(await node.get('/v1/sessions')).not.toContainEqual(signed);
+  }
+  expect(await sh(`bzzz key pin ${keyId}`)).toMatchObject({ code: 0 });
+  expect(await (await ask('/v1/sign', request)).json()).toMatchObject({ keyId });
 });
 
 it('transfers files, signs and keeps a watch open when the serving host dies', async () => {

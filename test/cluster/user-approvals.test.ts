@@ -296,7 +296,9 @@ describe('the front ends of a guarded key', () => {
       await sh('dev', `echo hunter2 | bzzz encrypt ${key} --out ${key}.enc`);
       const decrypting = start('dev', `bzzz decrypt ${key} --file ${key}.enc`);
       const id = await decrypting.prints(ID);
-      expect(await approve('p0')).toMatchObject({ view: { id }, request: { subject: { key } } });
+      const { view, request } = await approve('p0');
+      expect(view).toMatchObject({ id, key: { name: key } });
+      expect(request.subject.key).toBe(view.key.keyId);
       expect(await decrypting.ended).toEqual({ code: 0, text: expect.stringContaining('hunter2') });
     }
     await exportKey('backups', 'age-identity', 'identity.txt');

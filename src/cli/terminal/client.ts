@@ -235,7 +235,7 @@ export class ControlClient implements HostClient {
     if (this.login === undefined || keyFieldOf(route) === undefined) return send(input);
     const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
     const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
-    const lookup = isChecked(route) ? {} : { mayFallBack: true, timeoutMs };
+    const lookup = isChecked(route) ? {} : { mayFallBack: true, isIdEnough: true, timeoutMs };
     return withPinnedKey(this, route, input, send, lookup);
   }
 

@@ -10,7 +10,7 @@ import { type KeyField, keyFieldOf, retryOf } from '../declarations.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
 import { keyPath } from '../key-requests.ts';
 import { KEY_NAME_HEADER } from '../key-selection.ts';
-import { isNameChanged, knownKeyId, ownedKeyId, type PinnedKey } from '../known-names.ts';
+import { isKeyId, isNameChanged, knownKeyId, ownedKeyId, type PinnedKey } from '../known-names.ts';
 import { cachedKey, type LookupOptions, lookUpKey } from '../pinned-key.ts';
 import { isUnavailable } from '../retry-policy.ts';
 import { interrupted } from '../signals.ts';
@@ -22,6 +22,11 @@ export interface KeyRequest {
   readonly body?: unknown;
   readonly headers?: unknown;
   readonly signal?: AbortSignal | undefined;
+}
+
+interface Options extends LookupOptions {
+  /** Whether `send` does not need the key. An ID or a pinned owned key then needs no lookup. */
+  readonly isIdEnough?: boolean;
 }
 
 /** Returns the part of a request that names its key, and the name of the field. */
@@ -54,7 +59,7 @@ const needsPin = async (client: HostClient, login: LoginState, name: string): Pr
 /**
  * Signatures and decryptions use a cached key, and look the name up again if that key is gone. Other
  * requests always look it up.
- * @param send gets no key if the request has none, or if the user trusts the host.
+ * @param send gets no key if the request has none, or if it needed no lookup.
  * @throws CONFLICT if the name of an owned key refers to another key; the errors of the lookup.
  */
 export async function withPinnedKey<Request extends KeyRequest, Result>(
@@ -62,7 +67,7 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   route: string,
   request: Request,
   send: (request: Request, key?: PinnedKey) => Promise<Result>,
-  options: LookupOptions,
+  options: Options,
 ): Promise<Result> {
   const { login } = client;
   const field = keyFieldOf(route);
@@ -72,6 +77,8 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   // The host explains a missing or malformed key.
   if (!given || typeof given !== 'string') return send(request);
   const { name } = keyPath(given);
+  const isIdEnough = options.isIdEnough && field !== 'header';
+  if (isIdEnough && isKeyId(name)) return send(request);
 
   const { signal } = request;
   const lookUp = async (): Promise<PinnedKey> => {
@@ -91,14 +98,16 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
     return sendFor(key.reference, key);
   };
 
-  const cached = retryOf(route) === 'joined' ? cachedKey(login, name, options) : undefined;
-  if (cached !== undefined) {
-    return sendWith(cached).catch(async (thrown: unknown) => {
-      if (name === cached.keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
+  const isJoined = retryOf(route) === 'joined';
+  const cached = isJoined ? cachedKey(login, name, options) : undefined;
+  const keyId = cached?.keyId ?? (isJoined && isIdEnough ? ownedKeyId(login, name) : undefined);
+  if (keyId !== undefined) {
+    return (cached ? sendWith(cached) : sendFor(keyId)).catch(async (thrown: unknown) => {
+      if (name === keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
       const current = await lookUp().catch((later: unknown) => {
         throw isNameChanged(later) || signal?.aborted ? later : thrown;
       });
-      if (current.keyId === cached.keyId) throw thrown;
+      if (current.keyId === keyId) throw thrown;
       return sendWith(current);
     });
   }

@@ -135,6 +135,7 @@ export const withKeyId = <T>(
 ): Promise<T> =>
   withPinnedKey(client.hostClient(request.signal), request.route, request, send, {
     mayFallBack: true,
+    isIdEnough: true,
   });
 
 /** Like {@link relay}, but parses the body. @throws BAD_MESSAGE if it is not JSON. */
