@@ -115,7 +115,9 @@ async function readView(
   }
   const { responses, isConfirmed } = await bestEffortRead(client, read, factOf).catch(
     async (thrown: unknown) => {
-      if (!isUnavailable(toBzzzError(thrown))) throw thrown;
+      const error = toBzzzError(thrown);
+      // The witnesses may have had less time than the client's timeout.
+      if (!isUnavailable(error) && error.code !== 'TIMEOUT') throw thrown;
       const view = await readKey(client, { path: { name } });
       return { responses: [view] as const, isConfirmed: false };
     },

@@ -43,6 +43,8 @@ async function setUp({ isOwned = true } = {}) {
         if (path === `/v1/keys/${named}`) return { ...KEY, name: 'k', keyId, owner };
         if (signed === FIRST && keyId === SECOND)
           throw new BzzzError('REFUSED_BY_POLICY', 'refused', { details: { rule: 'evidence' } });
+        // A slow command polls for its session.
+        if (/^\/v1\/(?:sessions|approvals)/.test(path)) return [];
         uses.push({ path, key: named, signed });
         throw new BzzzError('NOT_SUPPORTED', 'used');
       };
@@ -115,8 +117,9 @@ describe('every route that takes a key', () => {
     const { uses, give } = setup;
     const send = (await transportsOf(setup))[name];
     expect(routes.length).toBeGreaterThan(30);
-    await Promise.allSettled(routes.map(send));
-    expect(uses.length).toBeGreaterThan(20);
+    const errors: string[] = [];
+    for (const route of routes) await send(route).catch(({ message }) => errors.push(message));
+    expect(uses.length, errors.join('\n')).toBeGreaterThan(20);
     for (const { path, key, signed } of uses) {
       expect(key ?? signed, path).toBe(FIRST);
       if (/sign|decrypt/.test(path)) expect(signed, path).toBe(FIRST);
@@ -196,6 +199,19 @@ describe('with one reachable host', () => {
     await expect(library().sign('k', 'text')).rejects.toMatchObject({ code: 'NO_QUORUM' });
     expect(uses).toMatchObject([{ key: FIRST, signed: FIRST }]);
   });
+});
+
+it('signs if every witness is too slow for the first lookup', async () => {
+  const { hosts, library, uses } = await setUp();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      host.served.length === 1
+        ? Promise.reject(new BzzzError('TIMEOUT', 'too slow'))
+        : serve(request, response);
+  }
+  await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
+  expect(uses).toHaveLength(1);
 });
 
 it('uses the pinned key if the hosts have two with its name', async () => {

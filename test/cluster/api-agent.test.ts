@@ -88,7 +88,7 @@ it('does not sign with the next key that gets the name of an owned key', async (
   }
   const created = await other.cli(['key', 'create', name, '--json']);
   expect(created.code, created.stderr).toBe(0);
-  const { keyId } = JSON.parse(created.stdout);
+  const { keyId, publicKey } = JSON.parse(created.stdout);
   const request = { key: name, message: '00' };
   expect(await (await ask('/v1/sign', request, 409)).text()).toContain(`key pin ${keyId}`);
   expect((await sh(`bzzz sign ${name} --message m`)).stderr).toContain(`key pin ${keyId}`);
@@ -97,7 +97,7 @@ it('does not sign with the next key that gets the name of an owned key', async (
     expect(await node.get('/v1/sessions')).not.toContainEqual(signed);
   }
   expect(await sh(`bzzz key pin ${keyId}`)).toMatchObject({ code: 0 });
-  expect(await (await ask('/v1/sign', request)).json()).toMatchObject({ keyId });
+  expect(await (await ask('/v1/sign', request)).json()).toMatchObject({ publicKey });
 });
 
 it('transfers files, signs and keeps a watch open when the serving host dies', async () => {
