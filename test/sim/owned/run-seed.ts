@@ -9,6 +9,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { expect } from 'vitest';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import { forever, until } from '../../mpc/service/cluster.ts';
+import { listsOf } from '../../mpc/service/users-fixture.ts';
 import { createRng } from '../random.ts';
 import { FORGERIES, World } from './world.ts';
 
@@ -59,6 +60,8 @@ export async function runSeed(seed: number, steps: number): Promise<void> {
       if (rng.below(2) === 0) await world.restart(pick(nodes));
       await world.remove(silent);
       if (rng.below(2) === 0) await world.restart(pick(nodes));
+      // After a restart, a host first waits for the access list of the lost member.
+      await Promise.all(nodes.map((node) => listsOf(node).started()));
       await until(`${name} is released`, () =>
         nodes.every(({ party }) => party.keys().every(({ sessionId }) => sessionId !== sid)),
       );
