@@ -391,8 +391,8 @@ it('neither uses a key nor adopts an unproven state while the recovery list is l
   await cluster.boot(a);
   await a.party.checkHolders(60_000);
   const before = entryAt(a);
-  const config = { ...keyConfigOf(before.key), requesters: [b.peerId] };
-  await a.deps.keyring.addChange(before.key.keyId, consented(before.key, 1, config, [b, c]));
+  const config = { ...keyConfigOf(before.key), policy: 'approve' as const };
+  await a.deps.keyring.addChange(before.key.keyId, consented(before.key, 0, config, [b, c]));
   expect(entryAt(a)).toMatchObject({ changeCount: 0, isRestored: true });
   await protect([a], cluster.nodes);
   await until('the other holders have confirmed it', () => !entryAt(a).isRestored);

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
+import { signPacket } from './alter-messages.ts';
 import { keyInfoOf, Network, type Node, TTL_MS } from './network.ts';
 
 const LONG = 20 * TTL_MS;
@@ -101,4 +102,18 @@ it('abandons on a holder that cannot store the refusal of another', () => {
   remove(b);
   net.run(LONG);
   expectAbandoned(a, b);
+});
+
+it("does not let a member's refusal evade the quota of refusals", () => {
+  const { net, a, silent } = stuck();
+  const writes: boolean[] = [];
+  net.onEffect = (_node, effect) => {
+    if (effect.type === 'store' && effect.name === 'refusal') writes.push(effect.abandons);
+  };
+  a.broken.add('refusal');
+  const payload = { v: 1, sid: net.signed.sid, reason: 'restarted', complaint: null } as const;
+  net.run(LONG);
+  net.send(silent.peerId, a.peerId, signPacket(silent, 'refusal', payload));
+  net.run(LONG);
+  expect(new Set(writes)).toEqual(new Set([false]));
 });
