@@ -149,9 +149,12 @@ async function markKeys(
   const head = { self, clusterId: genesis.clusterId, createdAtMs: nowMs };
   using saved = await readBackupKeys({ head, items });
   const entries = Array.from(saved.keys.values(), ({ current }) => current);
+  const held = entries.flatMap(({ key, retirement }) =>
+    !retirement && isHolder(key, self) ? key : [],
+  );
   await markAuthoritiesRestored(root, entries, nowMs);
   await markKeysRestored(root.sub('keys'));
-  return entries.flatMap(({ key, retirement }) => (!retirement && isHolder(key, self) ? key : []));
+  return held;
 }
 
 /** @returns the number of active or disabled shares. */
