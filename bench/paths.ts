@@ -6,7 +6,7 @@
  *   is a ratio of at most 1.15.
  * - Rows and bytes in the daemons' databases after `--count` signatures, in one new cluster with paths
  *   and in one without. Only the results and audit rows may be longer, by their path.
- * - Addresses per second of the client's `deriveAddress`.
+ * - Addresses per second of CPU time in the client's `deriveAddress`.
  *
  * It exits with 1 if a signature fails or a target is missed. Options: `--turns N`, `--batch N`
  * signatures per turn, and `--count N`.
@@ -87,9 +87,10 @@ function measureAddresses(chain: (typeof CHAINS)[keyof typeof CHAINS], key: KeyV
     for (let i = 0; i < total; i++) deriveAddress(chain, key, nextPath());
   };
   derive(batch);
-  const started = performance.now();
+  const started = process.cpuUsage();
   derive(10 * batch);
-  const seconds = (performance.now() - started) / 1_000;
+  const { user, system } = process.cpuUsage(started);
+  const seconds = (user + system) / 1e6;
   report('paths-addresses', { chain, per_second: round((10 * batch) / seconds, 0) });
 }
 
