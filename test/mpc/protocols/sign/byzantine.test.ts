@@ -2,6 +2,7 @@
  * Tests identifiable abort in the signing state machine: faulty parties are blamed and honest ones
  * never are (S5).
  */
+
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -10,6 +11,7 @@ import { signResult } from '../../../../src/mpc/protocols/sign/machine/result.ts
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import { scalarBytes } from '../../../support/toy-suite.ts';
 import { CLUSTER, Net, peer, toySigner, type Wire } from './net.ts';
+import { realNet } from './real-net.ts';
 
 const message = utf8Bytes('not everybody is honest');
 const ALL = [1, 2, 3, 4, 5].map(peer);
@@ -374,6 +376,38 @@ describe('a faulty holder', () => {
       reasons.filter((reason) => reason.includes('invalid accusation')).length,
     ).toBeGreaterThan(2);
   });
+
+  it.each([
+    ['ed25519', {}],
+    ['ed25519', { hashMs: 0 }],
+    ['secp256k1-tr', {}],
+  ] as const)(
+    'that presents a valid share of a derived %s key gets nobody blamed (%o)',
+    (name, more) => {
+      const net = realNet(name, 2, 3, more);
+      const [coordinator] = net.dealt.key.parties.map(({ peerId }) => peerId) as [PeerId];
+      const signed = net.proposal(coordinator, message, { frost: { path: [0, 7] } });
+      let packaged: Uint8Array | undefined;
+      let victim: PeerId | undefined;
+      net.wire = (sent) => {
+        if (isPackage(sent.message)) packaged = sent.envelope;
+        if (isShare(sent.message) && packaged !== undefined && victim === undefined) {
+          victim = sent.from;
+          const evidence = { fault: 'badShare', package: packaged, share: sent.envelope } as const;
+          const blame = net.seal(coordinator, signed.sid, { kind: 'blame', evidence });
+          net.at(0, () => net.inject(coordinator, sent.from, signed.sid, blame));
+        }
+        return pass(sent);
+      };
+      net.beginAll(signed, message);
+      net.run();
+      net.completion(coordinator, signed.sid);
+      expect(net.blamed()).toEqual([]);
+      expect(net.machine(victim!, signed.sid).ignored.map(({ reason }) => reason)).toContain(
+        'invalid accusation: the signature share is valid',
+      );
+    },
+  );
 
   it('that sends shares for unknown packages uses bounded memory', () => {
     const { net, sid } = session();

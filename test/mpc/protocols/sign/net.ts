@@ -3,6 +3,7 @@
  * that runs the effects, feeds back their results, consults the arbiter and shares results among
  * the sessions of one request.
  */
+
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import { z } from 'zod';
 import type {
@@ -47,6 +48,7 @@ import type {
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
+import { optionsOf } from '../../../../src/mpc/signing-options.ts';
 import type { KeyInfo, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import type { FrostSuite, HashedMessage, KeyShare } from '../../../../src/threshold/types.ts';
 import { LinkModel, type NetworkConditions } from '../../../sim/link-model.ts';
@@ -317,6 +319,7 @@ export class Net extends VirtualTime {
         {
           message:
             this.#options.hashMs === undefined ? message : hashedMessage(this.suite, message),
+          options: optionsOf(signed.proposal),
         },
         CLUSTER,
       ),
@@ -446,7 +449,8 @@ export class Net extends VirtualTime {
         case 'challenge': {
           const { groupCommitment } = effect;
           this.hashed.push({ peerId, groupCommitment: toHex(groupCommitment) });
-          const hash = streamingOf(this.suite).challenge(groupCommitment, this.dealt.key.groupKey);
+          const { publicKey } = machine.state.session.start.derived;
+          const hash = streamingOf(this.suite).challenge(groupCommitment, publicKey);
           hash.update(this.#messages.get(sid) ?? new Uint8Array());
           const digest = hash.digest();
           this.at(this.#options.hashMs ?? 0, () => {
