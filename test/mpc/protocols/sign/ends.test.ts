@@ -187,7 +187,11 @@ describe('nonces', () => {
     const signed = net.proposal(peer(1), message);
     let live = 0;
     const look = (what: unknown) => {
-      const text = inspect(what, { depth: 20, showHidden: true }) + JSON.stringify(what);
+      const text =
+        inspect(what, { depth: 20, showHidden: true }) +
+        JSON.stringify(what, (_, value) =>
+          typeof value === 'bigint' ? value.toString(16) : value,
+        );
       expect(text).not.toContain(canary);
     };
     net.beforeStep = (n) => {
