@@ -41,7 +41,7 @@ export type Subject =
       readonly publicKey?: Uint8Array;
       /** SHA-256 of the message. */
       readonly messageHash: Uint8Array;
-      /** The ECDSA options, as in the API. */
+      /** The hash and the derivation path, as in the API. */
       readonly hash?: string;
       readonly path?: string;
       /** The note for approvers, which the API calls `meta`. */

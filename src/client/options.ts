@@ -38,7 +38,7 @@ const STREAM = { signal, patienceMs: NUMBER };
 const READ = { ...CALL, consistent: FLAG };
 const WRITE = { ...CALL, ack: oneOf('local', 'one', 'quorum'), ifVersion: NUMBER, request: TEXT };
 const QUEUED_WRITE = { ...WRITE, optimistic: FLAG };
-const ECDSA = { ...CALL, hash: TEXT, path: TEXT };
+const HASH_AND_PATH = { ...CALL, hash: TEXT, path: TEXT };
 const ENCRYPTION = { ...CALL, label: TEXT, associatedData: CHECKED_LATER };
 
 /** The position of a method's options among its arguments, and their rules. Null if it has none. */
@@ -76,7 +76,7 @@ const METHODS: {
   key: [1, CALL],
   keys: [0, { ...CALL, prefix: TEXT, after: TEXT, pageSize: CHECKED_LATER }],
   exportKey: [2, { ...CALL, path: TEXT, network: TEXT }],
-  verify: [3, ECDSA],
+  verify: [3, HASH_AND_PATH],
   encrypt: [2, ENCRYPTION],
   decrypt: [2, ENCRYPTION],
   leader: [0, CALL],
@@ -84,7 +84,7 @@ const METHODS: {
   sign: [
     2,
     {
-      ...ECDSA,
+      ...HASH_AND_PATH,
       fresh: FLAG,
       share: TEXT,
       meta: TEXT,

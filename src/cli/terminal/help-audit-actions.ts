@@ -15,7 +15,7 @@ export const AUDIT_ACTIONS: HelpTable = {
         ],
         [
           'key.signed',
-          'On each signer, or for a user each holder that receives it: a signature, with the requester, purpose, message hash, `what`, and for ECDSA `hash` and `path`',
+          'On each signer, or for a user each holder that receives it: a signature, with the requester, purpose, message hash, `what`, and any `hash` and `path`',
         ],
         ['key.contributed', "This host's signature share, with the signed content"],
         [

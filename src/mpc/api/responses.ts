@@ -393,7 +393,7 @@ export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text
 export const lentShare = exportedShare.extend({ receipt: z.string() });
 export type LentShareResponse = ViewOf<typeof lentShare>;
 
-/** A signing request's hash and path. Other keys than ECDSA keys have only a non-empty path. */
+/** A signing request's hash and path. Only ECDSA requests show the empty path. */
 const optionFields = { hash: z.enum(ECDSA_HASHES).optional(), path: z.string().optional() };
 
 const caller = z.string().meta({
