@@ -1,5 +1,6 @@
 /** A login sends a key's pinned ID in place of its name, in the library and on the command line. */
 import { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { z } from 'zod';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
@@ -268,11 +269,11 @@ it("does not end a call with another caller's signal", async () => {
       return serve(request, response);
     };
   }
-  const calls = Promise.allSettled([
-    client.sign('k', 'one', { signal: first.signal }),
-    client.sign('k', 'two'),
-  ]);
+  const one = client.sign('k', 'one', { signal: first.signal });
   await asked.promise;
+  const calls = Promise.allSettled([one, client.sign('k', 'two')]);
+  // The second call joins the lookup of the first.
+  await sleep(200);
   first.abort();
   resumed.resolve();
   expect(await calls).toMatchObject([{ reason: { code: 'INTERRUPTED' } }, { reason: USED }]);
