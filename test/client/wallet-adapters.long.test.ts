@@ -327,6 +327,13 @@ describe('taprootSigner', () => {
     }
   });
 
+  it('is not affected by a later change of its options', async () => {
+    const options = { path };
+    const pending = taprootSigner(mock, bitcoin, options);
+    options.path = 'm/9';
+    expect((await pending).address).toBe((await taprootSigner(mock, bitcoin, { path })).address);
+  });
+
   it('spends the coins of several paths in one transaction', async () => {
     const signers = await Promise.all(
       ['m', 'm/0/1', 'm/0/2', 'm/0/3'].map((path) =>

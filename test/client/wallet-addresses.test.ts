@@ -78,7 +78,8 @@ describe.each(CHAINS)('%s', (chain) => {
   it('rejects anything else as a key', () => {
     const pending = Promise.resolve(view);
     const cut = { ...view, publicKey: view.publicKey.slice(1) };
-    for (const one of ['', text.slice(0, 60), '1'.repeat(1e6), undefined, null, 7, pending, cut]) {
+    const objects = [pending, cut, { ...view, path: 'm/0/7' }];
+    for (const one of ['', text.slice(0, 60), '1'.repeat(1e6), undefined, null, 7, ...objects]) {
       expect(() => deriveAddress(chain, one as string, 'm/0')).toThrow(
         expect.objectContaining({ code: 'BAD_REQUEST' }),
       );

@@ -108,10 +108,11 @@ function describe({ action, details = {} }: AuditRow): string | undefined {
     if (label === undefined && action !== 'key.decrypt') return AGE_FILE;
     return label ? `ciphertext labeled "${label}"` : 'ciphertext';
   }
-  if (what !== undefined) return path === 'm' ? String(what) : `${what}, path ${path}`;
+  const at = path === 'm' ? [] : [`path ${path}`];
+  if (what !== undefined) return [what, ...at].join(', ');
   const fields = ['serial', 'number', 'names', 'principals', 'jti', 'sub', 'chain', 'nonce', 'to'];
   const values = fields.flatMap((name) => (name in details ? `${name} ${details[name]}` : []));
-  return form === undefined ? undefined : [form, ...values].join(', ');
+  return form === undefined ? undefined : [form, ...values, ...at].join(', ');
 }
 
 /** An age file is decrypted in batches, each with its own request ID. */

@@ -6,6 +6,7 @@ import { loginCaller } from '../../access/types.ts';
 import { toHex } from '../../base/bytes.ts';
 import type { Pending } from '../../client/approver/requests.ts';
 import type { Review } from '../../client/approver/review.ts';
+import { ECDSA_HASHES } from '../../formats/types.ts';
 import type { ApprovalView, SessionResponse } from '../../mpc/api/responses.ts';
 
 export function sessionOf({ view, request }: Pending): SessionResponse {
@@ -14,7 +15,13 @@ export function sessionOf({ view, request }: Pending): SessionResponse {
   return {
     sessionId: view.id,
     ...(subject.action === 'sign'
-      ? { kind: 'sign', messageHash: toHex(subject.messageHash), meta: subject.note }
+      ? {
+          kind: 'sign',
+          messageHash: toHex(subject.messageHash),
+          hash: ECDSA_HASHES.find((one) => one === subject.hash),
+          path: subject.path,
+          meta: subject.note,
+        }
       : { kind: 'decrypt' }),
     state,
     key: view.key.name,
@@ -47,6 +54,8 @@ export function reviewedSession(
     requester,
     requestedBy,
     messageHash,
+    hash: session.hash,
+    path: session.path,
     messageSize: review.message?.length ?? 0,
     what: review.what,
     meta,

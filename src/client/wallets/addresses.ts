@@ -20,7 +20,7 @@ import {
   signingKeyOf,
 } from '../../threshold/derivation/schemes.ts';
 import type { DerivationSuiteName } from '../../threshold/suite-names.ts';
-import { type KeyFields, type Root, readRoot } from './root-key.ts';
+import { type KeyFields, type Root, readRoot, rejectDerived } from './root-key.ts';
 
 export type { BitcoinNetwork };
 export type Chain = 'ethereum' | 'solana' | 'taproot';
@@ -81,6 +81,7 @@ function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Roo
   const path = parsePath(suite, String(text));
   const key = input instanceof Uint8Array ? fileText(input) : input;
   const prefix = path.slice(0, -1);
+  rejectDerived(suite, key);
   const fields = typeof key === 'string' ? key : [key?.suite, key?.keyId, key?.publicKey];
   const name = JSON.stringify([suite, fields, prefix]);
   let parent = parents.get(name);

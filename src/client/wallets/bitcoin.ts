@@ -42,11 +42,13 @@ export async function taprootSigner(
   key: WalletKey,
   options: TaprootSignerOptions,
 ): Promise<TaprootSigner> {
-  const signer = await derivedSigner('taproot', client, key, options, ['network']);
+  // The caller may reuse the object for the next customer during the lookup.
+  const own = { ...options };
+  const signer = await derivedSigner('taproot', client, key, own, ['network']);
   const { root, publicKey, internalKey = publicKey } = signer;
   return {
     publicKey,
-    address: deriveAddress('taproot', root, options.path, { network: options.network }),
+    address: deriveAddress('taproot', root, own.path, { network: own.network }),
     output: Uint8Array.of(OP_1, publicKey.length, ...publicKey),
     tapInternalKey: internalKey,
     signSchnorr: (hash) => signer.sign(hash),

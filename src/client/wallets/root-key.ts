@@ -104,6 +104,12 @@ function fromText(suite: DerivationSuiteName, text: string): Root {
   return suite === 'ed25519' ? fromEd25519Text(compact) : fromXpub(suite, compact);
 }
 
+/** A result has the fields of a key, but the public key of its path. @throws BAD_REQUEST. */
+export function rejectDerived(suite: DerivationSuiteName, key: string | KeyFields): void {
+  if ((Object(key).path ?? 'm') !== 'm')
+    throw invalidKey(suite, 'it has a path, so its publicKey is not that of the root');
+}
+
 /** @throws BAD_REQUEST unless the key is a valid root of this suite. */
 export function readRoot(suite: DerivationSuiteName, key: string | KeyFields): Root {
   const root = typeof key === 'string' ? fromText(suite, key) : fromFields(suite, key);

@@ -104,6 +104,7 @@ export async function viemAccount(
   key: WalletKey,
   options: ViemAccountOptions,
 ): Promise<ViemAccount> {
+  const nonceManager = options?.nonceManager;
   const signer = await derivedSigner('ethereum', client, key, options, ['nonceManager']);
   const point = secp256k1.Point.fromBytes(signer.publicKey).toBytes(false);
   const sign = async (message: Hex, shown?: Uint8Array) =>
@@ -114,7 +115,7 @@ export async function viemAccount(
     source: 'custom',
     address: addressOfPoint(point) as Hex,
     publicKey: bytesToHex(point),
-    nonceManager: options.nonceManager,
+    nonceManager,
 
     async sign({ hash }) {
       return serializeSignature(signatureOf(await signer.sign(hexToBytes(hash), { hash: 'none' })));

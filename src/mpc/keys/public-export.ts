@@ -10,9 +10,10 @@ import { jwksText, publicJwk } from '../../formats/jwks.ts';
 import type { BitcoinNetwork } from '../../formats/types.ts';
 import { encodeXpub, solanaAddress, taprootAddress } from '../../formats/wallet-addresses.ts';
 import { deriveKey, extendedKey } from '../../threshold/derivation/derive.ts';
-import { type DerivationPath, parsePath } from '../../threshold/derivation/path.ts';
+import { type DerivationPath, formatPath, parsePath } from '../../threshold/derivation/path.ts';
 import { isEcdsaSuite } from '../../threshold/suite-names.ts';
 import type { Suite } from '../../threshold/types.ts';
+import { allowsPath } from '../policy/formats/path-limit.ts';
 import type { KeyExportFormat, KeyInfo } from '../types.ts';
 import { exportFormatsOf, FORMAT_SUITES } from './export-formats.ts';
 import { ethereumAddress, publicPem, sshPublicKey } from './public-formats.ts';
@@ -34,6 +35,7 @@ const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>
 
 /** bzzz creates no signature files with derived keys, and a public key package has the root's shares. */
 const ROOT_FORMATS: readonly KeyExportFormat[] = ['ssh', 'minisign', 'signify', 'zf-json'];
+const ADDRESS_FORMATS: readonly KeyExportFormat[] = ['ethereum', 'solana', 'taproot'];
 const NETWORK_FORMATS: readonly KeyExportFormat[] = ['taproot', 'xpub'];
 
 export interface ExportOptions {
@@ -69,6 +71,7 @@ export function exportPublicKey(
       },
     );
   }
+  if (ADDRESS_FORMATS.includes(format)) checkSpendable(key, steps);
   const { publicKey, internalKey } = deriveKey(key, steps);
   const standard = isEcdsaSuite(key.suite) ? key.suite : 'ed25519';
   switch (format) {
@@ -107,6 +110,19 @@ export function exportPublicKey(
       return `${encode(suite.publicKeyBytes(publicKey))}\n`;
     }
   }
+}
+
+/** The root is exempt, because `deriveAddress` takes its Solana address. */
+function checkSpendable({ name, suite, allow }: PublicKey, path: DerivationPath): void {
+  if (path.length === 0 || (allow?.some((rule) => allowsPath(rule, suite, path)) ?? true)) return;
+  throw new BzzzError(
+    'NOT_SUPPORTED',
+    `key ${name} is not allowed to sign at ${formatPath(path)}`,
+    {
+      why: 'none of its signing rules allows that path, so the address could not pay',
+      hint: 'add a limit such as path=m/0/* with `bzzz key rules NAME --allow F`',
+    },
+  );
 }
 
 function checkOptions(

@@ -125,9 +125,16 @@ function limitLines(old: FormatRule, next: FormatRule): readonly string[] {
     `${quoteIfOdd(name)}=${quoteIfOdd(value)}`;
   const removed = without(old.limits, next.limits, identity).map((limit) => {
     const isLifted = next.limits.every(([name]) => name !== limit[0]);
-    return `removes ${text(limit)}${isLifted ? `: NO ${quoteIfOdd(limit[0])} limit remains` : ''}`;
+    const effect =
+      limit[0] === 'path'
+        ? 'an ECDSA key may then sign at ANY path, and other keys only at m'
+        : `NO ${quoteIfOdd(limit[0])} limit remains`;
+    return `removes ${text(limit)}${isLifted ? `: ${effect}` : ''}`;
   });
-  const added = without(next.limits, old.limits, identity).map((limit) => `adds ${text(limit)}`);
+  // Unlike other limits, a path can allow more than its absence.
+  const added = without(next.limits, old.limits, identity).map(
+    (limit) => `adds ${text(limit)}${limit[0] === 'path' ? ': ALLOWS signing there' : ''}`,
+  );
   return [...removed, ...added].map((line) => `${quoteIfOdd(next.form)} ${line}`);
 }
 

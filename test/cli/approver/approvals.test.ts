@@ -11,6 +11,7 @@ import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { type BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
+import { reviewedSession } from '../../../src/cli/approver/session-view.ts';
 import {
   type ApprovalHost,
   approveRequest,
@@ -193,8 +194,9 @@ describe('a pending request', () => {
     const world = setUp();
     await world.request(undefined, 'dev', 'm/0/7');
     for (const lies of [{}, { message: {} }]) {
-      const { details } = await reviewRequest(await world.find('bob', lies));
-      expect(details).toContainEqual(row('path', 'm/0/7'));
+      const review = await reviewRequest(await world.find('bob', lies));
+      expect(review.details).toContainEqual(row('path', 'm/0/7'));
+      expect(reviewedSession(review)).toMatchObject({ path: 'm/0/7', approval: { path: 'm/0/7' } });
     }
   });
 

@@ -163,6 +163,13 @@ describe('key export', () => {
     );
     const limited = { ...solana, allow: [{ form: 'jws', limits: [] }] };
     await expect(exported(limited, 'solana')).rejects.toThrow('not allowed to create solana');
+    const at = (...limits: [string, string][]) =>
+      exportKey({ ...solana, allow: [{ form: 'raw', limits }] }, 'solana', suiteOf('ed25519'), {
+        path: 'm/0/7',
+      });
+    expect(() => at()).toThrow('not allowed to sign at m/0/7');
+    expect(() => at(['path', 'm/1/*'])).toThrow('not allowed to sign at m/0/7');
+    expect(at(['path', 'm/0/*'])).toBe(at(['path', 'any']));
   });
 
   it('writes the public key package of the Zcash Foundation library', async () => {

@@ -45,6 +45,14 @@ describe('the diff of a rule change', () => {
     });
   });
 
+  it('does not present a path as a mere restriction', () => {
+    const [without, any] = [allowing(rule('raw')), allowing(rule('raw', ['path', 'any']))];
+    expect(compare(without, any)['rule limits']).toEqual([
+      'raw adds path=any: ALLOWS signing there',
+    ]);
+    expect(String(compare(any, without)['rule limits'])).toContain('other keys only at m');
+  });
+
   it('reveals a lookalike name', () => {
     const [before, after] = ['wiki', 'w\u0456ki'].map((aud) => allowing(rule('jws', ['aud', aud])));
     expect(compare(before as Config, after as Config)['may sign']).toEqual([

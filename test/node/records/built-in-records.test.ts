@@ -77,6 +77,23 @@ it('verify accepts the address and the saved record', async () => {
     expect(await json('verify', ...args), args.join(' ')).toMatchObject({ valid });
 });
 
+it("verify does not accept a derived key's result as that of the key", async () => {
+  const { call } = world.target;
+  await call('POST', '/v1/keys', { name: 'solana', threshold: 2, parties: 3 });
+  const request = { key: 'solana', message: 'pay', encoding: 'utf8', path: 'm/7', fresh: true };
+  const { address } = await call<{ address: string }>('POST', '/v1/sign', request);
+  const file = join(world.honest.dir, 'derived');
+  await vi.waitFor(async () => expect((await bzzz('get', address, '--out', file)).code).toBe(0));
+  for (const source of [[address], ['--signature-file', file]]) {
+    const args = ['verify', 'solana', ...source, '--message', 'pay'];
+    expect(await bzzz(...args)).toMatchObject({ code: 1, stderr: expect.stringContaining('m/7') });
+    expect(await bzzz(...args, '--path', 'm/7')).toMatchObject({
+      code: 0,
+      stdout: 'valid: key solana at path m/7 signed this message\n',
+    });
+  }
+});
+
 it('a search for built-in records says how to read them', async () => {
   const { address } = world.target.node.party.key('wallet');
   for (const command of ['discover', 'ls', 'watch', 'history']) {

@@ -234,9 +234,10 @@ async function verify(
   const signatureBytes = await readInput(signatureFile, VERIFY_FILE_BYTES, tooLarge);
   if (!isRecord(signatureBytes))
     return verifySignature(context, key, dash, { ...options, signatureBytes });
-  const saved = (await import('./verify-result.ts')).savedSignature(signatureBytes);
+  const { expectedPath, savedSignature } = await import('./verify-result.ts');
+  const saved = savedSignature(signatureBytes);
   // A key file already has the derived key.
-  const path = options.key === undefined ? saved.path : undefined;
+  const path = options.key === undefined ? expectedPath(context, saved, options) : undefined;
   return verifySignature(context, key, dash, { ...saved, path, ...rest });
 }
 
@@ -281,10 +282,11 @@ async function verifySignature(
         });
   const done = await whileSlow(context, request, () => 'waiting for the daemon...');
   const why = done.valid || context.json ? '' : await likelyCause(client, key, given);
+  const at = (options.path ?? 'm') === 'm' ? '' : ` at path ${options.path}`;
   context.result(done, ({ valid }) =>
     valid
-      ? `valid: key ${key} signed this message\n`
-      : `NOT valid for key ${key} and this message${why}\n`,
+      ? `valid: key ${key}${at} signed this message\n`
+      : `NOT valid for key ${key}${at} and this message${why}\n`,
   );
   return done.valid ? 0 : 1;
 }

@@ -29,6 +29,21 @@ export function savedSignature(
 }
 
 /**
+ * Returns the path at which a named key must have signed a result. The result cannot choose it, or a user
+ * who may sign at one path could pass for the key itself. Released scripts rely on that for ECDSA, the
+ * only suite with a hash, so it causes only a warning there.
+ */
+export function expectedPath(
+  context: Context,
+  { hash, path = 'm' }: Pick<CheckOptions, 'hash' | 'path'>,
+  options: Pick<CheckOptions, 'path'>,
+): string | undefined {
+  if (options.path !== undefined || path === 'm') return options.path;
+  context.warn([`the signature is from the derived key at ${path}; specify the expected --path`]);
+  return hash === undefined ? undefined : path;
+}
+
+/**
  * Verifies the result at an address, and returns the exit code.
  * @param name the key that must have signed it. Like the message, it is optional.
  */
@@ -75,9 +90,13 @@ export async function verifyAddress(
   if (key.keyId !== result.keyId)
     return invalid(`the result is from key ${result.key}, not ${name}`);
   const signed = { hash: result.hash, path: result.path ?? 'm' };
+  const expected = {
+    hash: options.hash,
+    path: name === undefined ? options.path : (expectedPath(context, result, options) ?? 'm'),
+  };
   for (const option of ['hash', 'path'] as const) {
-    if ((options[option] ?? signed[option]) !== signed[option])
-      return invalid(`the result was not signed with --${option} ${options[option]}`);
+    if ((expected[option] ?? signed[option]) !== signed[option])
+      return invalid(`the result was not signed with --${option} ${expected[option]}`);
   }
   const at = signed.path === 'm' ? '' : ` at path ${result.path}`;
   const what = hasMessage

@@ -7,7 +7,7 @@
  */
 import { formatList } from '../../../formats/display-text.ts';
 import { type DerivationPath, formatPath } from '../../../threshold/derivation/path.ts';
-import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { isEcdsaSuite, type SuiteName } from '../../../threshold/suite-names.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../../../threshold/suite-sizes.ts';
 import type { FormatRule } from '../../types.ts';
 import { ANY, type Limit, orAny, valuesOf } from './limit.ts';
@@ -26,15 +26,22 @@ function matches(pattern: string, path: DerivationPath): boolean {
   return steps.every((step, i) => step === '*' || step === String(path[i]));
 }
 
+const allows = (patterns: readonly string[], suite: SuiteName, path: DerivationPath): boolean =>
+  patterns.length === 0
+    ? path.length === 0 || isEcdsaSuite(suite)
+    : patterns.some((pattern) => pattern === ANY || matches(pattern, path));
+
+export const allowsPath = (rule: FormatRule, suite: SuiteName, path: DerivationPath): boolean =>
+  allows(valuesOf(rule, 'path'), suite, path);
+
 export const PATH_LIMIT: Limit = orAny({
   isValid: isPattern,
   expects: 'a non-hardened path such as m/0/7 or m/0/*',
   hasDefault: true,
   violation({ signer: { suite, path }, values }) {
-    if (values.some((pattern) => matches(pattern, path))) return undefined;
+    if (allows(values, suite, path)) return undefined;
     const problem = `the rule does not allow path ${formatPath(path)}`;
     if (values.length > 0) return `${problem} (allowed: ${formatList(values)})`;
-    if (path.length === 0 || isEcdsaSuite(suite)) return undefined;
     return `${problem} (add path=${formatPath(path)} or path=${ANY} to the rule)`;
   },
 });

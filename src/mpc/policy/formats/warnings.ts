@@ -30,7 +30,12 @@ const overriddenValues = (rule: FormatRule): readonly string[] =>
  */
 function overriddenRule(rule: FormatRule, rules: readonly FormatRule[]): readonly string[] {
   const wider = rules.find((other) => other.limits.length === 0 && covers(other, rule.form));
-  const mayWiden = rule.limits.some(([name]) => limitOf(rule.form, name)?.hasDefault);
+  // Only ECDSA keys have Ethereum rules, and their default is every path.
+  const isNarrowing = ([name, value]: readonly [string, string]): boolean =>
+    name === 'path' && (value === 'm' || rule.form.startsWith('eth-'));
+  const mayWiden = rule.limits.some(
+    (limit) => limitOf(rule.form, limit[0])?.hasDefault && !isNarrowing(limit),
+  );
   if (wider === undefined || rule.limits.length === 0 || mayWiden) return [];
   return [`has no effect, because rule ${wider.form} allows more; remove rule ${wider.form}`];
 }

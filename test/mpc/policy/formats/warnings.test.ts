@@ -27,6 +27,7 @@ it.each([
   ['ssh-cert:principal=a,command=ls,principal=b,command=sh,max=1h', 'its principal and command'],
   ['jws:iss=a,aud=x,iss=b,aud=y,max=1h,claim=none', 'every combination of its iss and aud'],
   ['ssh ssh-login:user=deploy', 'has no effect, because rule ssh allows more'],
+  ['eth-message eth-message:path=m/0/1', 'has no effect, because rule eth-message allows more'],
   ['ssh raw', 'combine raw with ssh'],
 ])('warns about %s', (rules, warning) => {
   expect(ruleWarnings(rulesOf(rules))).toEqual([expect.stringContaining(warning)]);
@@ -37,6 +38,7 @@ it.each([
   'jws:max=1h,max=1h,claim=none',
   'ssh-cert:principal=a,principal=b,command=ls,command=sh,max=any',
   'ssh-cert',
+  'raw raw:path=m/0/*',
   'ssh-cert:principal=a,max=1h,principal=b',
   'ssh-cert:principal=a,max=1h ssh-cert:principal=b,max=8h',
   'x509 x509:purpose=code,max=any',
