@@ -35,6 +35,28 @@ it('does not give the name to an aborted key that is completed later', async () 
   expect(await world.misuse(name, 'shop')).toEqual(['accepted', 'accepted']);
 });
 
+it('gives the name to an aborted key if no retry has taken it for ten minutes', async () => {
+  const world = await World.start(3);
+  const [a, b] = world.honest as readonly [TestNode, TestNode];
+  const certificate = await world.completeInSecret({ name });
+  const silent = await world.join();
+  const retry = await world.interrupt(a, { name, participants: idsOf([a, b, silent]) }, silent);
+  await world.cluster.kill(silent);
+  const { keyId } = (await a.deps.keyring.add(certificate)).entry.key;
+  await b.deps.keyring.add(certificate);
+  const namedLater = ({ clock, deps }: TestNode) => {
+    const later = vi.spyOn(clock, 'wallMs').mockReturnValue(clock.wallMs() + 660_000);
+    const named = deps.keyring.byName(name).map(({ key }) => key.keyId);
+    later.mockRestore();
+    return named;
+  };
+  // The silent holder may have completed the retry.
+  expect([a, b].map(namedLater)).toEqual([[], []]);
+  await a.party.sessions.cancel(retry);
+  await until('it has the name', () => [a, b].every((node) => namedLater(node)[0] === keyId));
+  expect(a.deps.keyring.byName(name)).toEqual([]);
+});
+
 it('creates an interrupted name once its silent holder is removed', async () => {
   const world = await World.start(3);
   const [via, other] = world.honest;

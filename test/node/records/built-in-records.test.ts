@@ -79,7 +79,7 @@ it('verify accepts the address and the saved record', async () => {
 
 it("verify does not accept a derived key's result as that of the key", async () => {
   const { call } = world.target;
-  await call('POST', '/v1/keys', { name: 'solana', threshold: 2, parties: 3 });
+  await call('POST', '/v1/keys', { name: 'solana', suite: 'ed25519', threshold: 2, parties: 3 });
   const request = { key: 'solana', message: 'pay', encoding: 'utf8', path: 'm/7', fresh: true };
   const { address } = await call<{ address: string }>('POST', '/v1/sign', request);
   const file = join(world.honest.dir, 'derived');

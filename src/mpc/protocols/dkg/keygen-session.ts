@@ -153,11 +153,20 @@ async function storeCertificate(
  */
 export function isNameTaken(
   name: string,
-  { deps, enrollments, registry }: DkgContext,
+  context: DkgContext,
   exceptImportsOf?: Uint8Array,
 ): boolean {
+  const { deps, enrollments } = context;
   if (deps.keyring.listedNames.isReserved(name)) return true;
   if (deps.keyring.byName(name).length > 0 || enrollments.nameTaken(name)) return true;
+  return isBeingCreated(name, context, exceptImportsOf);
+}
+
+export function isBeingCreated(
+  name: string,
+  { registry }: DkgContext,
+  exceptImportsOf?: Uint8Array,
+): boolean {
   return registry
     .listOf(KeygenSession)
     .some(
