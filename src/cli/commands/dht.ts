@@ -96,7 +96,7 @@ BUCKET is the number of leading bits that the peer's Kademlia ID shares with thi
       'bzzz dht find handbook/page.md',
       'bzzz dht find ucxl://leader:slurp@lab:election/current',
     )
-    .argument('<path>', FILE_ARGUMENT)
+    .argument('<path>', `${FILE_ARGUMENT}, or a content hash`)
     .addHelpText(
       'after',
       `
@@ -108,8 +108,9 @@ A replica is one of:
   no answer  The host is offline or too slow, and may have a replica (unanswered in JSON).
 
 A file of up to 32 KiB is expected on all members. A record, or the block list of a larger
-file, is expected on the five members nearest to its key, and the blocks on any five. The
-command verifies the last block and one random block from each host.`,
+file, is expected on the five members nearest to its key (dht.replication), and the blocks on
+any five. Other hosts can have replicas too. The command checks a file's latest version by
+default, and verifies the last block and one random block from each host.`,
     )
     .action(act((context, _options, [path = '']) => find(context, path)));
 }
