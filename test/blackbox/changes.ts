@@ -1,6 +1,13 @@
 /**
  * An operator who adds, removes and replaces hosts by the steps of docs/how-to/manage-hosts.md and
  * replace-a-host.md, while the clients work and faults occur.
+ *
+ * - Add: invite and join. Clients use the host as soon as it is ready. Wait until it votes.
+ * - Remove: reshare the keys, and send no further writes to the host. Repeat `leave` or
+ *   `roster remove` until no roster lists it. Send it a few consistent reads, and erase it.
+ * - Replace a healthy host: add its successor, remove the host, and only then wait for three voters.
+ * - Replace a lost host: kill and erase it, run `roster remove`, add its successor, run
+ *   `roster replace` on both other holders, and wait for three voters.
  */
 import type { Faults } from './faults.ts';
 import type { Roster } from './harness/cluster.ts';

@@ -17,6 +17,15 @@
  *   --old DIR        Built checkout to upgrade from (default: the previous release, from git)
  *   --out DIR        Empty directory for counts, histories and logs (default: in build/blackbox)
  *   --check FILE     Check a saved history again, without daemons
+ *
+ * Clusters:
+ *   three, five    That many hosts
+ *   hardened       Three hosts of a hardened cluster
+ *   upgrade        Three hosts. Every other round puts them on the previous release, and upgrades
+ *                  them one at a time between other faults.
+ *   resize         One host at first. Each round adds two hosts, or removes the two oldest of five.
+ *   replace        Three hosts. Each round replaces all of them in turn, while they are healthy.
+ *   replace-lost   The same, but each old host is killed and erased first.
  * @module
  */
 import { randomInt } from 'node:crypto';

@@ -1,6 +1,15 @@
 /**
  * The data with which a cluster starts, and which it must still have at the end of the run. With an
  * empty store, a new host would catch up at once, and hide every bug in the transfer of data.
+ *
+ * With `--fill N`, the cluster gets the following, and the end of the run checks it:
+ *
+ * - N files of up to 8 kB, of which an eighth are locks (`ifVersion: 0`), and N / 500 files of 3 MB.
+ *   A consistent read returns the same bytes.
+ * - N / 200 purged files. The content is unreadable, also by its hash.
+ * - N / 20 signatures of a 2-of-3 key. The result's address has the signature, and the key signs.
+ * - 1 + N / 200 certificates of a 2-of-3 CA, of which half are revoked. The inventory has each with
+ *   its state, the CRL has each revocation, and the CA still issues.
  */
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, hash } from 'node:crypto';

@@ -18,6 +18,14 @@
  * Voters must time out on a silent leader together, because a resting voter refuses to vote.
  * Relaying achieves that even if some `wake` messages are lost. It also means that a faulty member
  * cannot wake the followers without waking the leader.
+ *
+ * Faults have a bounded effect:
+ *
+ * - If the leader announces a long pause, followers accept at most one timeout, and none for one
+ *   timeout after a wake-up.
+ * - If a member floods `wake`, the leader sends its normal heartbeats, and followers relay only when
+ *   they stop resting.
+ * - If every `wake` is lost, the voters start an election one timeout after the announced heartbeat.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';

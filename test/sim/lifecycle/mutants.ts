@@ -1,6 +1,16 @@
 /**
  * Faults to plant in the program. Each restores a flaw that it once had or removes a defense, and
- * names the outcome that must fail. README.md says how to add one.
+ * names the outcome that must fail.
+ *
+ * To plant a flaw:
+ *
+ * 1. Add the edits that restore it. The last digit of a seed selects its profile, so set `seed` to
+ *    the index of the most promising one. Seeds 370 to 374 select those that need recovery keys.
+ * 2. Run `npx vitest run lifecycle-mutants -t 'NAME'`. It tries the seeds of that profile in turn,
+ *    and checks that the failing seed passes without the edits.
+ * 3. If it warns that it needed a much later seed, record that seed.
+ *
+ * If no seed finds the flaw, add the missing capability or check. Do not script the attack.
  */
 import type { Edit } from '../mutants.ts';
 

@@ -2,6 +2,17 @@
  * Carries out the remedy that `key show` displays on a host, and the hints of the commands that fail.
  * The operators know nothing about the shares or the hosts' recovery lists. They know only which
  * hosts are permanently lost, and which ones they do not trust.
+ *
+ * They set the recovery list, or give `key recover` their backups and snapshots, only if a message
+ * asks for that. In the drills, they also read `key show` on every host. Three last resorts come
+ * from the manual instead:
+ *
+ * - If no host lists the key, they restore the hosts again from their newest files.
+ * - If six remedies have failed, and only unlisted hosts store the seals, they add those hosts to
+ *   the recovery list.
+ * - If six remedies have failed, and the only seals left are in files, of an earlier link or for
+ *   replaced recovery keys, they restore every host from one snapshot that their recovery keys
+ *   open. They may first have to save it from a disk or a backup.
  */
 import type { Remedy } from '../../../src/mpc/redundancy/assessment.ts';
 import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';

@@ -1,4 +1,9 @@
-/** Every kind of step. A step does nothing if it does not apply or would exceed the fault budget. */
+/**
+ * Every kind of step. A step does nothing if it does not apply or would exceed the fault budget.
+ *
+ * To add a step, export a `Step` from one of the files imported here. Some seeds of every profile
+ * then enable it. To make it frequent, give it a weight in a profile in plan.ts.
+ */
 import type { Rng } from '../random.ts';
 import * as attacks from './attacks.ts';
 import * as custody from './custody.ts';

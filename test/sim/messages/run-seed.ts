@@ -14,6 +14,11 @@
  *
  * The seed fixes mallory's first role and the random choices. The nodes have real keys, sockets and disks,
  * so a run is not repeated exactly, and the report of a violation includes the last messages.
+ *
+ * The simulator learns the schemas by watching `decode`, so a new topic needs no edit. Jobs,
+ * channels and key changes only provide traffic, and no error replies are generated. Seeds 1 to 6
+ * start mallory as a voter, the leader, or a non-voter in each role. Seeds 7 to 9 add a recovery
+ * list.
  */
 import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
