@@ -187,9 +187,9 @@ const stanza = z.strictObject({ share: base64.max(256), body: base64.max(256) })
 const decryptAge = operation({
   summary: 'Unwrap the file key of an age file from its X25519 stanzas',
   description:
-    '`identity` selects the key, and is the output of `bzzz key export NAME --format ' +
-    'age-identity`. `stanzas` lists the argument and body of each `X25519` stanza in the ' +
-    "file's header, in base64. `fileKey` is null if no stanza is for the key.",
+    '`identity` selects the key, and is the output of ' +
+    '`bzzz key export NAME --format age-identity`. `stanzas` lists the argument and body of each ' +
+    "`X25519` stanza in the file's header, in base64. `fileKey` is null if no stanza is for the key.",
   scope: 'decrypt',
   budget: API_BUDGETS.work,
   retry: 'joined',

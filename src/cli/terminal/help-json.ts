@@ -74,12 +74,8 @@ export const JSON_OUTPUT: HelpTable = {
         ['watch', '{address, version, pin|null, kind:"put"|"conflict"|"rm", cursor}'],
         ['discover, links', 'They print one document per 1,000 results.'],
         [
-          'rm HASH',
-          'It lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). `old` is always empty.',
-        ],
-        [
-          'rm --purge',
-          'For a directory, it lists its results in `files`. It exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
+          'rm',
+          'For a content hash, it lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). `old` is always empty. With `--purge`, it lists the results for a directory in `files`, and exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
         ],
       ],
     ],
