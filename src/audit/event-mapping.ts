@@ -116,6 +116,10 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
   'party.reported': { outcome: 'failed', peer: 'by', details: ['sessionId'] },
 };
 
+export const EVENT_ACTIONS: readonly string[] = Object.entries(AUDITED).map(
+  ([kind, { action = kind }]) => action,
+);
+
 /**
  * The node events that are not audited, with the reason. A test checks that every event is either
  * here or in `AUDITED`.

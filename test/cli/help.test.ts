@@ -3,13 +3,16 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { manualPage } from '../../scripts/package/manual.ts';
+import { EVENT_ACTIONS } from '../../src/audit/event-mapping.ts';
 import { ERRORS } from '../../src/base/errors.ts';
 import { isNote, WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
 import { JSON_OUTPUT } from '../../src/cli/terminal/help-json.ts';
 import { SETTING_LIST } from '../../src/config/config.ts';
+import { SESSION_AUDIT_ACTIONS } from '../../src/mpc/proposal.ts';
 import type { StatusResponse } from '../../src/schemas/schemas.ts';
 import { allMetrics } from '../../src/status/metric-catalog.ts';
 import { SESSION } from '../api/fake-node.ts';
@@ -183,6 +186,21 @@ describe('the reference tables', () => {
     const terms = JSON_OUTPUT.sections.flatMap(([, rows]) => rows.map(([term]) => term));
     const named = terms.flatMap((term) => term.replace(/ (?:--|[A-Z]).*/, '').split(', '));
     expect(named.filter((path) => !paths.includes(path))).toEqual([]);
+  });
+
+  it('have the audit action of every route, node event and session', async () => {
+    const listed = new Set(
+      (await run('help', 'audit-actions')).stdout.match(/[\w-]+(?:\.[\w*-]+)?/g),
+    );
+    const actions = [
+      ...ALL_ROUTES.flatMap(({ operation }) => [operation.audit?.action, operation.auditRead]),
+      ...EVENT_ACTIONS,
+      ...SESSION_AUDIT_ACTIONS,
+    ].filter((action) => action !== undefined);
+    expect(actions).toEqual(expect.arrayContaining(['key.sign', 'record.get', 'disk.older']));
+    const isListed = (action: string): boolean =>
+      listed.has(action) || listed.has(action.replace(/\..*/, '.*'));
+    expect(actions.filter((action) => !isListed(action))).toEqual([]);
   });
 
   it('have every metric, with its labels', async () => {

@@ -65,6 +65,13 @@ export const AUDIT_ACTIONS: HelpTable = {
           'peer.violation',
           'A protocol violation by another host. Repeats are summarized every ten minutes, and `bzzz peers --json` has the totals.',
         ],
+        ['party.faulty', 'Other hosts have proof that this host violated a threshold protocol.'],
+        ['party.reported', 'Another host named this host as the culprit of a session.'],
+        ['author.forked', 'A host signed conflicting versions of a file.'],
+        ['disk.older', "A host's disk was rolled back."],
+        ['identity.copied', "Two daemons use one host's identity."],
+        ['join.refused', "The cluster refused this host's request to join."],
+        ['dead_letter', 'A record was rejected, with its `name` and the number of `attempts`.'],
         ['node.started, node.stopped', 'A start without a preceding stop indicates a crash.'],
         [
           'audit.archive, audit.dropped, audit.lost',
@@ -76,7 +83,7 @@ export const AUDIT_ACTIONS: HelpTable = {
   notes: [
     'The other actions record the corresponding commands and their results: key.*, session.*, roster.*,',
     'invitation.*, leader.*, backend.*, backup.*, config.*, job.*, record.*, recovery.*, setup.*,',
-    'snapshot.*, token.*, channel.publish, notify.test, node.resume. See docs/reference/audit-',
-    'events.md.',
+    'snapshot.*, token.*, channel.*, notify.test, node.backup, node.resume, node.shutdown.',
+    'See docs/reference/audit-events.md.',
   ],
 };

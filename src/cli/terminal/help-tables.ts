@@ -50,10 +50,15 @@ const REFUSAL_RULES: readonly HelpRow[] = [
   ['ca-revoked-key', 'The ACME order is for the key of a revoked certificate.'],
   ['ca-unvalidated', 'The holder has not validated the ACME order.'],
   ['party, role', 'The host is not a holder, or its role does not allow the operation.'],
+  ['ephemeral', 'The key would have too few persistent holders, and lacks `--ephemeral`.'],
   ['age', 'The shares are older than `BZZZ_KEY_MAX_AGE`.'],
   ['stopped, retired', 'The key is stopped on this host, or retired.'],
   ['consent', 'A key change lacks the required consents.'],
   ['majority', 'A reshare does not include more than half of the current holders.'],
+  ['pass', 'The key is protected, and the host must be unlocked with its recovery key.'],
+  ['recovery', "The host's owner has not consented to the recovery."],
+  ['clock', "The new epoch differs from the host's clock by more than an hour."],
+  ['owner', 'The proposed key violates the rules for owned keys.'],
   ['import', 'The key was not imported on this host with the same options.'],
 ];
 
