@@ -43,11 +43,11 @@ export interface DerivedPublicKey {
   readonly internalKey?: Uint8Array;
 }
 
-const SUITES: ReadonlyMap<Chain, DerivationSuiteName> = new Map([
-  ['ethereum', 'ecdsa-secp256k1'],
-  ['solana', 'ed25519'],
-  ['taproot', 'secp256k1-tr'],
-]);
+const SUITES: Readonly<Record<Chain, DerivationSuiteName>> = {
+  ethereum: 'ecdsa-secp256k1',
+  solana: 'ed25519',
+  taproot: 'secp256k1-tr',
+};
 
 /** The scalars are public, so variable-time multiplication is safe. */
 const CURVES: Curves = {
@@ -72,12 +72,13 @@ function descend(suite: DerivationSuiteName, from: Root, path: DerivationPath): 
 }
 
 function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Root {
-  const suite = SUITES.get(chain);
-  if (suite === undefined) {
-    throw new BzzzError('BAD_REQUEST', 'invalid chain: expected ethereum, solana or taproot', {
+  if (typeof chain !== 'string' || !Object.hasOwn(SUITES, chain)) {
+    const chains = Object.keys(SUITES).join(', ');
+    throw new BzzzError('BAD_REQUEST', `invalid chain: expected one of ${chains}`, {
       hint: 'pass the chain as the first argument',
     });
   }
+  const suite = SUITES[chain];
   const path = parsePath(suite, String(text));
   const key = input instanceof Uint8Array ? fileText(input) : input;
   const prefix = path.slice(0, -1);
@@ -118,9 +119,14 @@ export function deriveAddress(
 ): string {
   const { publicKey, network: exportedFor } = derive(chain, key, path);
   const network = networkOf(chain, options) ?? exportedFor;
-  if (chain === 'taproot') return taprootAddress(publicKey.subarray(1), network);
-  if (chain === 'solana') return solanaAddress(publicKey);
-  return addressOfPoint(secp256k1.Point.fromBytes(publicKey).toBytes(false));
+  switch (chain) {
+    case 'ethereum':
+      return addressOfPoint(secp256k1.Point.fromBytes(publicKey).toBytes(false));
+    case 'solana':
+      return solanaAddress(publicKey);
+    case 'taproot':
+      return taprootAddress(publicKey.subarray(1), network);
+  }
 }
 
 /** Ignoring a mistyped option would return a mainnet address. */
