@@ -48,7 +48,8 @@ export interface ExportOptions {
  * Exports the public key.
  * @param publicPackage returns the format `zf-json`, which needs the verifying shares.
  * @throws NOT_SUPPORTED if the tool cannot use a key of this suite, or the key's rules allow no
- * signature that the tool could verify; BAD_REQUEST if the format does not take an option; the errors of `parsePath`.
+ * signature that the tool could verify; BAD_REQUEST if the format does not take an option;
+ * the errors of `parsePath`.
  */
 export function exportPublicKey(
   key: PublicKey,

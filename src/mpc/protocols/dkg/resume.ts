@@ -3,9 +3,10 @@
  * an inquiry, which asks how the session ended.
  *
  * A participant attests by signing the session's outcome, and the key's certificate consists of all
- * attestations. A host that may have attested must therefore never refuse the session afterwards:
- * the certificate could already exist elsewhere. A new share is called pending until the
- * certificate arrives. Each certified refresh or reshare starts the key's next epoch.
+ * attestations. A host that may have attested must therefore keep its share, and a restart is no
+ * reason to refuse: the certificate could already exist elsewhere. (machine/abandon.ts has the only
+ * reasons.) A new share is called pending until the certificate arrives.
+ * Each certified refresh or reshare starts the key's next epoch.
  * @module
  */
 

@@ -55,6 +55,7 @@ export function abort(
 /**
  * Emits the effect that stores a refusal. Nothing is sent, and no share is wiped, until the input
  * `stored` confirms the write.
+ * @param abandons whether this participant has attested (abandon.ts). No quota then limits the write.
  */
 export function refuse(
   context: StepContext,
