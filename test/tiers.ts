@@ -19,7 +19,7 @@ export type Tier = (typeof TIERS)[number];
 export const BUDGETS = { quick: 3, ci: 36, release: 110 } as const;
 
 /** A file that takes longer than either limit, in seconds, is left to the ci tier. */
-const QUICK_FILE = { cpu: 2, wall: 6 };
+const QUICK_FILE = { cpu: 2, wall: 5 };
 
 /** Quick whatever their times: the main job, and the checks that any edit can break. */
 export const ALWAYS_QUICK: readonly string[] = [
@@ -37,6 +37,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cli/offline/commands',
   'cli/users/long-history',
   'cluster/abuse',
+  'cluster/access',
   'cluster/acme-abuse',
   'cluster/admin-requests',
   'cluster/admission',
