@@ -157,6 +157,7 @@ type OtherField =
   | 'unanswered'
   | 'unconfirmed'
   | 'undecided'
+  | 'unverifiedHolders'
   | 'users'
   | 'version'
   | 'violation'

@@ -76,9 +76,9 @@ export const differenceOf = (a: Confirmed, b: Confirmed): string | undefined =>
 export const configOf = (key: Confirmed): unknown =>
   CONFIRMED.filter((field) => field !== 'owner' || key.owner).map((field) => key[field]);
 
-/** The fields that never change. */
-export const identityOf = ({ keyId, name, suite, publicKey }: Confirmed): string =>
-  JSON.stringify([keyId, name, suite, publicKey]);
+/** The fields that never change. `owner` decides whether the key's origin is checked. */
+export const identityOf = ({ keyId, name, suite, publicKey, owner }: Confirmed): string =>
+  canonicalJson([keyId, name, suite, publicKey, owner]);
 
 /** Returns the IDs of the keys in one host's list that their names refer to without ambiguity. */
 export function namedKeys(keys: readonly Key[]): ReadonlySet<string> {
@@ -118,7 +118,8 @@ export async function confirmedKey(
   const { name } = input.path;
   if ((await client.witnesses()) === undefined) {
     const key = await viewOfKey(client, input);
-    checkOwnedName(client.login, name, key.keyId);
+    if (key.owner === undefined) checkOwnedName(client.login, name, key.keyId);
+    else await pinName(client, name, key, { isConfirmed: false });
     return key;
   }
   const read = (host: HostClient) => readKey(host, input);

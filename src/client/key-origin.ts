@@ -1,43 +1,76 @@
 /**
- * Checks that no single host can have forged an owned key (mpc/key-origin.ts), before a login gives it a
- * name. The hosts of the link are trusted. If the link is hardened, two witnesses can vouch for others.
+ * Checks that no single host can have forged an owned key (mpc/key-origin.ts), before a login returns
+ * or uses it. The hosts of the link are trusted. If the link is hardened, two witnesses can vouch for others.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { escapeText } from '../base/escape.ts';
 import { UNVERIFIED_REMEDY, unverifiedHolders } from '../mpc/key-origin.ts';
 import type { HostClient } from './host-client.ts';
 import { withoutObservers } from './known-hosts.ts';
-import { quorumRead } from './quorum-read.ts';
+import { quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import type { Key } from './types.ts';
 
+/** The fields of a key that its checks need. */
+export interface KeyFacts extends Pick<Key, 'name' | 'keyId' | 'suite' | 'publicKey' | 'purpose'> {
+  readonly owner?: { readonly holders: readonly string[]; readonly threshold: number } | undefined;
+  readonly unverifiedHolders?: readonly string[] | undefined;
+}
+
+/** `unconfirmed` means that no host reports the key as unverified, but too few vouch for it. */
+export type Origin = 'verified' | 'unconfirmed' | 'unverified';
+
+export interface OriginOptions {
+  /** Whether two witnesses agree on the key. Otherwise they cannot vouch for it either. */
+  readonly isConfirmed: boolean;
+  /** Is given if the user asked to create the key. Its participants are trusted. */
+  readonly creation?: { readonly participants?: readonly string[] | undefined } | undefined;
+  /** The origins that only cause a warning. */
+  readonly tolerated: readonly Origin[];
+}
+
+export const ANY_ORIGIN: readonly Origin[] = ['unconfirmed', 'unverified'];
+
 /** The hosts of release 0.6 report no unverified holders, so they vouch for every key. */
-function witnessesVouchFor(client: HostClient, { keyId }: Key): Promise<boolean> {
+async function askWitnesses(
+  client: HostClient,
+  { keyId, unverifiedHolders }: KeyFacts,
+): Promise<Origin> {
+  let isDisputed = unverifiedHolders !== undefined;
   const read = async (host: HostClient): Promise<boolean> => {
     const [{ hardened }, key] = await Promise.all([
       // A rollback can undo the hardening.
       host.unchecked('GET /v1/whoami'),
       host.unchecked('GET /v1/keys/{name}', { path: { name: keyId } }),
     ]);
-    return hardened === true && key.status !== 'pending' && key.unverifiedHolders === undefined;
+    const vouches = hardened === true && key.status !== 'pending' && !key.unverifiedHolders;
+    isDisputed ||= !vouches;
+    return vouches;
   };
-  return quorumRead(client, read, (vouches) => vouches);
+  try {
+    return (await quorumRead(client, read, (vouches) => vouches)) ? 'verified' : 'unverified';
+  } catch (thrown) {
+    if (toBzzzError(thrown).code === 'INTERRUPTED') throw thrown;
+    // A host that fails must not hide the objection of another.
+    return isDisputed ? 'unverified' : 'unconfirmed';
+  }
 }
 
 /**
- * @param key as two witnesses, or the host that the user has chosen, report it.
- * @param creation is given if the user asked to create the key. Its participants are trusted.
- * @throws CONFLICT. Reading a key with a link that is not hardened only causes a warning, because the
- * key of a replaced host looks the same, and nobody can vouch for it.
+ * Returns whether the origin is verified, and warns if it is not. Reading a key with a link that is not
+ * hardened never fails, because the key of a replaced host looks the same, and nobody can vouch for it.
+ * @param others how many more keys have the same first holders, for the warning.
+ * @throws CONFLICT if the origin is unverified; NO_QUORUM if it is unconfirmed.
  */
 export async function checkOrigin(
   client: HostClient,
-  key: Key,
-  creation?: { readonly participants?: readonly string[] | undefined },
-): Promise<void> {
+  key: KeyFacts,
+  { isConfirmed, creation, tolerated }: OriginOptions,
+  others = 0,
+): Promise<boolean> {
   const { login } = client;
   const { owner, name, keyId } = key;
-  if (login === undefined || owner === undefined) return;
+  if (login === undefined || owner === undefined) return true;
   const hasWitnesses = (await client.witnesses()) !== undefined;
   const linked = [...login.linkedHosts, ...withoutObservers(login.selectableHosts)];
   const unknown = unverifiedHolders(
@@ -48,20 +81,24 @@ export async function checkOrigin(
         ? linked.some(({ peerId }) => peerId === peer)
         : !key.unverifiedHolders?.includes(peer)),
   );
-  if (unknown.length === 0) return;
+  if (unknown.length === 0) return true;
   const isHardened = login.link.hardened === true;
-  if (hasWitnesses && isHardened && (await witnessesVouchFor(client, key))) return;
-  const message = `key ${name} was created by hosts that are not in your link`;
+  let origin: Origin = key.unverifiedHolders || !isHardened ? 'unverified' : 'unconfirmed';
+  if (hasWitnesses && isHardened && isConfirmed) origin = await askWitnesses(client, key);
+  if (origin === 'verified') return true;
+  const subject = others > 0 ? `key ${name} and ${others} more were` : `key ${name} was`;
+  const message = `${subject} created by hosts that are not in your link`;
   const why = `one compromised host could have admitted ${unknown.join(', ')} to forge key ${keyId}`;
-  if (!isHardened && creation === undefined) {
+  if (creation === undefined && (!isHardened || tolerated.includes(origin))) {
     client.warn(escapeText(`${message}; ${why}, so use it only if you know these peer IDs`));
-    return;
+    return false;
   }
+  if (origin === 'unconfirmed') throw tooFewWitnesses(login);
   throw new BzzzError('CONFLICT', message, {
     why: `${why} ${isHardened ? 'before the cluster was hardened' : 'because the link is not hardened'}`,
     hint: isHardened
       ? UNVERIFIED_REMEDY
       : `if you know these peer IDs, for example as replaced hosts, specify the participants ${owner.holders.join(',')}`,
-    details: { keyId },
+    details: { keyId, unverifiedHolders: unknown },
   });
 }

@@ -5,11 +5,18 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
+import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { escapeText } from '../base/escape.ts';
 import type { HostClient, LoginState } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
-import { checkOrigin } from './key-origin.ts';
+import {
+  ANY_ORIGIN,
+  checkOrigin,
+  type KeyFacts,
+  type Origin,
+  type OriginOptions,
+} from './key-origin.ts';
 import type { Key, RouteInput } from './types.ts';
 
 /** The fields of a key that never change. */
@@ -18,17 +25,11 @@ export interface PinnedKey extends Pick<Key, 'keyId' | 'name' | 'suite' | 'publi
   readonly reference: string;
   readonly isOwned: boolean;
   readonly isConfirmed: boolean;
+  /** False if the check of an owned key's origin has ended with a warning. */
+  readonly isVerified: boolean;
   /** The time of the lookup, on the monotonic clock. */
   readonly at: number;
 }
-
-export const pinOf = ({ keyId, name, suite, publicKey, purpose, owner }: Key): PinnedKey => ({
-  ...{ keyId, name, suite, publicKey, purpose },
-  reference: keyId,
-  isOwned: owner !== undefined,
-  isConfirmed: true,
-  at: hostClock.now(),
-});
 
 const MAX_CACHED_KEYS = 10_000;
 const caches = new WeakMap<LoginState, BoundedMap<string, PinnedKey>>();
@@ -60,6 +61,35 @@ export function knownKeyId(
 export function ownedKeyId(login: LoginState | undefined, name: string): string | undefined {
   const fact = login?.recall(`name ${name}`);
   return typeof fact === 'string' && fact.endsWith(OWNED) ? fact.replace(OWNED, '') : undefined;
+}
+
+/** Follows the remembered fields of a key that has passed the origin check, or that the user accepted. */
+const VERIFIED = ' verified';
+
+const fixedFieldsOf = ({ name, keyId, suite, publicKey, purpose, owner }: KeyFacts): string =>
+  canonicalJson([name, keyId, suite, publicKey, purpose, owner]);
+
+const rememberKey = async (login: LoginState, key: KeyFacts, isVerified: boolean): Promise<void> =>
+  login.remember(`id ${key.keyId}`, fixedFieldsOf(key) + (isVerified ? VERIFIED : ''));
+
+const wasVerified = (login: Pick<LoginState, 'recall'>, key: KeyFacts): boolean =>
+  login.recall(`id ${key.keyId}`) === fixedFieldsOf(key) + VERIFIED;
+
+/** Like {@link ownedKeyId}, if the key needs no origin check. */
+export function verifiedKeyId(login: LoginState, name: string): string | undefined {
+  const keyId = ownedKeyId(login, name);
+  return keyId && String(login.recall(`id ${keyId}`)).endsWith(VERIFIED) ? keyId : undefined;
+}
+
+/** Whether two hosts have earlier confirmed other fields for the ID of this key. */
+function isContradicted(login: LoginState, name: string, key: KeyFacts): boolean {
+  const fields = login.recall(`id ${key.keyId}`);
+  if (typeof fields === 'string') return !fields.startsWith(fixedFieldsOf(key));
+  // Release 0.6 stored only the pin and the key's state (confirmed-key.ts).
+  if (ownedKeyId(login, name) === key.keyId && key.owner === undefined) return true;
+  const state = String(login.recall(`key ${name}`));
+  const start = JSON.stringify([[key.name, key.keyId, key.suite, key.publicKey]]).slice(0, -2);
+  return state.includes(`"${key.keyId}"`) && !state.startsWith(start);
 }
 
 /**
@@ -132,37 +162,99 @@ export function checkOwnedName(
   });
 }
 
-/** Pins a confirmed key to its name, in place of any other. */
-export async function acceptKey(
-  login: LoginState | undefined,
-  { name, keyId, owner }: Pick<Key, 'name' | 'keyId'> & { readonly owner?: unknown },
-): Promise<void> {
-  await login?.remember(`name ${name}`, owner === undefined ? keyId : keyId + OWNED);
+const rememberName = (login: LoginState, name: string, { keyId, owner }: KeyFacts): Promise<void> =>
+  login.remember(`name ${name}`, owner === undefined ? keyId : keyId + OWNED);
+
+/** Pins a key that the user trusts, whatever its origin, in place of any other with its name. */
+export async function acceptKey(login: LoginState, key: KeyFacts): Promise<void> {
+  await rememberKey(login, key, true);
+  await rememberName(login, key.name, key);
+}
+
+export interface PinOptions extends Partial<Pick<OriginOptions, 'isConfirmed' | 'creation'>> {
+  /** Whether the key is only needed to sign or decrypt. */
+  readonly isUse?: boolean | undefined;
 }
 
 /**
- * Compares a key with the one that its name had before, and pins it. Warns if they differ.
+ * Every single key that a login reads passes through here. Checks its origin, compares it with the key
+ * that its name had before, and pins it if it is confirmed. Warns if the name had another key.
  * @param name the name or ID by which the key was found. An ID pins no name.
- * @param options.isConfirmed whether two hosts agree on the key. Only then is it pinned.
- * @param options.isCreated whether the caller has created the key, and checked its origin.
- * @throws CONFLICT if the earlier key was an owned key; the errors of {@link checkOrigin}.
+ * @throws CONFLICT if the earlier key was an owned key; NO_QUORUM if one host contradicts what two have
+ * confirmed; the errors of {@link checkOrigin}.
  */
 export async function pinName(
   client: HostClient,
   name: string,
-  key: Key,
-  { isConfirmed = true, isCreated = false } = {},
+  key: KeyFacts,
+  { isConfirmed = true, creation, isUse = false }: PinOptions = {},
 ): Promise<PinnedKey> {
   const { login } = client;
-  if (name !== key.keyId && !checkOwnedName(login, name, key.keyId)) {
-    if (isConfirmed && !isCreated) await checkOrigin(client, key);
-    const before = knownKeyId(login, name) ?? key.keyId;
-    if (before !== key.keyId) client.warn(changedNameText(name, before, key.keyId));
-    if (isConfirmed) await acceptKey(login, { ...key, name });
+  const { keyId, suite, publicKey, purpose } = key;
+  const pinOf = (isVerified: boolean): PinnedKey => ({
+    ...{ keyId, name: key.name, suite, publicKey, purpose, isConfirmed, isVerified },
+    reference: keyId,
+    isOwned: key.owner !== undefined,
+    at: hostClock.now(),
+  });
+  if (login === undefined) return pinOf(true);
+  const isId = name === keyId;
+  if (!isId) checkOwnedName(login, name, keyId);
+  const hasWitnesses = (await client.witnesses()) !== undefined;
+  if (hasWitnesses && !isConfirmed && isContradicted(login, name, key)) {
+    throw new BzzzError(
+      'NO_QUORUM',
+      `the only available host returned false data for key ${name}`,
+      {
+        why: 'two hosts have earlier confirmed other data for the same key ID',
+        hint: 'start the other hosts, and tell an administrator, because the host may be compromised',
+      },
+    );
   }
-  const pinned = pinOf(key);
-  if (login && isConfirmed) cacheOf(login).set(name, pinned);
+  const before = isId ? keyId : knownKeyId(login, name);
+  // Signing must survive an outage, and an upgrade of a program that has already pinned its key.
+  let tolerated: readonly Origin[] = isUse ? ['unconfirmed'] : [];
+  if (isId || (isUse && before === keyId)) tolerated = ANY_ORIGIN;
+  const isVerified =
+    wasVerified(login, key) ||
+    (await checkOrigin(client, key, { isConfirmed, creation, tolerated }));
+  if (before !== undefined && before !== keyId) client.warn(changedNameText(name, before, keyId));
+  const pinned = pinOf(isVerified);
+  // A new pin would turn a later refusal into a warning.
+  if (!isConfirmed || (!isVerified && before !== keyId && login.link.hardened)) return pinned;
+  if (hasWitnesses) await rememberKey(login, key, isVerified);
+  if (!isId) await rememberName(login, name, key);
+  cacheOf(login).set(name, pinned);
   return pinned;
+}
+
+/**
+ * Warns about the owned keys of a list whose origin is not verified, and returns their IDs. Keys with
+ * the same first holders share one check, because a list can have thousands.
+ */
+export async function checkListedOrigins(
+  client: HostClient,
+  keys: readonly KeyFacts[],
+): Promise<ReadonlySet<string>> {
+  const doubtful = new Set<string>();
+  const owned = keys.filter(({ owner }) => owner !== undefined);
+  const facts = owned.length > 0 ? client.login?.indexFacts() : undefined;
+  if (facts === undefined) return doubtful;
+  const groups = new Map<string, KeyFacts[]>();
+  for (const key of owned) {
+    const origin = `${key.owner?.threshold} ${key.owner?.holders}`;
+    const group = groups.get(origin) ?? [];
+    groups.set(origin, group);
+    group.push(key);
+  }
+  const options = { isConfirmed: true, tolerated: ANY_ORIGIN };
+  for (const group of groups.values()) {
+    const first = group.findIndex((key) => !wasVerified(facts, key));
+    const key = group[first];
+    if (key === undefined || (await checkOrigin(client, key, options, group.length - 1))) continue;
+    for (const { keyId } of group.slice(first)) doubtful.add(keyId);
+  }
+  return doubtful;
 }
 
 /** For each login, the key ID that each name had when this process last listed it. */
@@ -172,11 +264,12 @@ const listedBy = new WeakMap<LoginState, Map<string, string>>();
  * Like {@link pinName}, for a list whose names two hosts have confirmed. It warns once per process,
  * and never replaces a remembered key: the warning of a background program may go unread, so the next
  * command that uses the name must warn too.
- * @param maxRemembered how many of the first keys to remember if their names are new.
+ * @param maxRemembered how many of the first keys to remember if their names are new. The caller
+ * has checked their origin.
  */
 export async function checkListedNames(
   client: Pick<HostClient, 'login' | 'warn'>,
-  keys: readonly { readonly name: string; readonly keyId: string }[],
+  keys: readonly KeyFacts[],
   maxRemembered = 0,
 ): Promise<void> {
   const { login } = client;
@@ -184,13 +277,14 @@ export async function checkListedNames(
   const listed = listedBy.get(login) ?? new Map<string, string>();
   listedBy.set(login, listed);
   let facts: Pick<LoginState, 'recall'> | undefined;
-  for (const [i, { name, keyId }] of keys.entries()) {
+  for (const [i, key] of keys.entries()) {
+    const { name, keyId } = key;
     if (name === keyId || listed.get(name) === keyId) continue;
     facts ??= login.indexFacts();
     const before = knownKeyId(facts, name) ?? listed.get(name);
     listed.set(name, keyId);
     if (before === undefined) {
-      if (i < maxRemembered) await login.remember(`name ${name}`, keyId);
+      if (i < maxRemembered) await rememberName(login, name, key);
     } else if (before !== keyId) client.warn(changedNameText(name, before, keyId));
   }
 }

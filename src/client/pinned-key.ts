@@ -9,7 +9,15 @@ import { SingleFlight } from '../base/single-flight.ts';
 import { identityOf, type Key } from './confirmed-key.ts';
 import type { HostClient, LoginState } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
-import { cacheOf, knownKeyId, type PinnedKey, pinName, pinOf, readKey } from './known-names.ts';
+import {
+  cacheOf,
+  isKeyId,
+  knownKeyId,
+  type PinnedKey,
+  type PinOptions,
+  pinName,
+  readKey,
+} from './known-names.ts';
 import { bestEffortRead, quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import { isUnavailable } from './retry-policy.ts';
 
@@ -18,7 +26,7 @@ const MAX_AGE_MS = 600_000;
 /** One host's claim must not outlast the outage of the others for long. */
 const UNCONFIRMED_AGE_MS = 30_000;
 
-export interface LookupOptions {
+export interface LookupOptions extends Pick<PinOptions, 'isUse'> {
   /** Lets one host suffice, with a warning, even if the others lag or were replaced. */
   readonly mayFallBack?: boolean | undefined;
   /** How long to wait for the witnesses. @default the client's timeout */
@@ -56,7 +64,8 @@ export async function lookUpKey(
   lookups.set(login, running);
   for (let isOwn = false; ; ) {
     try {
-      return await running.run(`${options.mayFallBack === true} ${name}`, () => {
+      const mode = [options.mayFallBack, options.isUse].map(Boolean);
+      return await running.run(`${mode} ${name}`, () => {
         isOwn = true;
         return lookUp(client, login, name, options);
       });
@@ -75,21 +84,24 @@ async function lookUp(
 ): Promise<PinnedKey> {
   const cache = cacheOf(login);
   const cached = cache.get(name);
-  const known = cached?.isConfirmed || options.mayFallBack ? cached : undefined;
+  const { mayFallBack, isUse } = options;
+  const isUsable =
+    (cached?.isConfirmed || mayFallBack) && (cached?.isVerified || isUse || isKeyId(name));
+  const known = isUsable ? cached : undefined;
   const keep = (key: PinnedKey): PinnedKey => {
     cache.set(name, { ...key, at: hostClock.now() });
     return key;
   };
   try {
     const { view, isConfirmed } = await readView(client, name, options);
-    if (isConfirmed) return await pinName(client, name, view);
+    if (isConfirmed) return await pinName(client, name, view, { isUse });
     // One host cannot overrule what two have confirmed.
     if (known?.isConfirmed) return keep(known);
     const keyId = knownKeyId(login, name);
     if (keyId !== undefined && keyId !== view.keyId) throw tooFewWitnesses(login);
-    await pinName(client, name, view, { isConfirmed });
+    const key = await pinName(client, name, view, { isConfirmed, isUse });
     // One host could report the ID of any other key, whereas the holders check a name.
-    return keep({ ...pinOf(view), isConfirmed, reference: keyId ?? name });
+    return keep({ ...key, reference: keyId ?? name });
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (known && (isUnavailable(error) || error.code === 'NO_QUORUM')) return known;
@@ -97,7 +109,7 @@ async function lookUp(
   }
 }
 
-const factOf = (key: Key): unknown => [identityOf(key), key.purpose, key.owner];
+const factOf = (key: Key): unknown => [identityOf(key), key.purpose];
 
 async function readView(
   client: HostClient,

@@ -1,13 +1,25 @@
 /** A login's check of the hosts that created an owned key. test/sim/owned.test.ts has the hosts' side. */
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/node/connect.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { ownedKeyId } from '../../src/client/known-names.ts';
+import { connectCluster } from '../../src/client/node/connect-cluster.ts';
+import { Login } from '../../src/client/node/login.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
+import { LoginStore } from '../../src/client/node/login-store.ts';
+import { RemoteAgent } from '../../src/frontends/ssh-agent/remote.ts';
+import { systemClock } from '../../src/system/system.ts';
 import { user } from '../access/support.ts';
 import { KEY } from '../api/fake-node.ts';
+import { inProcess } from '../cli/harness.ts';
 import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
 
 const FORMER = `12D3KooW${'x'.repeat(44)}`;
 const REFUSED = { code: 'CONFLICT', message: expect.stringContaining('not in your link') };
+const WARNING = expect.stringContaining(FORMER);
+/** The hosts end every signature with this error. */
+const USED = { code: 'NOT_SUPPORTED' };
 
 /** The key `k`, whose first holders were two hosts of the link and a former member. */
 async function setUp(hardened: boolean, endpoints: readonly string[] = []) {
@@ -17,26 +29,54 @@ async function setUp(hardened: boolean, endpoints: readonly string[] = []) {
   const owner = { prefix: 'k', user: 'ada', request: KEY.keyId, holders, threshold: 2 };
   const key = { ...KEY, name: 'k', purpose: '', configNumber: 1, guard: { approvals: 0 }, owner };
   const report = (fields: object, by: readonly FakeHost[] = hosts): void => {
-    for (const host of by)
-      host.serve = ({ path }) => (path === '/v1/roster' ? { members: [] } : { ...key, ...fields });
+    for (const host of by) {
+      host.serve = ({ path }) => {
+        if (path === '/v1/sign') throw new BzzzError('NOT_SUPPORTED', 'used');
+        if (path.endsWith('/export')) return { format: 'pem', text: 'exported' };
+        if (path === '/v1/roster') return { members: [] };
+        if (/^\/v1\/(?:sessions|approvals)/.test(path)) return [];
+        return path === '/v1/keys' ? [{ ...key, ...fields }] : { ...key, ...fields };
+      };
+    }
   };
   for (const host of hosts) {
     host.users = [user('ada', { may: ['keys:k'] })];
     if (hardened) host.removed = [FORMER];
   }
   report(hardened ? { unverifiedHolders: [FORMER] } : {});
-  process.env.XDG_STATE_HOME = join(home, 'state');
-  onTestFinished(() => void Reflect.deleteProperty(process.env, 'XDG_STATE_HOME'));
   const warnings: string[] = [];
-  const client = connect({
-    tokens: [loginText({ ...link, hardened })],
-    ...(endpoints.length > 0 && { endpoints }),
-    backend: 'real',
-    timeoutMs: 30_000,
-    onWarning: (text) => warnings.push(text),
-  });
-  onTestFinished(() => client.close());
-  return { client, hosts, holders, report, warnings };
+  const env = {
+    HOME: home,
+    BZZZ_TOKEN: loginText({ ...link, hardened }),
+    BZZZ_GROUP_SOCKET: 'off',
+  };
+  const { credential } = loginFromTokens([env.BZZZ_TOKEN], env, {})!;
+  const state = join(home, 'saved');
+  mkdirSync(state);
+  /** Each client is like a new process with the same saved login. */
+  const library = (isHardened = hardened) => {
+    const saved = { id: 'ada', link: { ...link, hardened: isHardened }, credential };
+    const client = connectCluster({
+      login: new Login(saved, new LoginStore(state), {}),
+      ...(endpoints.length > 0 && { endpoints }),
+      outbox: join(home, 'outbox'),
+      timeoutMs: 30_000,
+      onWarning: (text) => warnings.push(text),
+    });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  const bzzz = (line: string) => inProcess(line.split(' '), { home, env });
+  return { client: library(), library, bzzz, hosts, holders, report, warnings };
+}
+
+/** Makes a host claim that it does not have the key, when it is asked by this name or ID. */
+function deny(host: FakeHost, name: string): void {
+  const { serve } = host;
+  host.serve = (request, response) =>
+    request.path === `/v1/keys/${name}`
+      ? Promise.reject(new BzzzError('NOT_FOUND', 'no key'))
+      : serve(request, response);
 }
 
 it('refuses a key from before the hardening, although one host vouches for it', async () => {
@@ -65,6 +105,8 @@ it('warns when it reads such a key with an ordinary link, and still refuses to c
 it('refuses it on the word of a host that the user has chosen', async () => {
   const { client, report } = await setUp(true, ['b']);
   await expect(client.createKey('k')).rejects.toMatchObject(REFUSED);
+  await expect(client.key('k')).rejects.toMatchObject(REFUSED);
+  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject(REFUSED);
   report({});
   expect(await client.createKey('k')).toMatchObject({ keyId: KEY.keyId });
 });
@@ -91,3 +133,101 @@ it.each([true, false])(
     expect(await client.createKey('k', { participants: holders })).toMatchObject({ name: 'k' });
   },
 );
+
+it.each(['k', KEY.keyId])('refuses it if one host is down, and one denies %s', async (name) => {
+  const { client, hosts } = await setUp(true);
+  hosts[2].mode = 'down';
+  deny(hosts[0], name);
+  await expect(client.sign('k', 'withdraw')).rejects.toMatchObject(REFUSED);
+  const verify = client.call('POST /v1/keys/{name}/verify', { path: { name: 'k' } } as never);
+  await expect(verify).rejects.toMatchObject(REFUSED);
+  await expect(client.exportKey('k', 'pem')).rejects.toThrow();
+  expect(hosts.flatMap(({ served }) => served).join()).not.toMatch(/export|sign|verify/);
+});
+
+it('exports nothing after a lookup that only one host has answered', async () => {
+  const { client, hosts, report } = await setUp(true);
+  report({ owner: undefined }, [hosts[0]]);
+  for (const host of hosts.slice(1)) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      request.path === '/v1/keys/k' ? void response.destroy() : serve(request, response);
+  }
+  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});
+
+it('signs with the key of a former host through one host, but does not pin it', async () => {
+  const { client, library, hosts, report, warnings } = await setUp(true);
+  report({});
+  hosts[1].mode = hosts[2].mode = 'down';
+  await expect(client.sign('k', 'pay')).rejects.toMatchObject(USED);
+  expect(warnings).toContainEqual(WARNING);
+  report({ unverifiedHolders: [FORMER] });
+  await expect(library().sign('k', 'pay')).rejects.toMatchObject(REFUSED);
+});
+
+it.each(['an ordinary link', 'release 0.6'])('checks a key that %s has pinned', async (source) => {
+  const { client, library, hosts, warnings } = await setUp(true);
+  if (source === 'release 0.6') await client.login?.remember('name k', `${KEY.keyId} owned`);
+  else await library(false).key('k');
+  warnings.length = 0;
+  await expect(client.sign('k', 'pay')).rejects.toMatchObject(USED);
+  expect(warnings).toEqual([WARNING]);
+  await expect(client.createKey('k')).rejects.toMatchObject(REFUSED);
+  await expect(client.key('k')).rejects.toMatchObject(REFUSED);
+  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject(REFUSED);
+  hosts[1].mode = hosts[2].mode = 'down';
+  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject({ code: 'NO_QUORUM' });
+  expect(hosts[0].served.join()).not.toContain('export');
+});
+
+it('warns in a list and for an ID, although one host hides the unverified holders', async () => {
+  const { library, hosts, report, warnings } = await setUp(true);
+  report({}, [hosts[0]]);
+  hosts[0].delay = () => new Promise((done) => setTimeout(done, 20));
+  hosts[2].mode = 'down';
+  for (const read of [
+    () => library().keys({ prefix: 'k' }).next(),
+    () => library().call('GET /v1/keys'),
+    () => library().key(KEY.keyId),
+    () => library().exportKey(KEY.keyId, 'pem'),
+  ]) {
+    await read();
+    expect(warnings.splice(0)).toContainEqual(WARNING);
+  }
+});
+
+it('does not list the key as an ordinary one if the serving host hides its owner', async () => {
+  const { client, hosts, report, warnings } = await setUp(true);
+  for (const host of hosts)
+    host.onRequest = () => {
+      if (host.received.at(-1)?.path !== '/v1/keys') return;
+      report({ owner: undefined }, [host]);
+      for (const one of hosts) one.onRequest = () => undefined;
+    };
+  expect(await client.call('GET /v1/keys')).toEqual([]);
+  expect(warnings).toEqual([expect.stringContaining('omitted 1 key')]);
+});
+
+it('`key show` refuses the name, also with one host, until `key pin` accepts the key', async () => {
+  const { bzzz, hosts } = await setUp(true);
+  for (const mode of ['down', 'up'] as const) {
+    hosts[1].mode = hosts[2].mode = mode;
+    expect(await bzzz('key show k --json')).toMatchObject({ code: 8, stderr: WARNING });
+  }
+  expect(await bzzz(`key pin ${KEY.keyId}`)).toMatchObject({ code: 0 });
+  expect(await bzzz('key show k --json')).toMatchObject({ code: 0, stderr: '' });
+});
+
+it.each([true, false])('the ssh-agent pins only a verified key (%s)', async (isVerified) => {
+  const { client, report } = await setUp(true);
+  report({ purpose: 'ssh', ...(!isVerified && { unverifiedHolders: [FORMER] }) });
+  const reports: string[] = [];
+  await new RemoteAgent(client, {
+    clock: systemClock,
+    report: (text) => reports.push(text),
+  }).start();
+  expect(reports).toEqual(isVerified ? [] : [WARNING]);
+  expect(ownedKeyId(client.login, 'k')).toBe(isVerified ? KEY.keyId : undefined);
+  if (!isVerified) await expect(client.sign('k', 'pay')).rejects.toMatchObject(REFUSED);
+});

@@ -553,8 +553,9 @@ describe('a name that gets another key', () => {
       }).start();
     }
     expect(reports).toEqual([CHANGED]);
-    const next = { login: cluster.login, warn: (text: string) => reports.push(text) };
-    await pinName(next as never, 'k', { ...key, keyId: OTHER } as never);
+    const warn = (text: string) => reports.push(text);
+    const next = { ...cluster.hostClient(new AbortController().signal), warn };
+    await pinName(next, 'k', { ...key, keyId: OTHER } as never);
     expect(reports).toEqual([CHANGED, CHANGED]);
   });
 

@@ -216,7 +216,7 @@ it('signs if every witness is too slow for the first lookup', async () => {
 });
 
 it('uses the pinned key if the hosts have two with its name', async () => {
-  const { hosts, library, uses } = await setUp();
+  const { hosts, library, uses, bzzz } = await setUp();
   await library().key('k');
   const details = { keyIds: [SECOND, FIRST] };
   for (const host of hosts) {
@@ -228,7 +228,9 @@ it('uses the pinned key if the hosts have two with its name', async () => {
   }
   expect(await library().key('k')).toMatchObject({ keyId: FIRST });
   await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
-  expect(uses).toMatchObject([{ signed: FIRST }]);
+  expect((await bzzz('sign k --message m')).stderr).toContain('used');
+  expect(uses).toMatchObject([{ signed: FIRST }, { signed: FIRST }]);
+  expect((await bzzz('key show k --json')).stdout).toContain(FIRST);
 });
 
 it('rejects another key than the one with the requested ID', async () => {
@@ -249,11 +251,33 @@ it.each([true, false])('names the missing permission (pinned: %s)', async (isPin
   if (isPinned) await library().key('k');
   for (const host of hosts) {
     host.serve = ({ fields: { key } }) => {
-      const hint = key ? `add sign:${key}` : 'add read';
+      const hint = `run \`bzzz user edit ada --add ${key ? `sign:${key}` : 'read'}\``;
       throw new BzzzError('UNAUTHORISED', `no permission for key ${key}`, { hint });
     };
   }
-  await expect(library().sign('k', 'text')).rejects.toMatchObject({ hint: 'add sign:k' });
+  await expect(library().sign('k', 'text')).rejects.toMatchObject({
+    hint: 'run `bzzz user edit ada --add sign:k`',
+  });
+});
+
+it('sends no request after the hosts have refused its lookup', async () => {
+  const { hosts, library } = await setUp();
+  for (const host of hosts) host.serve = () => Promise.reject(new BzzzError('UNAUTHORISED', 'no'));
+  await expect(library().sign('k', 'text')).rejects.toMatchObject({ code: 'UNAUTHORISED' });
+  expect(hosts.flatMap((host) => host.requests('/v1/sign'))).toEqual([]);
+});
+
+it.each(['key', 'sign'])('one host cannot replace the public key that `%s` pinned', async (use) => {
+  const { a, b, c, library } = await setUp({ isOwned: false });
+  if (use === 'key') await library().key('k');
+  else await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
+  b.mode = c.mode = 'down';
+  a.serve = () => ({ ...KEY, name: 'k', keyId: FIRST, publicKey: 'ee'.repeat(32) });
+  for (const name of ['k', FIRST]) {
+    const read = library().call('GET /v1/keys/{name}', { path: { name } });
+    await expect(read).rejects.toThrow('returned false data');
+    await expect(library().sign(name, 'text')).rejects.toThrow('returned false data');
+  }
 });
 
 it("does not end a call with another caller's signal", async () => {

@@ -163,7 +163,11 @@ it.each([true, false])('compares a result with the pinned key (owned: %s)', asyn
   const { bzzz, tokens, address, truth, warnings } = await setUp();
   const owner = isOwned ? {} : undefined;
   const pin = (keyId: string) =>
-    acceptKey(loginFromTokens(tokens, process.env, {}), { name: 'ed25519', keyId, owner });
+    acceptKey(loginFromTokens(tokens, process.env, {})!, {
+      name: 'ed25519',
+      keyId,
+      owner,
+    } as never);
   await pin(truth.keyId);
   expect(await bzzz.result(address)).toEqual(truth);
   expect(warnings).toEqual([]);

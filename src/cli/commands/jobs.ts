@@ -76,7 +76,7 @@ async function submit(
   const client = await context.client({ waitForStart: true });
   // The subject of a refresh is `KEY` or `KEY@EPOCH`. Check first that the key exists.
   const [key = ''] = subject.split('@');
-  if (kind === 'refresh') await client.unchecked('GET /v1/keys/{name}', { path: { name: key } });
+  if (kind === 'refresh') await client.viewOfKey(key);
   const json = { kind, subject, ...(id === undefined ? {} : { id }) };
   const job = await client.invoke('POST /v1/jobs', { json });
   const members = await membersToShow(context, client);

@@ -136,7 +136,7 @@ async function listKeys(context: Context): Promise<void> {
  * command to diagnose outages and conflicts, so it only warns if no second host confirms the view.
  */
 async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
-  const own = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
+  const own = await client.viewOfKey(name);
   if (client.login === undefined) return own;
   const { confirmedKey, differenceOf } = await import('../../client/confirmed-key.ts');
   try {
@@ -147,7 +147,15 @@ async function viewOf(client: ControlClient, name: string): Promise<KeyView> {
     return confirmed;
   } catch (thrown) {
     const { code, message, details } = toBzzzError(thrown);
-    if (code === 'INTERRUPTED' || details.pinnedKeyId !== undefined) throw thrown;
+    if (code === 'INTERRUPTED' || details.pinnedKeyId || details.unverifiedHolders) throw thrown;
+    if (own.owner !== undefined) {
+      const { pinName } = await import('../../client/known-names.ts');
+      await pinName(client, name, own, { isConfirmed: false }).catch((later: unknown) => {
+        const error = toBzzzError(later);
+        if (error.code !== 'NO_QUORUM') throw later;
+        client.warn(`cannot verify the origin of key ${name}: ${error.message}`);
+      });
+    }
     client.warn(`no second host confirms the view of ${client.name}: ${message}`);
     return own;
   }

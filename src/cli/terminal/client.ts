@@ -239,6 +239,13 @@ export class ControlClient implements HostClient {
     return withPinnedKey(this, route, input, send, lookup);
   }
 
+  /** Returns the serving host's view of a key. Of several keys with the name, it is the pinned one. */
+  async viewOfKey(name: string): Promise<Routes['GET /v1/keys/{name}']['result']> {
+    const input = { path: { name } };
+    if (this.login === undefined) return this.unchecked('GET /v1/keys/{name}', input);
+    return (await import('../../client/known-names.ts')).viewOfKey(this, input);
+  }
+
   /** Like `invoke`, but believes the serving host. Use it if a false response can do no harm. */
   unchecked<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
     const {

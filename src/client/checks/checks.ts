@@ -5,9 +5,10 @@
  */
 
 import { isPaged } from '../../base/key-page.ts';
-import { confirmedKey } from '../confirmed-key.ts';
+import { confirmedKey, type Lookup } from '../confirmed-key.ts';
 import type { CheckedRoute } from '../declarations.ts';
 import type { HostClient } from '../host-client.ts';
+import { checkListedOrigins } from '../known-names.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { RouteInput, Routes } from '../types.ts';
 import { changeKey } from './key-change.ts';
@@ -27,15 +28,30 @@ const agreeing =
     quorumRead(client, (host) => host.unchecked(route, input), factOf, mayFallBack);
 
 const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
+const verify = agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid);
+
+/** A request to a host that the user has chosen comes without a lookup, and thus an origin check. */
+async function checkChosen(client: HostClient, { path }: Lookup): Promise<void> {
+  if ((await client.witnesses()) === undefined) await confirmedKey(client, { path });
+}
 
 const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
-  'GET /v1/keys': async (client, input) =>
-    isPaged(input.query ?? {})
-      ? (await import('./key-page.ts')).confirmedPage(client, input)
-      : listKeys(client, input),
+  'GET /v1/keys': async (client, input) => {
+    const keys = isPaged(input.query ?? {})
+      ? await (await import('./key-page.ts')).confirmedPage(client, input)
+      : await listKeys(client, input);
+    await checkListedOrigins(client, keys);
+    return keys;
+  },
   'GET /v1/keys/{name}': confirmedKey,
-  'GET /v1/keys/{name}/export': (client, input) => exportKey(client, input, false),
-  'POST /v1/keys/{name}/verify': agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid),
+  'GET /v1/keys/{name}/export': async (client, input) => {
+    await checkChosen(client, input);
+    return exportKey(client, input, false);
+  },
+  'POST /v1/keys/{name}/verify': async (client, input, mayFallBack) => {
+    await checkChosen(client, input);
+    return verify(client, input, mayFallBack);
+  },
   'POST /v1/keys/{name}/refresh': (client, input) =>
     changeKey(client, input, 1, () => client.unchecked('POST /v1/keys/{name}/refresh', input)),
   'POST /v1/keys/{name}/repair': (client, input) =>

@@ -9,8 +9,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { isRetired, type Key, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
-import { checkOrigin } from '../key-origin.ts';
-import { checkOwnedName, pinName, viewOfKey } from '../known-names.ts';
+import { pinName, viewOfKey } from '../known-names.ts';
 import { bestEffortRead, quorumRead } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
@@ -99,9 +98,6 @@ export async function createOwnedKey(client: HostClient, input: Input): Promise<
   const field = mismatchIn(key, body);
   if (field !== undefined)
     throw exists(key, `it differs from the request in: ${field}`).withDetails({ field });
-  // With a link that is not hardened, reading a key pins it despite a warning.
-  const isVerified = client.login?.link.hardened && checkOwnedName(client.login, name, key.keyId);
-  if (!isVerified) await checkOrigin(client, key, body);
-  await pinName(client, name, key, { isConfirmed: trusted !== undefined, isCreated: true });
+  await pinName(client, name, key, { isConfirmed: trusted !== undefined, creation: body });
   return key;
 }

@@ -4,13 +4,21 @@
  * outgoing request, so it has the ID too, and the holders of a guarded key use no other key.
  * @module
  */
+
+import { withOtherPermission } from '../../access/advice.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { type KeyField, keyFieldOf, retryOf } from '../declarations.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
 import { keyPath } from '../key-requests.ts';
 import { KEY_NAME_HEADER } from '../key-selection.ts';
-import { isKeyId, isNameChanged, knownKeyId, ownedKeyId, type PinnedKey } from '../known-names.ts';
+import {
+  isKeyId,
+  isNameChanged,
+  ownedKeyId,
+  type PinnedKey,
+  verifiedKeyId,
+} from '../known-names.ts';
 import { cachedKey, type LookupOptions, lookUpKey } from '../pinned-key.ts';
 import { isUnavailable } from '../retry-policy.ts';
 import { interrupted } from '../signals.ts';
@@ -25,7 +33,7 @@ export interface KeyRequest {
 }
 
 interface Options extends LookupOptions {
-  /** Whether `send` does not need the key. An ID or a pinned owned key then needs no lookup. */
+  /** Whether `send` does not need the key. An ID or a verified owned key then needs no lookup. */
   readonly isIdEnough?: boolean;
 }
 
@@ -50,6 +58,17 @@ function withName(thrown: unknown, reference: string, name: string): unknown {
   const named = (text: string): string => text.replaceAll(reference, name);
   const texts = { ...(why && { why: named(why) }), hint: named(hint) };
   return new BzzzError(code, named(message), { ...texts, details });
+}
+
+/** A host that refuses a lookup suggests `read`, but the permission for the request includes that. */
+function withPermission(error: BzzzError, route: string, name: string): BzzzError {
+  const scope = /^POST \/v1\/(sign|decrypt)\b/.exec(route)?.[1];
+  if (error.code !== 'UNAUTHORISED' || scope === undefined) return error;
+  const permission = `${scope}:${name}`;
+  const hint = withOtherPermission(error.hint, permission);
+  if (hint === error.hint) return error;
+  const why = `you need the permission ${permission}`;
+  return new BzzzError(error.code, error.message, { why, hint, details: { scope } });
 }
 
 /** A host that the user has chosen resolves names itself, except those of pinned owned keys. */
@@ -81,8 +100,9 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   if (isIdEnough && isKeyId(name)) return send(request);
 
   const { signal } = request;
+  const isJoined = retryOf(route) === 'joined';
   const lookUp = async (): Promise<PinnedKey> => {
-    const lookup = lookUpKey(client, login, name, options);
+    const lookup = lookUpKey(client, login, name, { ...options, isUse: isJoined });
     return (signal ? unlessAborted(signal, lookup) : lookup).catch((thrown: unknown) => {
       throw signal?.aborted ? interrupted() : thrown;
     });
@@ -98,9 +118,8 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
     return sendFor(key.reference, key);
   };
 
-  const isJoined = retryOf(route) === 'joined';
   const cached = isJoined ? cachedKey(login, name, options) : undefined;
-  const keyId = cached?.keyId ?? (isJoined && isIdEnough ? ownedKeyId(login, name) : undefined);
+  const keyId = cached?.keyId ?? (isJoined && isIdEnough ? verifiedKeyId(login, name) : undefined);
   if (keyId !== undefined) {
     return (cached ? sendWith(cached) : sendFor(keyId)).catch(async (thrown: unknown) => {
       if (name === keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
@@ -118,10 +137,7 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (isUnavailable(error)) throw error.withDetails({ sent: false });
-    // Every permission for a key includes reading it, so the request will be refused too. Its error
-    // names the permission that the user lacks, and the host audits the attempt.
-    if (error.code === 'UNAUTHORISED') await sendFor(knownKeyId(login, name) ?? name);
-    throw thrown;
+    throw withPermission(error, route, name);
   }
   return sendWith(key);
 }

@@ -172,7 +172,8 @@ export class ClusterClient extends Client {
       );
     };
     // Released programs sign through one reachable host, even with `requireQuorum`.
-    const mayFallBack = !(requireQuorum && isChecked(declared));
+    const isExport = declared === 'GET /v1/keys/{name}/export';
+    const mayFallBack = !(isExport || (requireQuorum && isChecked(declared)));
     return withPinnedKey(client, declared, values, send, { mayFallBack }) as Promise<
       Routes[R]['result']
     >;

@@ -15,7 +15,7 @@ import { identityOf, namedKeys } from '../../client/confirmed-key.ts';
 import { toHex } from '../../client/hex.ts';
 import type { Host } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
-import { checkListedNames } from '../../client/known-names.ts';
+import { checkListedNames, checkListedOrigins } from '../../client/known-names.ts';
 import type { ClusterClient } from '../../client/node/cluster-client.ts';
 import { mayTrustOne } from '../../client/quorum-read.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -68,6 +68,8 @@ const withHint = (error: BzzzError): string => `${errorText(error)}; ${error.hin
 export class RemoteAgent {
   #hosts: readonly HostState[] = [];
   #hasWarned = false;
+  /** The IDs of the offered keys whose origin has been checked, and whether it is verified. */
+  readonly #origins = new Map<string, boolean>();
   readonly #cluster: ClusterClient;
   readonly #deps: RemoteDeps;
 
@@ -146,10 +148,20 @@ export class RemoteAgent {
 
   async #offered(server: string | undefined): Promise<readonly OfferedKey[]> {
     const keys = this.#hosts.flatMap((host) => this.#keysOf(host));
-    const offered = orderKeys([...new Map(keys.map((key) => [key.keyId, key])).values()], server);
-    const warn = (text: string): void => this.#deps.report(`warning: ${text}`);
-    const named = offered.filter((one) => this.#namings(one) >= 2);
-    await checkListedNames({ login: this.#cluster.login, warn }, named, REMEMBERED_NAMES);
+    const views = new Map<string, KeyView>(keys.map((key) => [key.keyId, key]));
+    const offered = orderKeys([...views.values()], server);
+    const listed = offered.flatMap(({ keyId }) => views.get(keyId) ?? []);
+    const client: HostClient = {
+      ...this.#cluster.hostClient(new AbortController().signal),
+      warn: (text) => this.#deps.report(`warning: ${text}`),
+    };
+    const unchecked = listed.filter(({ keyId }) => !this.#origins.has(keyId));
+    const doubtful = await checkListedOrigins(client, unchecked);
+    for (const { keyId } of unchecked) this.#origins.set(keyId, !doubtful.has(keyId));
+    const named = listed.filter((key) => this.#namings(key) >= 2);
+    const isVerified = ({ keyId }: KeyView): boolean => this.#origins.get(keyId) === true;
+    await checkListedNames(client, named.filter(isVerified), REMEMBERED_NAMES);
+    await checkListedNames(client, named);
     return offered;
   }
 

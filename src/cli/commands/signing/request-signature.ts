@@ -72,7 +72,7 @@ async function defaultWaitMs(
   if (!context.showsProgress && (await context.login()) === undefined) return undefined;
   const terminalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : undefined;
   try {
-    const { policy, guard } = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
+    const { policy, guard } = await client.viewOfKey(name);
     if (guard?.approvals) return terminalMs ?? LIMITS.sessionTtlMs;
     return policy === 'approve' ? terminalMs : undefined;
   } catch (thrown) {

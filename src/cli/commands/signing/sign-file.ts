@@ -223,7 +223,7 @@ export async function signFile(
   const create = await prepareSignatureFile(context, dash, options);
   const client = await context.client({ waitForStart: true });
   // A false public key only gives a signature that nobody accepts.
-  const key = await client.unchecked('GET /v1/keys/{name}', { path: { name: signer.key } });
+  const key = await client.viewOfKey(signer.key);
   const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, preimage?: Uint8Array): Promise<Uint8Array> => {
     const response = await requestSignature(

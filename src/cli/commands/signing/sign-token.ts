@@ -138,7 +138,7 @@ export async function signToken(
   const create = await prepareToken(context, dash, options);
   const client = await context.client({ waitForStart: true });
   // A false public key only gives a signature that nobody accepts.
-  const key = await client.unchecked('GET /v1/keys/{name}', { path: { name: signer.key } });
+  const key = await client.viewOfKey(signer.key);
   let response: SignResponse | undefined;
   const line = await create(key, async (message) => {
     response = await requestSignature(

@@ -139,7 +139,7 @@ async function sign(
  * @throws NOT_SUPPORTED unless the key is an ECDSA key.
  */
 async function derEncoder(client: ControlClient, key: string): Promise<(raw: string) => string> {
-  const { suite } = await client.unchecked('GET /v1/keys/{name}', { path: { name: key } });
+  const { suite } = await client.viewOfKey(key);
   checkDerSuite(key, suite);
   // Import lazily, so that other commands start faster.
   const { signatureToDer } = await import('../../../threshold/suites/ecdsa-encoding.ts');
@@ -317,7 +317,7 @@ async function likelyCause(
   signature: Uint8Array,
 ): Promise<string> {
   const { length } = signature;
-  const { suite } = await client.unchecked('GET /v1/keys/{name}', { path: { name: key } });
+  const { suite } = await client.viewOfKey(key);
   if (isDecryptionSuite(suite)) return '';
   const right = SIGNATURE_BYTES[suite];
   if (isEcdsaSuite(suite) && (length === right || isDer(signature, length)))

@@ -59,7 +59,7 @@ export function whileAwaitingConsent<T>(
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {
     self ??= ((await client.invoke('GET /v1/status')) as StatusResponse).peerId;
-    const key = await client.unchecked('GET /v1/keys/{name}', { path: { name } });
+    const key = await client.viewOfKey(name);
     // Ignore changes that other hosts requested.
     const changes = (key.changes ?? []).filter(
       ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),
