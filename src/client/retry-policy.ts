@@ -265,7 +265,7 @@ export function mostTelling(errors: readonly BzzzError[]): BzzzError {
   if (best !== undefined && (errors.length === 1 || rank(best) < 3)) return best;
   return new BzzzError('DAEMON_UNREACHABLE', 'cannot reach any host of the cluster', {
     why: errors.map(({ message, why }) => (why ? `${message}: ${why}` : message)).join('; '),
-    hint: `check the network; if the hosts were replaced, run ${LOGIN_COMMAND} with a new link, or get new tokens`,
+    hint: `check the network; if the hosts were replaced, run ${LOGIN_COMMAND} with a new link (a login file needs --token-file and --out), or get new tokens`,
     details: {
       sent: errors.some(({ details }) => details.sent !== false),
       ...(errors.some(({ details }) => details.connectionRefused) && { connectionRefused: true }),

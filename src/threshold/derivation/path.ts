@@ -34,8 +34,11 @@ export function parsePath(suite: SuiteName, text: string): DerivationPath {
     throw invalid(`it has ${steps.length} steps`, `use at most ${MAX_PATH_STEPS} steps`);
   const path = steps.map(Number);
   if (path.every((index) => index <= MAX_PATH_INDEX)) return path;
+  const subject = path.some(Number.isNaN)
+    ? 'hardened steps'
+    : 'indices this large are hardened, and';
   throw invalid(
-    'hardened steps need the full private key, which no host has',
+    `${subject} need the full private key, which no host has`,
     `use indices from 0 to ${MAX_PATH_INDEX} without ' or h, such as m/0/7`,
   );
 }
