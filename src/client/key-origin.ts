@@ -17,8 +17,16 @@ export interface KeyFacts extends Pick<Key, 'name' | 'keyId' | 'suite' | 'public
   readonly unverifiedHolders?: readonly string[] | undefined;
 }
 
-/** `unconfirmed` means that no host reports the key as unverified, but too few vouch for it. */
-export type Origin = 'verified' | 'unconfirmed' | 'unverified';
+/**
+ * - `assumed`: a witness runs release 0.6, which vouches for every key. The key works, but the check
+ *   must be repeated, because that host may object after its upgrade.
+ * - `unconfirmed`: no host reports the key as unverified, but too few vouch for it.
+ * - `disputed`: one host does, and no other confirms that.
+ */
+export type Origin = 'verified' | 'assumed' | 'unconfirmed' | 'disputed' | 'unverified';
+
+export const isAccepted = (origin: Origin): boolean =>
+  origin === 'verified' || origin === 'assumed';
 
 export interface OriginOptions {
   /** Whether two witnesses agree on the key. Otherwise they cannot vouch for it either. */
@@ -29,48 +37,50 @@ export interface OriginOptions {
   readonly tolerated: readonly Origin[];
 }
 
-export const ANY_ORIGIN: readonly Origin[] = ['unconfirmed', 'unverified'];
+export const ANY_ORIGIN: readonly Origin[] = ['unconfirmed', 'disputed', 'unverified'];
 
-/** The hosts of release 0.6 report no unverified holders, so they vouch for every key. */
 async function askWitnesses(
   client: HostClient,
   { keyId, unverifiedHolders }: KeyFacts,
 ): Promise<Origin> {
   let isDisputed = unverifiedHolders !== undefined;
+  let isAssumed = false;
   const read = async (host: HostClient): Promise<boolean> => {
-    const [{ hardened }, key] = await Promise.all([
+    const [{ hardened, checksOrigin }, key] = await Promise.all([
       // A rollback can undo the hardening.
       host.unchecked('GET /v1/whoami'),
       host.unchecked('GET /v1/keys/{name}', { path: { name: keyId } }),
     ]);
     const vouches = hardened === true && key.status !== 'pending' && !key.unverifiedHolders;
     isDisputed ||= !vouches;
+    isAssumed ||= checksOrigin !== true;
     return vouches;
   };
   try {
-    return (await quorumRead(client, read, (vouches) => vouches)) ? 'verified' : 'unverified';
+    if (!(await quorumRead(client, read, (vouches) => vouches))) return 'unverified';
+    return isAssumed ? 'assumed' : 'verified';
   } catch (thrown) {
     if (toBzzzError(thrown).code === 'INTERRUPTED') throw thrown;
     // A host that fails must not hide the objection of another.
-    return isDisputed ? 'unverified' : 'unconfirmed';
+    return isDisputed ? 'disputed' : 'unconfirmed';
   }
 }
 
 /**
- * Returns whether the origin is verified, and warns if it is not. Reading a key with a link that is not
+ * Returns the origin, and warns if it is not accepted. Reading a key with a link that is not
  * hardened never fails, because the key of a replaced host looks the same, and nobody can vouch for it.
  * @param others how many more keys have the same first holders, for the warning.
- * @throws CONFLICT if the origin is unverified; NO_QUORUM if it is unconfirmed.
+ * @throws CONFLICT if the origin is unverified or disputed; NO_QUORUM if it is unconfirmed.
  */
 export async function checkOrigin(
   client: HostClient,
   key: KeyFacts,
   { isConfirmed, creation, tolerated }: OriginOptions,
   others = 0,
-): Promise<boolean> {
+): Promise<Origin> {
   const { login } = client;
   const { owner, name, keyId } = key;
-  if (login === undefined || owner === undefined) return true;
+  if (login === undefined || owner === undefined) return 'verified';
   const hasWitnesses = (await client.witnesses()) !== undefined;
   const linked = [...login.linkedHosts, ...withoutObservers(login.selectableHosts)];
   const unknown = unverifiedHolders(
@@ -81,23 +91,30 @@ export async function checkOrigin(
         ? linked.some(({ peerId }) => peerId === peer)
         : !key.unverifiedHolders?.includes(peer)),
   );
-  if (unknown.length === 0) return true;
+  if (unknown.length === 0) return 'verified';
   const isHardened = login.link.hardened === true;
   let origin: Origin = key.unverifiedHolders || !isHardened ? 'unverified' : 'unconfirmed';
-  if (hasWitnesses && isHardened && isConfirmed) origin = await askWitnesses(client, key);
-  if (origin === 'verified') return true;
+  if (hasWitnesses && isHardened) {
+    if (isConfirmed) origin = await askWitnesses(client, key);
+    else if (origin === 'unverified') origin = 'disputed';
+  }
+  if (isAccepted(origin)) return origin;
   const subject = others > 0 ? `key ${name} and ${others} more were` : `key ${name} was`;
   const message = `${subject} created by hosts that are not in your link`;
   const why = `one compromised host could have admitted ${unknown.join(', ')} to forge key ${keyId}`;
   if (creation === undefined && (!isHardened || tolerated.includes(origin))) {
     client.warn(escapeText(`${message}; ${why}, so use it only if you know these peer IDs`));
-    return false;
+    return origin;
   }
   if (origin === 'unconfirmed') throw tooFewWitnesses(login);
+  const remedy =
+    origin === 'disputed'
+      ? 'only one host says so, and it may be compromised; start the other hosts, and try again'
+      : UNVERIFIED_REMEDY;
   throw new BzzzError('CONFLICT', message, {
     why: `${why} ${isHardened ? 'before the cluster was hardened' : 'because the link is not hardened'}`,
     hint: isHardened
-      ? UNVERIFIED_REMEDY
+      ? remedy
       : `if you know these peer IDs, for example as replaced hosts, specify the participants ${owner.holders.join(',')}`,
     details: { keyId, unverifiedHolders: unknown },
   });

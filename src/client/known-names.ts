@@ -13,6 +13,7 @@ import { hostClock } from './host-clock.ts';
 import {
   ANY_ORIGIN,
   checkOrigin,
+  isAccepted,
   type KeyFacts,
   type Origin,
   type OriginOptions,
@@ -215,14 +216,15 @@ export async function pinName(
   // Signing must survive an outage, and an upgrade of a program that has already pinned its key.
   let tolerated: readonly Origin[] = isUse ? ['unconfirmed'] : [];
   if (isId || (isUse && before === keyId)) tolerated = ANY_ORIGIN;
-  const isVerified =
-    wasVerified(login, key) ||
-    (await checkOrigin(client, key, { isConfirmed, creation, tolerated }));
+  const origin = wasVerified(login, key)
+    ? 'verified'
+    : await checkOrigin(client, key, { isConfirmed, creation, tolerated });
+  const isVerified = isAccepted(origin);
   if (before !== undefined && before !== keyId) client.warn(changedNameText(name, before, keyId));
   const pinned = pinOf(isVerified);
   // A new pin would turn a later refusal into a warning.
   if (!isConfirmed || (!isVerified && before !== keyId && login.link.hardened)) return pinned;
-  if (hasWitnesses) await rememberKey(login, key, isVerified);
+  if (hasWitnesses) await rememberKey(login, key, origin === 'verified');
   if (!isId) await rememberName(login, name, key);
   cacheOf(login).set(name, pinned);
   return pinned;
@@ -251,7 +253,8 @@ export async function checkListedOrigins(
   for (const group of groups.values()) {
     const first = group.findIndex((key) => !wasVerified(facts, key));
     const key = group[first];
-    if (key === undefined || (await checkOrigin(client, key, options, group.length - 1))) continue;
+    if (key === undefined) continue;
+    if (isAccepted(await checkOrigin(client, key, options, group.length - 1))) continue;
     for (const { keyId } of group.slice(first)) doubtful.add(keyId);
   }
   return doubtful;

@@ -329,8 +329,8 @@ export interface Connector {
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature>;
   /**
    * Reads the signature at an address that `sign` returned. A login verifies it. With a host token,
-   * check `verified` or pass the message. The mock knows only the results of its own client, and
-   * their `record` is empty.
+   * check `verified` or pass the message. Check that `keyId` and `path` are the ones that you expect.
+   * The mock knows only the results of its own client, and their `record` is empty.
    */
   result(address: string, options?: ResultOptions): Promise<Result>;
   /**

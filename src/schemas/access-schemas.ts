@@ -31,6 +31,10 @@ export const whoami = z.strictObject({
   clusterId: hex,
   clusterName: z.string(),
   hardened: z.boolean().optional(),
+  checksOrigin: z
+    .boolean()
+    .optional()
+    .meta({ description: "Whether this host reports a key's `unverifiedHolders`" }),
   removed: z
     .array(peerId)
     .optional()

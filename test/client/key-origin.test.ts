@@ -111,6 +111,26 @@ it('refuses it on the word of a host that the user has chosen', async () => {
   expect(await client.createKey('k')).toMatchObject({ keyId: KEY.keyId });
 });
 
+it('repeats the check of a key for which hosts of release 0.6 have vouched', async () => {
+  const { client, library, hosts, report, warnings } = await setUp(true);
+  report({});
+  for (const host of hosts) host.checksOrigin = false;
+  await client.createKey('k');
+  expect([ownedKeyId(client.login, 'k'), warnings]).toEqual([KEY.keyId, []]);
+  report({ unverifiedHolders: [FORMER] });
+  for (const host of hosts) host.checksOrigin = true;
+  await expect(library().createKey('k')).rejects.toMatchObject(REFUSED);
+  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject(REFUSED);
+});
+
+it('does not advise forgetting a key on the word of one host', async () => {
+  const { client, hosts, report } = await setUp(true);
+  report({}, hosts.slice(1));
+  deny(hosts[2]!, KEY.keyId);
+  const refusal = { ...REFUSED, hint: expect.stringContaining('only one host') };
+  await expect(client.key('k')).rejects.toMatchObject(refusal);
+});
+
 it('accepts the key of a former host if two witnesses of a hardened cluster vouch for it', async () => {
   const { client, hosts, report, warnings } = await setUp(true);
   report({}, hosts.slice(1));

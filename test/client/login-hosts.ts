@@ -41,6 +41,8 @@ export class FakeHost {
   /** The hosts that this one reports. */
   view: readonly HostAddress[] = [];
   members: readonly HostAddress[] | undefined;
+  /** False for a host of release 0.6. */
+  checksOrigin = true;
   /** The former members. Only the hosts of a hardened cluster report them. */
   removed: readonly string[] | undefined;
   delay = async (): Promise<void> => undefined;
@@ -151,6 +153,7 @@ export class FakeHost {
       hosts: this.view,
       members: this.members ?? this.view,
       ...(this.removed && { hardened: true, removed: this.removed }),
+      ...(this.removed && this.checksOrigin && { checksOrigin: true }),
     };
   }
 }

@@ -1,9 +1,11 @@
 /** The keys of users with `keys:PREFIX`, against a compromised host. */
+
 import { expect, it, vi } from 'vitest';
 import { completeRequest } from '../../src/mpc/protocols/dkg/ownership.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { forever, type TestNode, until } from '../mpc/service/cluster.ts';
 import { idsOf } from '../mpc/service/key-fixture.ts';
+import { listsOf } from '../mpc/service/users-fixture.ts';
 import { FORGERIES, World } from './owned/world.ts';
 
 const name = 'customer-1';
@@ -55,6 +57,32 @@ it('gives the name to an aborted key if no retry has taken it for ten minutes', 
   await a.party.sessions.cancel(retry);
   await until('it has the name', () => [a, b].every((node) => namedLater(node)[0] === keyId));
   expect(a.deps.keyring.byName(name)).toEqual([]);
+});
+
+it('does not let a forged ordinary key take the name from such a key', async () => {
+  const world = await World.start(3);
+  const { faulty, cluster } = world;
+  const { deps, clock } = world.honest[0]!;
+  const owned = await world.completeInSecret({ name });
+  const mole = await world.join();
+  const participants = idsOf([faulty, mole]);
+  cluster.net.tamper = ({ from, to }) =>
+    participants.includes(from!) === participants.includes(to!) ? 'pass' : 'drop';
+  // The two hosts ignore the prefix.
+  for (const node of [faulty, mole]) {
+    const current = listsOf(node).current!;
+    const users = current.list.users.filter((user) => user.name !== 'shop');
+    const list = { ...current.list, users };
+    vi.spyOn(listsOf(node), 'current', 'get').mockReturnValue({ ...current, list });
+  }
+  const request = { name, suite: 'ed25519', threshold: 2, participants };
+  const forged = await faulty.party.createKey(request, forever());
+  const { keyId } = (await deps.keyring.add(owned)).entry.key;
+  vi.spyOn(clock, 'wallMs').mockReturnValue(clock.wallMs() + 660_000);
+  await deps.keyring.add(faulty.deps.keyring.get(forged.keyId).certificate);
+  const named = deps.keyring.byName(name).map(({ key }) => key.keyId);
+  vi.restoreAllMocks();
+  expect(named).toEqual([keyId]);
 });
 
 it('creates an interrupted name once its silent holder is removed', async () => {

@@ -74,6 +74,7 @@ function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
     ...link,
     members: membersOf(node),
     ...(link.hardened && {
+      checksOrigin: true,
       removed: [...node.roster.view.formerMembers.keys()].slice(-LIMITS.rosterMembers),
     }),
   };

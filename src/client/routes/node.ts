@@ -788,6 +788,7 @@ export interface NodeRoutes {
       clusterId: string;
       clusterName: string;
       hardened?: boolean;
+      checksOrigin?: boolean;
       removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
@@ -810,6 +811,7 @@ export interface NodeRoutes {
       clusterId: string;
       clusterName: string;
       hardened?: boolean;
+      checksOrigin?: boolean;
       removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
       members: { peerId: string; name: string }[];
