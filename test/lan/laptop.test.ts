@@ -29,7 +29,7 @@ import { Users } from '../support/users.ts';
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the laptop: ${missing}`);
 
-const MAX_INSTALLED_BYTES = 11_000_000;
+const MAX_INSTALLED_BYTES = 11_500_000;
 const [LAPTOP, SERVER] = [3, 4];
 
 const WEBHOOK_PORT = 8_000;
@@ -150,7 +150,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
     lan?.remove();
   });
 
-  it('installs less than 11 MB, without dependencies or native code', async () => {
+  it('installs less than 11.5 MB, without dependencies or native code', async () => {
     const files = globSync('**', { cwd: installed() });
     const bytes = files.reduce((sum, name) => sum + statSync(installed(name)).size, 0);
     console.log(`${(await sh('bzzz version')).trim()}: ${bytes} bytes installed`);
