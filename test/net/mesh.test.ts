@@ -73,12 +73,15 @@ describe('members', () => {
     await until('they are connected', () => meshed([ada, ben]));
   });
 
-  it('connect to a member that they know only from announcements', async () => {
+  it('connect to a member that is not their bootstrap peer, and record its announced address', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ben)] });
     await until('a mesh of three', () => meshed([ada, ben, cyd]));
-    expect(cyd.network.peers().find((p) => p.peerId === ada.peerId)?.sources).toContain('announce');
+    // The DHT may supply the address before the announcement arrives.
+    const sources = () => cyd.network.peers().find((p) => p.peerId === ada.peerId)?.sources ?? [];
+    await until('the announcement', () => sources().includes('announce'));
+    expect(sources()).not.toContain('bootstrap');
   });
 
   it('keep a single connection after a simultaneous dial', async () => {
