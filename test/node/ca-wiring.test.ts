@@ -5,7 +5,7 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, expect, it, vi } from 'vitest';
 import { openSnapshot } from '../../src/backup/snapshot/read.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { CA_TABLE } from '../../src/ca/state/rows.ts';
@@ -31,13 +31,15 @@ expect(restored.code, restored.stderr).toBe(0);
 const { manifest, chain } = await openSnapshot(file);
 const store = await openStore(paths.db, 'existing');
 const env = { self: manifest.savedBy, clock: systemClock, random: systemRandom, log: quietLogger };
-const keyring = await Keyring.open({
-  ...env,
-  kv: store.root.sub('keys'),
-  clusterId: manifest.clusterId,
-  wallMs: Date.now,
-  roster: () => chain.view,
-});
+const openKeyring = (kv) =>
+  Keyring.open({
+    ...env,
+    kv,
+    clusterId: manifest.clusterId,
+    wallMs: Date.now,
+    roster: () => chain.view,
+  });
+const keyring = await openKeyring(store.root.sub('keys'));
 const diskRollbacks = new DiskRollbacks({ ...env, emit() {}, voters: () => [] });
 const network = { direct: { handle() {}, onPeer() {} }, announcer: { onChange() {} } };
 const deps = { ...env, store, files: { paths }, keyring, network, diskRollbacks };
@@ -66,6 +68,21 @@ it('restores the CAs with their lists, and makes them wait', () => {
 it('keeps older releases from opening the data', async () => {
   await lowerFormat(store.root, formatFile(paths.db), 'recovery');
   expect(await readFormat(formatFile(paths.db))).toBe(3);
+});
+
+it('finds a new CA whose key is still being written', async () => {
+  const kv = store.root.sub('slow-keys');
+  const slow = await openKeyring(kv);
+  const others = await openAuthorities({ ...deps, keyring: slow } as never);
+  const batch = kv.batch.bind(kv);
+  let found: Promise<unknown> | undefined;
+  vi.spyOn(kv, 'batch').mockImplementation((...args) => {
+    found ??= others.get(keyId).then(({ state }) => state.key.name, String);
+    return batch(...args);
+  });
+  await slow.add(keyring.get('tls').certificate, { createdAtMs: Date.now() });
+  expect(await found).toBe('tls');
+  await others.stop();
 });
 
 it("waits after a rollback of this host's disk", async () => {

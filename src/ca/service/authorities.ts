@@ -66,6 +66,8 @@ export class Authorities implements AuthorityPort {
 
   /** Waits until the key's latest configuration has been applied. @throws NOT_FOUND. */
   async get(keyId: KeyId): Promise<Authority> {
+    // The first request to a new CA can arrive before this holder has stored the key.
+    if (!this.#open.has(keyId)) await this.#deps.keyStored?.(keyId);
     await this.#queue.idle();
     const authority = this.#open.get(keyId);
     if (authority !== undefined) return authority;

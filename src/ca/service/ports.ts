@@ -34,6 +34,8 @@ export interface CaDeps extends Env, CaStateDeps {
   /** The other members that are connected. */
   readonly peers: () => readonly PeerId[];
   readonly keys: () => readonly ManagedKey[];
+  /** Waits until a key that this host is still writing to disk is in `keys`. */
+  readonly keyStored?: (keyId: KeyId) => Promise<void>;
   /** Runs threshold signing. This host's clearance has stored the result when it resolves. */
   readonly sign: (request: CaSignRequest, signal: AbortSignal) => Promise<Uint8Array>;
   /**
