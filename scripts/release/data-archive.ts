@@ -36,6 +36,7 @@ const RULED_KEYS: Readonly<Record<string, string>> = {
   tls: "--suite ecdsa-p256 --allow 'x509:dns=*.lab,max=90d,purpose=server'",
   jwt: '--allow jws:iss=lab,max=1h',
   ssh: '--allow ssh-cert:principal=deploy,max=8h',
+  derived: "--allow 'raw:path=m/0/*'",
 };
 
 /** Each suite has a key that is named after it. */
@@ -60,6 +61,7 @@ const SETUP: readonly string[] = [
   'bzzz key refresh ed25519',
   'bzzz key refresh compacted',
   'bzzz key create delegated --suite ecdsa-secp256k1 --threshold 2 --role persistent=3 --role delegate=1',
+  'bzzz sign derived --path m/0/7 --message kept --json | jq -er .signature > derived.sig',
   'echo first | bzzz put locks/decided - --if-version 0',
   "echo one | bzzz put 'notes/Küche 1.md' - --ack quorum",
   "echo two | bzzz put 'notes/Küche 1.md' - --ack quorum",
@@ -114,6 +116,8 @@ const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
   { host: 2, args: ['key', 'export', 'jwt', '--format', 'jwks'] },
   { host: 2, args: ['key', 'export', 'ecdsa-secp256k1', '--format', 'xpub'] },
   { host: 2, args: ['key', 'export', 'x25519', '--format', 'age'] },
+  { host: 2, args: ['key', 'export', 'ed25519', '--format', 'solana', '--path', 'm/0/7'] },
+  { host: 2, args: ['key', 'export', 'secp256k1-tr', '--format', 'taproot', '--path', 'm/0/7'] },
 ];
 
 const COMMANDS: readonly ExpectedCommand[] = [
@@ -167,6 +171,11 @@ const SCRIPTS: NonNullable<Expected['scripts']> = [
     host: 2,
     script:
       'bzzz cert issue --ca addressed --csr ip.csr --days 30 --out ip.crt; openssl verify -CAfile addressed.crt -verify_ip 10.0.0.7 ip.crt',
+  },
+  {
+    host: 0,
+    script:
+      'bzzz sign derived --path m/0/7 --message kept --json | jq -r .signature | cmp - derived.sig; bzzz sign derived --path m/0/8 --message today',
   },
   { host: 2, script: 'echo second | bzzz put locks/decided - --if-version 1' },
   {
