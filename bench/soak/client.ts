@@ -1,6 +1,6 @@
 /**
- * A client that fails over as docs/reference/cli.md recommends: if a host is down, unresponsive or
- * temporarily unable to serve a request, it retries on another host.
+ * A client that fails over as docs/reference/guarantees.md recommends: if a host is down,
+ * unresponsive or temporarily unable to serve a request, it retries on another host.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';

@@ -1,5 +1,5 @@
 # Delegates keep key shares in memory for a few minutes and have no persistent volume (see
-# docs/reference/signing-policy.md). Each pod joins as a new host and leaves the cluster when it stops.
+# docs/concepts/threshold-signing.md). Each pod joins as a new host and leaves the cluster when it stops.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

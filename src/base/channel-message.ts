@@ -33,6 +33,7 @@ export type ChannelEvent =
   /**
    * The subscriber was too slow and lost `missed` messages. Without `missed`, it may have lost any
    * number: between the hosts if `upstream` is set, and otherwise while it reconnected.
+   * With `upstream`, the lost message may belong to another channel, or may still arrive.
    */
   | { readonly kind: 'lagged'; readonly missed?: number; readonly upstream?: true };
 

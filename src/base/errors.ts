@@ -142,7 +142,7 @@ export const ERRORS = {
   ]),
   NOT_SUPPORTED: kind(2, 501, [
     'one of the hosts runs a version of bzzz that does not support this operation',
-    'upgrade bzzz on all hosts; see CHANGELOG.md for the features of each version',
+    'upgrade bzzz on all hosts; see docs/how-to/upgrade.md',
   ]),
   NOT_DECRYPTABLE: kind(2, 400, [
     'the ciphertext was modified, is for an unknown key, or has a different label or associated data',
@@ -260,7 +260,8 @@ export const ERRORS = {
     'run `bzzz invite` on a voter of this cluster to create a new invitation',
   ]),
   WRONG_PASSPHRASE: kind(7, 403, [
-    'the file was encrypted with a different passphrase',
+    'the file was encrypted with a different passphrase; data from release 0.4 or earlier also ' +
+      'needs the white space that its passphrase had',
     'check that BZZZ_KEY_PASSPHRASE_FILE points to the correct file',
   ]),
   UNAUTHORISED: kind(7, 403, [

@@ -26,7 +26,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'The daemon is starting, overloaded or at a resource limit, or it failed to run its checks.',
   'daemon-old': 'The daemon was not restarted after an upgrade.',
   'no-cluster': 'This host is not a cluster member.',
-  'open-files': 'The daemon is out of file descriptors. See docs/how-to/troubleshooting.md.',
+  'open-files':
+    "The daemon is out of file descriptors. Run `doctor` as root or as the daemon's user, so that it can inspect the process. See docs/how-to/troubleshooting.md.",
   disk: 'Disk writes fail or hang.',
   'election-stopped':
     'This host stopped taking part in elections. After a failed write, it resumes once the disk is writable. After any other error, restart the daemon.',
@@ -100,7 +101,9 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'key-unprotected':
     "A holder or another persistent member is not on this host's recovery list, or a holder does not seal its share.",
   'snapshot-failed':
-    "This host's last automatic snapshot failed or was incomplete, or its disk is not mounted. See docs/how-to/back-up.md.",
+    "This host's last automatic snapshot failed or was incomplete, or its disk is not mounted. " +
+    'The host retries within an hour. It notices an unmounted disk within a minute, or within an ' +
+    'hour with an automounter or in a container. See docs/how-to/back-up.md.',
   'no-snapshot':
     'The host has a recovery list, but no snapshot has the current keys. A host that is about to save one automatically reports neither this nor the three findings about backups.',
   'snapshot-old': 'The newest snapshot is over two days old.',
@@ -204,7 +207,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'disk-elsewhere':
     'Another host reports that its disk is full, failing or stalled. See docs/how-to/troubleshooting.md.',
   'slow-host':
-    'Another host completes requests much more slowly than the others. See docs/how-to/troubleshooting.md.',
+    'Another host completes requests much more slowly than the others. A host reports none while it sends no requests, if it has only one peer, or if all its peers are equally slow. See docs/how-to/troubleshooting.md.',
   'slow-handshake':
     'Another host accepts connections, but does not complete the handshake in time.',
   'high-latency': 'The round-trip time to another host is 250 ms or more.',

@@ -25,7 +25,8 @@ export type Routes = ClusterRoutes & KeysRoutes & NodeRoutes & RecordsRoutes & S
 export interface ConnectorOptions {
   /**
    * `real` uses the daemons, `hybrid` adds an offline fallback (cached reads and queued writes),
-   * and `mock` uses an in-memory daemon. @default hybrid
+   * and `mock` uses an in-memory daemon. Each mock client has its own, so two clients share no keys
+   * or files. @default hybrid
    */
   readonly backend?: Backend | undefined;
   /**

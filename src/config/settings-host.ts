@@ -232,7 +232,10 @@ export const HOST = {
     'BZZZ_SNAPSHOT_DIR',
     is.autoOrOff(is.path),
     'auto',
-    'Directory in which this host saves a snapshot of the cluster daily and after key changes, off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery list and otherwise off',
+    'Directory in which this host saves a snapshot of the cluster daily and after key changes, ' +
+      'off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery ' +
+      'list and otherwise off. Between two snapshots, the host waits at least 50 seconds for ' +
+      'every 1,000 keys',
     { live: true },
   ),
   snapshotKeep: defineSetting(
@@ -240,7 +243,9 @@ export const HOST = {
     'BZZZ_SNAPSHOT_KEEP',
     is.integer(1, 1_000),
     14,
-    'Number of complete automatic snapshots to keep',
+    'Number of complete automatic snapshots to keep, preferring the last of each day. Old ones ' +
+      'are deleted only after a complete one is saved. Until then, the first and last ' +
+      'incomplete ones also stay',
     { live: true },
   ),
   acme: defineSetting(

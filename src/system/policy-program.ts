@@ -1,6 +1,6 @@
 /**
  * Runs the policy program, the operator's executable that approves or refuses signing requests
- * (docs/reference/signing-policy.md).
+ * (docs/how-to/policy-program.md).
  *
  * Each request starts one process, which reads the request from standard input and responds with
  * its exit code. It runs in the root directory with an empty environment. After 2 s it is killed

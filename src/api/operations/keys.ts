@@ -129,6 +129,10 @@ const createKey = operation({
 
 const createOwnedKey = operation({
   summary: "Create a key under one of the user's prefixes, or return it if it exists",
+  description:
+    'Through `bzzz agent --api` with a login, `POST /v1/keys` does the same for such a name. All ' +
+    'holders must be online, because with only two of three shares, one faulty host could ' +
+    'destroy the key.',
   // The holders require the prefix in any case.
   scope: 'operate',
   users: { with: 'key' },

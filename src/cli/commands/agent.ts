@@ -153,7 +153,10 @@ export function addAgent(program: Command, act: Act): void {
     )
     .option('--api', 'Serve the HTTP API as the logged-in user, for programs in any language')
     .option('--transit', "Serve Vault's transit API, for SOPS, Vault, OpenTofu and cosign")
-    .option('--state <dir>', "Keep the agent's token and any certificate in this directory")
+    .option(
+      '--state <dir>',
+      "Keep the agent's token and any certificate in this directory (ca.pem never expires)",
+    )
     .option(
       '--shell <shell>',
       'Shell syntax: sh, bash, zsh, csh or fish (default: detected from $SHELL)',

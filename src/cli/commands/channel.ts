@@ -128,6 +128,13 @@ export function addChannel(program: Command, act: Act): void {
     .argument('<name>', 'Channel name')
     .argument('[args...]', 'Arguments for the --exec program')
     .option('--exec <program>', 'Program to run for each message, with the message on stdin')
+    .addHelpText(
+      'after',
+      `
+A warning about lost messages does not run the --exec program. A host cannot know the channel
+of a lost message, so it warns all its subscribers, and a delayed message can still arrive
+after the warning.`,
+    )
     .action(
       act<{ readonly exec?: string }>((context, { exec }, [name = '', ...args]) =>
         subscribe(

@@ -299,6 +299,7 @@ export function addKeyExchange(key: Command, act: Act): void {
     .command('share')
     .description("Move a delegate host's key share to a file, for use with `sign --share`")
     .examples('bzzz key share release --out release.share')
+    .addHelpText('after', '\nThe file also signs at every derivation path of the key.')
     .argument('<name>', 'Key name or ID')
     .requiredOption('--out <file>', 'File to create (mode 0600)')
     .action(act<{ out: string }>((context, { out }, [name = '']) => takeShare(context, name, out)));

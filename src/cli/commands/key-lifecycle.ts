@@ -136,6 +136,12 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .description('Rotate the shares of a key, keeping the same holders and public key')
     .examples('bzzz key refresh release')
     .argument('<name>', 'Key name or ID')
+    .addHelpText(
+      'after',
+      `
+If a refresh or reshare is interrupted, for example by a holder's restart, the holders converge
+on either the old or the new epoch when they reconnect.`,
+    )
     .action(act((context, _o, [name = '']) => change(context, name, 'refresh', {})));
   key
     .command('reshare')

@@ -228,6 +228,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
       'after',
       '\nFor the system service, run it as root with --generate or --file. It seals the passphrase\n' +
         'to the TPM if there is one, and restarts the service, which encrypts its shares and identity.\n' +
+        'If your own drop-in passed an earlier passphrase, remove those lines afterward.\n' +
         '\nFor your own daemon, stop it first. The current passphrase is read from the file that\n' +
         'BZZZ_KEY_PASSPHRASE_FILE specifies. Point that setting to the new file afterward.\n' +
         '\nExisting backups keep their passphrase.',

@@ -18,7 +18,7 @@ import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, repeated } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 import { recoveryPlanText, recoveryResultText } from './texts/key-recovery.ts';
-import { PIPING_HELP } from './texts/recovery-key-help.ts';
+import { PIPING_HELP, SEVERAL_KEYS_HELP } from './texts/recovery-key-help.ts';
 
 interface Options {
   readonly all?: boolean;
@@ -320,5 +320,6 @@ export function addKeyRecover(key: Command, act: Act): void {
         'the shares of its own file for an hour. A key that you stopped stays stopped.',
     )
     .addHelpText('after', PIPING_HELP)
+    .addHelpText('after', SEVERAL_KEYS_HELP)
     .action(act<Options>((context, options, [name]) => recover(context, name, options)));
 }

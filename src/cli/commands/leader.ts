@@ -139,6 +139,9 @@ leadership back for a minute, which doubles with each further failure, up to 15 
 With --token-file, the command follows the token's host, and the program does not receive the
 token. The scope read is enough to follow, but failover needs operate.
 
+If the host loses leadership or its daemon stops responding, the command stops the program, and
+waits until the host leads again. It ignores Ctrl-Z.
+
 When the program exits, the command stops its descendants, and exits with its code, or 128
 plus its signal. If the command is killed, a watchdog process stops the program.`,
     )

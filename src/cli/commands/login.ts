@@ -69,7 +69,10 @@ export function addLogin(program: Command, act: Act): void {
     .addOption(credential('--browser', 'Sign in at the identity provider', 'sshKey'))
     .addOption(credential('--issuer <url>', 'Sign in at this identity provider', 'sshKey'))
     .addOption(credential('--client <id>', 'Client ID at the identity provider', 'sshKey'))
-    .option('--redirect-uri <url>', 'Loopback URL that is registered at the identity provider')
+    .option(
+      '--redirect-uri <url>',
+      'Loopback URL registered at the provider; sent as typed, with a free port if it has none',
+    )
     .option('--client-secret-file <file>', 'File with the client secret, if the provider needs one')
     .addOption(
       credential(

@@ -112,6 +112,13 @@ export function addNode(program: Command, act: Act): void {
     .option('--watch', 'Refresh the output every second')
     .option('--ready', 'Exit with code 1 if this host is not ready')
     .option('--lost <hosts>', 'Also list the steps that replace these hosts (comma-separated)')
+    .addHelpText(
+      'after',
+      `
+A new host starts out ready, so an orchestrator can start hosts one at a time. A host stops being
+ready after 45 seconds connected to no other host, or to fewer than half of the online persistent
+hosts. docs/how-to/troubleshooting.md lists the other checks.`,
+    )
     .action(act<StatusOptions>((context, options) => status(context, options)));
   program
     .command('peers')
@@ -120,6 +127,12 @@ export function addNode(program: Command, act: Act): void {
     .option(
       '--can <features>',
       'Show only hosts that have all of these suites, roles or protocols (comma-separated)',
+    )
+    .addHelpText(
+      'after',
+      `
+TERM is the highest election term that a host has reported, and LAG is the number of roster
+epochs by which it is behind.`,
     )
     .action(act<{ can?: string }>((context, options) => peers(context, options)));
 

@@ -10,7 +10,7 @@ import { settingOptions } from '../terminal/setting-options.ts';
 import type { RehearseFlags } from './snapshot-rehearse.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
 import type { VerifyFlags } from './snapshot-verify.ts';
-import { OFF_CLUSTER_HELP, PIPING_HELP } from './texts/recovery-key-help.ts';
+import { OFF_CLUSTER_HELP, PIPING_HELP, SEVERAL_KEYS_HELP } from './texts/recovery-key-help.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
@@ -22,7 +22,9 @@ export function addSnapshot(program: Command, act: Act): void {
     .examples('bzzz snapshot save lab.snap')
     .addHelpText(
       'after',
-      '\nTo save a snapshot on your own machine, if `sudo` needs no password:\n  ssh HOST sudo bzzz snapshot save - > FILE',
+      '\nTo save a snapshot on your own machine, if `sudo` needs no password:\n' +
+        '  ssh HOST sudo bzzz snapshot save - > FILE\n' +
+        'Use a new FILE. Redirected output overwrites it even if it could restore more.',
     )
     .argument('<file>', 'File to create or replace (mode 0600), or - for stdout')
     .action(
@@ -114,7 +116,8 @@ more than the snapshot, and you can delete it.`,
     .option('--strict', 'Refuse a roster or key rules that one host could have forged')
     .option('--force', "Move this host's existing data aside")
     .option(...YES)
-    .addHelpText('after', PIPING_HELP);
+    .addHelpText('after', PIPING_HELP)
+    .addHelpText('after', SEVERAL_KEYS_HELP);
   settingOptions(restore, ['keyPassphraseFile']).action(
     act<RestoreFlags>(async (context, flags, [file = '']) =>
       (await import('./snapshot-restore.ts')).runRestore(context, file, flags),

@@ -323,6 +323,12 @@ export function addTokens(program: Command, act: Act): void {
     .description("Print this host's TLS certificate in PEM format")
     .examples('bzzz token certificate --out attic.pem')
     .option('--out <file>', 'Write the certificate to a file')
+    .addHelpText(
+      'after',
+      "\nUnless BZZZ_HTTP_CERT is set, this is the certificate of the host's own CA, which\n" +
+        'never expires. The daemon reissues its server certificate automatically. A copy of the\n' +
+        'CA certificate from 0.5 or earlier expires in 2049.',
+    )
     .action(act<{ out?: string }>((context, { out }) => certificate(context, out)));
   tokens
     .command('ls')

@@ -16,7 +16,7 @@ export const JSON_OUTPUT: HelpTable = {
         ],
         [
           'audit --cluster',
-          "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `user` is null for a token or a dispute. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs.",
+          "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `callers` has each client that a host names, and `disputed` is true if they differ. `user` is null for a token or a dispute. `hosts` has each attesting host with its `outcome`, and `entries` their audit entries. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs.",
         ],
         ['audit archive', '{file, rows, first, last}'],
         ['doctor', 'With a login, it adds `hosts`.'],

@@ -26,7 +26,9 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly anyHost?: boolean | undefined;
   /**
    * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
-   * confirms it, or has confirmed the same key before. Exports, encryption and changes always need that. @default false
+   * confirms it, or has confirmed the same key before. Exports, encryption and changes always
+   * need that. Even with this option, `sign` and `decrypt` use a key that only one host reports,
+   * with a warning. @default false
    */
   readonly requireQuorum?: boolean | undefined;
   /**

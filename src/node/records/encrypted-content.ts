@@ -135,7 +135,7 @@ export async function requireEncryptedFor(at: string, source: Source): Promise<S
       ? 'the content is not encrypted'
       : `the content is encrypted for ${preamble.at}`;
   throw new BzzzError('BAD_REQUEST', `cannot write to ${at} with readers=some: ${found}`, {
-    hint: 'encrypt the content with `bzzz put ADDRESS --for HOST,...` (the format is described in docs/reference/ucxl-api.md)',
+    hint: 'encrypt the content with `bzzz put ADDRESS --for HOST,...` (see docs/reference/ucxl-api.md)',
   });
 }
 

@@ -25,7 +25,9 @@ intermediate in a PEM file is replaced if the hosts have a later one.
 such renewal, \`.NAME.loaded\` beside the certificate has the serial number for which the program
 last succeeded. The program runs whenever the certificate has another, even if you replaced it
 yourself. If that file is a symbolic link, read-only or has other content, the program runs only
-right after a renewal.`;
+right after a renewal.
+
+--quiet prints the file name only after a renewal.`;
 
 const MAX_DAYS = 36_500;
 

@@ -30,6 +30,12 @@ A revocation that would expire before its certificate does not count.
 The command names holders that did not respond. If certificates may be missing, it warns and
 sets \`isComplete\` to false, but exits with 0.`;
 
+const SSH_NOTES = `
+By default, the certificate has those of ssh-keygen's five permit- extensions that the rules
+allow. If the rules require a command or source, it has the first allowed command and every
+allowed source. If they list no principal, the principal is the certificate's identity.
+Time spent waiting for approval counts toward --ttl.`;
+
 const addIssuanceOptions = (command: Command): Command =>
   command
     .option('--names <list>', "Names that an X.509 CA may certify, such as '*.lab'", commaList)
@@ -88,7 +94,8 @@ export function addManagedCommands(cert: Command, act: Act): void {
       'after',
       '\nThe key keeps its rules, unless --names, --principals or --allow replace them.\n' +
         'Operators on a threshold of the holders must approve the change, which is permanent.\n' +
-        'If the command ends before they have, run it again.',
+        'The files are checked before the proposal, and uploaded after its approval.\n' +
+        'If the command ends before that, run it again. Also repeat it to add further files.',
     )
     .action(
       act<AdoptOptions>(async (context, options, [key = '', files = []]) =>
@@ -142,6 +149,7 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .option('--host', 'Issue a host certificate for --public-key')
     .option('--out <file>', 'File for the certificate, or - for stdout (default: NAME-cert.pub)')
     .option('--meta <text>', 'Unsigned note for approvers and policy programs')
+    .addHelpText('after', SSH_NOTES)
     .action(
       act<SshOptions>(async (context, options, [ca = '']) =>
         (await import('./ssh.ts')).issueSsh(context, ca, options),

@@ -288,6 +288,7 @@ export function addFinding(program: Command, act: Act): void {
 The --exec program runs for the current version, unless you specify --from, and then for each
 new one. Versions that are superseded during a run are skipped. It runs without a shell, once
 the content is complete. Put -- before arguments that start with a hyphen.
+If the program fails, it runs again only for the next version, unless you specify --retry.
 
 BZZZ_ADDRESS, BZZZ_PATH, BZZZ_VERSION, BZZZ_KIND and BZZZ_PIN describe the version. BZZZ_PIN is
 the content hash, and is empty for a deletion.`,

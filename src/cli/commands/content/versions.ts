@@ -181,5 +181,10 @@ export function addVersions(program: Command, act: Act): void {
     .option('--limit <n>', 'Maximum number of versions to show (up to 1000)')
     .option('--before <n>', 'Show only versions before version n')
     .option(...CONSISTENT)
+    .addHelpText(
+      'after',
+      `
+A size of "dropped" means that this host has pruned the content. Other hosts may still have it.`,
+    )
     .action(act<HistoryFlags>((context, options, [path = '']) => history(context, path, options)));
 }

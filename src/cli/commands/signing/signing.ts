@@ -419,13 +419,18 @@ Not supported: RSA, DSA, Ed448, FIDO and OpenPGP ECDSA keys, SSH certificates, \
 
 Every key in the key file is trusted. In allowed_signers, the options are enforced, but any
 principal is accepted; to require one, use \`ssh-keygen -Y verify -I\`. Only the first minisign,
-signify or SSH signature in a file is checked.
+signify or SSH signature in a file is checked. Keys in comments, such as lines that start
+with #, are ignored.
 
 One valid OpenPGP signature is enough if the others are from unknown, expired, revoked or
 unsupported keys. A signature made before its key expired, was superseded or was retired is
 valid, with a warning. Any other revocation invalidates all signatures. A signature dated in
 the future is invalid, and SHA-1 is not supported. If a key's expiration date was extended,
-append an earlier export of the key to the key file to verify older signatures.`,
+append an earlier export of the key to the key file to verify older signatures.
+
+Copies of an OpenPGP key are merged, and a revocation applies wherever it appears in the key
+file. A corrupt block invalidates the whole file. A key must be valid by the rules of both sqv
+and gpgv, so bzzz can reject a signature that one of them accepts.`,
     )
     .action(
       act<VerifyOptions>((context, options, [name, dash]) => verify(context, name, dash, options)),

@@ -38,8 +38,16 @@ After an hour:
 
 Events without a description report the finding of the same name in \`bzzz help findings\`.
 
+Every host that notices the condition sends identity.copied, key.old-shares, snapshot.failed,
+access.fork, access.no-listener, ca.restored, ca.listener and the recovery events.
+A host that was removed from the cluster sends nothing. A restart or a new notify.url drops the
+notifications that a host has not delivered yet.
+
 The findings below are sent as warning.raised once they have lasted for the delay, and as
-warning.cleared once they have been absent for as long.
+warning.cleared once they have been absent for as long. If one returns within an hour of
+clearing, the delay before its next warning.cleared doubles, up to an hour. A warning is not
+repeated while it lasts, even if its text changes. One about a key's age limit or history is
+sent again when it affects another key.
 Sent by each affected host after notify.delay:
   open-files, disk, election-stopped, clock, roster-fork, terms-exhausted, policy-program,
   self-accused, key-overdue, audit-lost, audit-unwritable
