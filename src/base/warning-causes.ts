@@ -28,14 +28,14 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'no-cluster': 'This host is not a cluster member.',
   'open-files':
     "The daemon is out of file descriptors. Run `doctor` as root or as the daemon's user, so that it can inspect the process. See docs/how-to/troubleshooting.md.",
-  disk: 'Disk writes fail or hang.',
+  disk: 'Disk writes fail or hang. An idle host writes only every 30 seconds, so it notices a stall later. After 7 to 8 seconds of a stall, or 30 if the others lack a healthy majority, it also refuses local requests that need the disk.',
   'election-stopped':
     'This host stopped taking part in elections. After a failed write, it resumes once the disk is writable. After any other error, restart the daemon.',
   'identity-copied':
     "A second machine is using a host's identity, after a trial restore or from a cloned disk. The finding clears two minutes after you shut the copy down. A rolled-back disk can cause it for two minutes too, but not in `bzzz status`. See docs/how-to/back-up.md.",
   'old-release': 'A host is refused, because its release is too old. See docs/how-to/upgrade.md.',
   removed: 'This host was removed from the cluster.',
-  invitation: 'The invitation is expired, used or revoked.',
+  invitation: "The invitation is expired, used or revoked. Expiry depends on the voter's clock.",
   clock: "This host's clock differs from most hosts' by over 30 seconds.",
   'roster-fork':
     'Another member has a different, valid roster entry for one epoch. See docs/security/membership.md.',
@@ -91,7 +91,9 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'equal-names': 'Several hosts have the same name.',
   versions: 'Hosts run different releases.',
   voters: 'The cluster has one, two or four voters.',
-  'key-needs-all': "A key's threshold equals its number of holders.",
+  'key-needs-all':
+    "A key's threshold equals its number of holders. Ignore it if the cluster is small, or " +
+    'every holder must consent.',
   'no-backup':
     'A host has shares but no backup. Ignore it if the keys are replaceable, or you back them up in a way that bzzz cannot see.',
   backup: "A host's backup is older than its shares or their keys' rules.",
@@ -109,7 +111,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'snapshot-old': 'The newest snapshot is over two days old.',
   'snapshot-tokens': "Snapshots omit some of this host's API tokens, because there are too many.",
   'files-unreadable':
-    'The latest version of a file is encrypted only for former members. See docs/how-to/encrypt-files.md.',
+    'The latest version of a file is encrypted only for former members. Ignore it if the files ' +
+    'are no longer needed. See docs/how-to/encrypt-files.md.',
   'ca-certificate': 'A managed X.509 CA has no certificate, or its chain expires within 90 days.',
   'ca-constraints':
     "The name constraints in a CA's chain have an invalid DNS name, so Firefox and rustls reject its certificates. Renew the root to correct it, or ignore this if no client uses either. See docs/how-to/upgrade.md.",
@@ -120,7 +123,10 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     "A CA's inventory, revocation list, or a requester's quota of either is 80% full (50% for an adopted CA's list). A holder also warns for a day after it slows down an ACME client. See docs/reference/acme.md.",
   'ca-listener': "This host cannot serve a CA's URL.",
   'ca-overdue':
-    'An X.509 certificate is in the last sixth of its lifetime, or expired in the last week. It is exempt if it is revoked, if later certificates cover all its names, if its ACME account has a later one with the same first name, or if it was issued manually for under two days.',
+    'An X.509 certificate is in the last sixth of its lifetime, or expired in the last week. It ' +
+    'is exempt if it is revoked, if later certificates cover all its names, if its ACME account ' +
+    'has a later one with the same first name, or if it was issued manually for under two days. ' +
+    'Ignore it if the certificates are no longer needed.',
   'http-listener': 'The daemon cannot listen on the address in `BZZZ_HTTP_LISTEN`.',
   'user-listener': 'This host has users or CA clients to serve, but no HTTP listener.',
   'tls-reload': 'The files in `BZZZ_HTTP_CERT` and `BZZZ_HTTP_KEY` could not be reloaded.',
@@ -128,7 +134,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'decryption-token': 'A decryption token that is in use expires within 14 days.',
   'settings-differ': 'A setting that should be the same everywhere differs between hosts.',
   'local-backend': 'A component uses its local backend although `NODE_ENV` is `production`.',
-  'policy-shebang': 'The policy program has no `#!` line, so `/bin/sh` runs it.',
+  'policy-shebang':
+    'The policy program has no `#!` line, so `/bin/sh` runs it. A request is refused if the shell reports a missing command.',
   'notify-failing': 'This host cannot deliver notifications. See docs/how-to/notifications.md.',
   'election-term':
     'A voter reports an election term that is too high to adopt. See docs/security/membership.md.',
@@ -151,16 +158,24 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'key-reshare-undecided': 'A failed reshare can still take effect.',
   'key-history-full': 'A key has used 75% of the space for its changes.',
   'key-duplicate': 'Another key has the public key of an imported key.',
-  'record-store-full': "This host's record store is 80% full.",
+  'record-store-full':
+    "This host's record store is 80% full. Ignore it if you do not need the oldest signing " +
+    'results, or keep them elsewhere.',
   'storage-full':
     "This host's storage for versions or content, or one author's quota of it, is 80% full, or its disk is too full for replicas. See docs/reference/limits.md and docs/reference/data-directory.md.",
   'quota-full': 'This host has used 80% of its quota for large content on another host.',
   'files-lost':
-    "The content of a file's latest version is lost. The finding names up to 10 files. Only `doctor` checks this, for up to 5 seconds, and only while all members are online.",
+    "The content of a file's latest version is lost. The finding names up to 10 files. Only " +
+    '`doctor` checks this, for up to 5 seconds, and only while all members are online. Ignore ' +
+    'it if the files are no longer needed.',
   'files-below-quorum': 'A large file has fewer replicas than a quorum.',
   'files-under-replicated': 'A large file has a quorum of its replicas, but not all.',
-  'audit-full': 'The audit log is 80% full.',
-  'audit-dropped': 'The audit log was full and dropped its oldest entries.',
+  'audit-full':
+    'The audit log is 80% full. Ignore it if you do not need the oldest entries, or keep them ' +
+    'elsewhere.',
+  'audit-dropped':
+    'The audit log was full and dropped its oldest entries. Ignore it if you do not need them, ' +
+    'or keep them elsewhere.',
   'audit-lost': 'Disk errors have caused the loss of audit log entries since the daemon started.',
   'audit-unwritable': 'Audit log entries are waiting in memory because of disk errors.',
   'user-without-owner':
@@ -207,10 +222,11 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'disk-elsewhere':
     'Another host reports that its disk is full, failing or stalled. See docs/how-to/troubleshooting.md.',
   'slow-host':
-    'Another host completes requests much more slowly than the others. A host reports none while it sends no requests, if it has only one peer, or if all its peers are equally slow. See docs/how-to/troubleshooting.md.',
+    'Another host has taken three times as long as the others, and at least 150 ms longer, for five seconds. `bzzz peers` shows it as `slow`. After it recovers, it is used again within 5 seconds, or up to a minute if it was slow repeatedly. A host reports none while it sends no requests, if it has only one peer, or if all its peers are equally slow. See docs/how-to/troubleshooting.md.',
   'slow-handshake':
     'Another host accepts connections, but does not complete the handshake in time.',
   'high-latency': 'The round-trip time to another host is 250 ms or more.',
   'empty-setting': 'A security setting is present but empty, which turns its check off.',
-  'log-lost': 'Log lines have been lost since the daemon started.',
+  'log-lost':
+    'Log lines have been lost since the daemon started. If the log is full or stalled, the daemon drops lines and keeps working. The note stays until a restart.',
 };

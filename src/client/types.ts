@@ -86,7 +86,12 @@ export interface ResultOptions extends CallOptions {
 
 type KeyFields = Omit<Routes['POST /v1/keys']['body'], 'name' | 'suite' | 'guard' | 'timeoutMs'>;
 
-/** By default, up to five persistent hosts hold the key, and the threshold is a majority of them. */
+/**
+ * By default, three to five persistent hosts hold the key, and the threshold is a majority of them.
+ * To choose the holders, pass their number in `parties`, a list of hosts in `participants`, or a
+ * number for each role in `composition`. `allow` is a list of signing rules, without which the key
+ * signs any message. The other options are those of `POST /v1/keys`.
+ */
 export type CreateKeyOptions = CallOptions & {
   readonly [Field in keyof KeyFields]?: Readonly<KeyFields[Field]> | undefined;
 } & {
@@ -144,7 +149,7 @@ export interface WriteOptions extends CallOptions {
    */
   readonly ifVersion?: number;
   /**
-   * The idempotency key: 16 bytes in hex. Writes with the same key count as one, even from
+   * The idempotency key: 32 lowercase hex digits. Writes with the same key count as one, even from
    * different programs. @default random
    */
   readonly request?: string;

@@ -235,7 +235,8 @@ export const HOST = {
     'Directory in which this host saves a snapshot of the cluster daily and after key changes, ' +
       'off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery ' +
       'list and otherwise off. Between two snapshots, the host waits at least 50 seconds for ' +
-      'every 1,000 keys',
+      'every 1,000 keys. Within an hour, it retries a failed snapshot, and replaces one that is ' +
+      'gone or truncated',
     { live: true },
   ),
   snapshotKeep: defineSetting(
@@ -245,7 +246,7 @@ export const HOST = {
     14,
     'Number of complete automatic snapshots to keep, preferring the last of each day. Old ones ' +
       'are deleted only after a complete one is saved. Until then, the first and last ' +
-      'incomplete ones also stay',
+      'incomplete ones also stay. A host deletes only its own snapshots',
     { live: true },
   ),
   acme: defineSetting(

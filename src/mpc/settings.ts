@@ -39,7 +39,9 @@ export const PARTY_SETTINGS = {
     'BZZZ_KEY_REFRESH',
     is.autoOrOff(is.duration(S, 10 * 365 * 24 * H)),
     'auto',
-    'Age at which the leader rotates key shares, off, or auto for 30d in a hardened cluster with a recovery list and otherwise off',
+    'Age at which the leader rotates key shares, off, or auto for 30d in a hardened cluster with ' +
+      'a recovery list and otherwise off. If a holder is offline, the leader retries after a ' +
+      'quarter of this interval',
     { live: true, shared: true },
   ),
   keyMaxAge: defineSetting(

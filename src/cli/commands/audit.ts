@@ -360,6 +360,13 @@ export function addAudit(program: Command, act: Act): void {
     .command('score')
     .description('Show a security score from 0 to 100 and how to improve it')
     .examples('bzzz audit score')
+    .addHelpText(
+      'after',
+      `
+With --json, a finding's \`what\` is expiredKeys, expiringKeys, brokenKeys, deniedCalls,
+falseSignatures, offenders, keyFile, keysWithoutBackup, oldMembers, missingVoters or lostActs.
+deniedCalls does not count the requests that an operator denied.`,
+    )
     .action(
       act((context) => {
         allowOnly();

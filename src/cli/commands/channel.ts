@@ -133,7 +133,12 @@ export function addChannel(program: Command, act: Act): void {
       `
 A warning about lost messages does not run the --exec program. A host cannot know the channel
 of a lost message, so it warns all its subscribers, and a delayed message can still arrive
-after the warning.`,
+after the warning. If no later message follows, the warning comes within about 3 seconds, once
+the two hosts are connected.
+
+In JSON, upstream means that a message did not reach this host in time, or that another host
+restarted or was removed. A subscription that begins before its daemon has connected to the
+other hosts can also get a warning.`,
     )
     .action(
       act<{ readonly exec?: string }>((context, { exec }, [name = '', ...args]) =>

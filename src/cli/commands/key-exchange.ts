@@ -321,8 +321,10 @@ export function addKeyExchange(key: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nA private key keeps its public key. Import it once, on one of its holders.\n' +
-        'With --public, run the command on every holder with its own key package (mode 0600), and\n' +
-        'list --participants in the order of their share identifiers.',
+        'A P-256 key can have the suite ecdsa-p256 or p256. A secp256k1 key can have\n' +
+        'ecdsa-secp256k1, secp256k1-tr or secp256k1.\n' +
+        'With --public, run the command on every holder with its own key package (JSON or\n' +
+        'binary, mode 0600), and list --participants in the order of their share identifiers.',
     )
     .action(
       act<ImportOptions>((context, options, [file = '']) => importKey(context, file, options)),

@@ -155,6 +155,7 @@ on either the old or the new epoch when they reconnect.`,
       'after',
       '\nOperators on a threshold of the current holders must approve the change. The command\n' +
         'prints what to run on those hosts. If it times out, run it again to keep waiting.\n' +
+        'If a departing holder refuses or does not respond, the reshare is retried without it.\n' +
         'Removed holders delete their shares when they receive the change. Backups still contain\n' +
         'the old shares, and a threshold of old shares can still reconstruct the private key.',
     )

@@ -89,5 +89,11 @@ export function addKeyRetire(key: Command, act: Act): void {
     .option('--wipe', "Also delete this host's share immediately")
     .option('--dry-run', 'Show what still depends on the key, and change nothing')
     .option(...YES)
+    .addHelpText(
+      'after',
+      `
+The report of --dry-run lists the key's users, API tokens, pending requests, and unexpired
+certificates and JWTs, including revoked ones.`,
+    )
     .action(act<RetireOptions>((context, options, [name = '']) => retire(context, name, options)));
 }

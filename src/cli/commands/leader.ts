@@ -134,13 +134,16 @@ Another voter takes over:
   - 6 seconds after the command is stopped or its program exits with 0, unless it has restarted
   - if the command never ran on the leader, even after \`bzzz leader transfer\`
 A leader always keeps its term for election.min_term. After a failure, a host does not take
-leadership back for a minute, which doubles with each further failure, up to 15 minutes.
+leadership back for a minute, unless the leader lacks the command. This backoff doubles with each
+further term in which the program fails, up to 15 minutes. If the program fails everywhere, it
+is thus mostly restarted on the same leader.
 
 With --token-file, the command follows the token's host, and the program does not receive the
 token. The scope read is enough to follow, but failover needs operate.
 
 If the host loses leadership or its daemon stops responding, the command stops the program, and
-waits until the host leads again. It ignores Ctrl-Z.
+waits until the host leads again. On Ctrl-C, SIGTERM, SIGHUP or SIGQUIT, it stops the program
+and exits. It ignores Ctrl-Z.
 
 When the program exits, the command stops its descendants, and exits with its code, or 128
 plus its signal. If the command is killed, a watchdog process stops the program.`,

@@ -132,7 +132,10 @@ hosts. docs/how-to/troubleshooting.md lists the other checks.`,
       'after',
       `
 TERM is the highest election term that a host has reported, and LAG is the number of roster
-epochs by which it is behind.`,
+epochs by which it is behind.
+
+A host retries a lost connection at intervals of up to 15 seconds, or up to a minute in a
+cluster of more than five.`,
     )
     .action(act<{ can?: string }>((context, options) => peers(context, options)));
 

@@ -200,7 +200,9 @@ export function addRecords(program: Command, act: Act): void {
       'after',
       `
 For a directory, --at TIME copies the files as they were at that time, even after \`bzzz rm -r\`.
-The command refuses to write through a symbolic link inside the target directory.`,
+The command refuses to write through a symbolic link inside the target directory, but replaces
+any regular file there. Any host can add files to a shared directory, or replace a file with a
+directory, so copy into a directory that holds nothing else.`,
     )
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
   program

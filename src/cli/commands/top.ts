@@ -115,5 +115,11 @@ export function addTop(program: Command, act: Act): void {
     .option('--find <name>', 'Show only keys whose name or ID contains this text')
     .option('--every <duration>', 'Refresh interval (default: 2s)')
     .option('--once', 'Print the overview once and exit')
+    .addHelpText(
+      'after',
+      `
+A user sees the requests that wait for them on any host. A host's operator sees the requests,
+key changes and membership changes that wait for that host.`,
+    )
     .action(act<TopOptions>(top));
 }

@@ -16,7 +16,7 @@ export const JSON_OUTPUT: HelpTable = {
         ],
         [
           'audit --cluster',
-          "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `callers` has each client that a host names, and `disputed` is true if they differ. `user` is null for a token or a dispute. `hosts` has each attesting host with its `outcome`, and `entries` their audit entries. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs.",
+          "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `callers` has each client that a host names, and `disputed` is true if they differ. `user` is null for a token or a dispute. `hosts` has each attesting host with its `outcome`, and `entries` their audit entries. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs. `outcome` is the first of `ok`, `refused`, `failed` and `unknown` that any host reports, and `cached` is true if the signature already existed.",
         ],
         ['audit archive', '{file, rows, first, last}'],
         ['doctor', 'With a login, it adds `hosts`.'],
@@ -75,7 +75,7 @@ export const JSON_OUTPUT: HelpTable = {
         ['discover, links', 'They print one document per 1,000 results.'],
         [
           'rm',
-          'For a content hash, it lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). `old` is always empty. With `--purge`, it lists the results for a directory in `files`, and exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
+          'For a content hash, it lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). `old` is always empty. With `-r`, it lists the `deleted` files, and the `details` of an error add `failed` and `remaining`. With `--purge`, it lists the results for a directory in `files`, and exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
         ],
       ],
     ],

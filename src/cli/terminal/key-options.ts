@@ -156,7 +156,7 @@ export const THRESHOLD = [
 /** Adds all of {@link NewKeyOptions} except {@link THRESHOLD}, which commands list earlier. */
 export function addNewKeyOptions(command: Command): Command {
   return command
-    .option('--parties <n>', 'Number of holders')
+    .option('--parties <n>', 'Number of holders, chosen from the online hosts')
     .option(
       '--role <role=count>',
       'Number of holders with a given role (can be repeated)',

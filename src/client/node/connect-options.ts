@@ -28,7 +28,7 @@ export interface ConnectOptions extends ConnectorOptions {
    * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
    * confirms it, or has confirmed the same key before. Exports, encryption and changes always
    * need that. Even with this option, `sign` and `decrypt` use a key that only one host reports,
-   * with a warning. @default false
+   * with a warning, and ask the witnesses again after 30 seconds. @default false
    */
   readonly requireQuorum?: boolean | undefined;
   /**

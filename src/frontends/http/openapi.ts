@@ -227,7 +227,8 @@ const contentOctets = () => ({
           schema: { type: 'integer' },
         },
         [CONSISTENT_HEADER]: {
-          description: 'Present if a consistent read was requested',
+          description:
+            'Confirms a consistent read. Check it, because daemons before 0.6 ignore `consistent`.',
           schema: { type: 'boolean' },
         },
         [STALE_HEADER]: {

@@ -133,7 +133,11 @@ const remedy = z.strictObject({
 
 const redundancy = z.strictObject({
   state: z.enum(KEY_STATES),
-  verified: count.meta({ description: 'Holders that proved their share when last checked' }),
+  verified: count.meta({
+    description:
+      'Holders that proved their share when last checked. An offline holder keeps its last ' +
+      'result until this host restarts.',
+  }),
   spare: z.int().meta({
     description:
       'Holders that can use the key now, minus the threshold. Unchecked shares count as intact.',
@@ -231,10 +235,12 @@ export const key = z.strictObject({
   /** Present if the latest change is a rule change or the retirement. */
   lastChange: z
     .strictObject({
-      /** Whether a threshold of holders have confirmed the change, so that it cannot expire. */
-      confirmed: z.boolean(),
-      /** Holders that have not confirmed it, and may still enforce the previous rules. */
-      waitingFor: z.array(peerId),
+      confirmed: z.boolean().meta({
+        description: 'A threshold of holders have confirmed the change, so it cannot expire',
+      }),
+      waitingFor: z.array(peerId).meta({
+        description: 'Holders that have not confirmed it, and may still enforce the previous rules',
+      }),
       /** The key is protected, so a holder can confirm only with its share. */
       needsProofs: z.literal(true).optional(),
     })
@@ -431,7 +437,7 @@ export const signature = z.strictObject({
    * rules signed. Those are not published.
    */
   address: z.string().nullable(),
-  requestId: hex,
+  requestId: hex.meta({ description: 'Identifies the key, the message, `hash` and `path`' }),
   attempts: count,
   cached: z.boolean(),
   elapsedMs: z.number(),

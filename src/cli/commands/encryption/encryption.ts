@@ -68,6 +68,11 @@ export function addEncryption(program: Command, act: Act): void {
     .option('--out <file>', 'Write the plaintext to a file with mode 0600 (default: stdout)')
     .option('--label <label>', 'Fail unless the ciphertext has this label (tdh2 keys)')
     .option('--associated-data <base64>', 'Data with which the ciphertext was created (tdh2 keys)')
+    .addHelpText(
+      'after',
+      '\nUnlike age, bzzz also reads armor that was rewrapped, quoted or saved as UTF-16.\n' +
+        'It parses headers as strictly as age does.',
+    )
     .action(
       act<DecryptOptions>(async (context, options, [key = '']) => {
         const { decrypt } = await import('./decrypt.ts');

@@ -380,7 +380,8 @@ export function addSigning(program: Command, act: Act): void {
       'after',
       `
 Except for raw, new signature files have mode 0644. The command asks before it overwrites
-anything but a signature. In a script it fails instead, unless the format is raw.`,
+anything but a signature. In a script it fails instead, unless the format is raw.
+Without --out, the signature of a message from stdin is printed.`,
     )
     .action(
       act<SignOptions>((context, options, [name = '', dash]) => sign(context, name, dash, options)),
@@ -406,19 +407,23 @@ anything but a signature. In a script it fails instead, unless the format is raw
       `
 The exit code is 0 for a valid signature and 1 for an invalid one. It is 2 if an input is
 corrupt (BAD_USAGE), or if bzzz cannot decide (NOT_SUPPORTED) and you need the original tool.
-Omit --file if the signature file contains the message.
+Omit --file if the signature file contains the message. Unlike the key and signature files, the
+signed file is not normalized.
 
 Supported keys and signatures, in UTF-8 or UTF-16, also with email quoting or surrounding text:
   OpenPGP version 4  Armored blocks or a binary keyring; detached or cleartext-signed
   minisign, signify  Key files or RW... lines; prehashed, legacy, detached or embedded
   SSH                .pub lines or allowed_signers; the output of \`ssh-keygen -Y sign\`
+                     The key can be Ed25519 or P-256.
   Raw Ed25519        PEM, hex or base64; binary, hex or base64
+                     The output of \`bzzz key show\` and \`bzzz sign\` also works.
   ECDSA              PEM; DER or raw
 Not supported: RSA, DSA, Ed448, FIDO and OpenPGP ECDSA keys, SSH certificates, \`signify -z\`,
 \`gpg --sign\` messages, keyboxes and designated revokers.
 
-Every key in the key file is trusted. In allowed_signers, the options are enforced, but any
-principal is accepted; to require one, use \`ssh-keygen -Y verify -I\`. Only the first minisign,
+Every key in the key file is trusted, in any mix of formats. In allowed_signers, the options
+namespaces, valid-after, valid-before and cert-authority are enforced, but any principal is
+accepted; to require one, use \`ssh-keygen -Y verify -I\`. Only the first minisign,
 signify or SSH signature in a file is checked. Keys in comments, such as lines that start
 with #, are ignored.
 

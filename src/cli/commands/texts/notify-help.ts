@@ -14,7 +14,8 @@ Simultaneous events share a notification, and one of these fields lists the firs
   tokens    id, name and expiresAt
   warnings  id, severity, text, remedy and any command
   keys      name, keyId, threshold, spare, verified and any remedy
-Names are escaped in text, so programs should read the other fields.
+In text, names and notes are escaped so that they cannot mention a channel or become a link.
+Programs should read the other fields.
 
 Events without a delay:
   approval.pending      A request of the kind sign, decrypt, change or replacement waits.
@@ -22,7 +23,8 @@ Events without a delay:
 After 6 seconds:
   roster.pending        A change of the members waits for a second host's approval.
 After notify.delay:
-  host.down, host.back  A host is unreachable, or reachable again.
+  host.down, host.back  A host is unreachable, or reachable again. The delay for host.back
+                        doubles if the host fails again within an hour.
   key.cannot-sign       A key has too few usable shares online.
   key.bad-share         A share is damaged, missing or outdated.
   identity.copied, key.no-spare, user.expiring, user.expired, access.fork, recovery.mismatch
@@ -31,7 +33,8 @@ After 10 minutes:
   snapshot.failed, ca.certificate, ca.constraints, ca.restored, ca.list, ca.full, ca.listener,
   ca.overdue
 After an hour:
-  key.no-backup         The newest backups could not restore a key.
+  key.no-backup         The newest backups could not restore a key. To silence it, add
+                        key-backups to node.ignore_warnings.
   key.old-shares        A host retains old shares.
   snapshot.missing      A cluster with recovery keys has no snapshot of its current keys.
   recovery.unprotected  A holder is not on the recovery list, or has not sealed its share.
@@ -41,13 +44,18 @@ Events without a description report the finding of the same name in \`bzzz help 
 Every host that notices the condition sends identity.copied, key.old-shares, snapshot.failed,
 access.fork, access.no-listener, ca.restored, ca.listener and the recovery events.
 A host that was removed from the cluster sends nothing. A restart or a new notify.url drops the
-notifications that a host has not delivered yet.
+notifications that a host has not delivered yet. Failed deliveries appear in the log and the
+metrics. The warning notify-failing lasts until a delivery or this command succeeds.
 
 The findings below are sent as warning.raised once they have lasted for the delay, and as
 warning.cleared once they have been absent for as long. If one returns within an hour of
 clearing, the delay before its next warning.cleared doubles, up to an hour. A warning is not
 repeated while it lasts, even if its text changes. One about a key's age limit or history is
-sent again when it affects another key.
+sent again when it affects another key, and cleared when no key is left. A restarted daemon
+reports its remaining warnings again, and sends no warning.cleared for those that the restart
+ended, such as audit-lost. A host that takes over as the sender repeats the warnings that only
+one host sends. Hosts check for warnings twice per notify.delay, but at most every 2 seconds
+and at least every 30.
 Sent by each affected host after notify.delay:
   open-files, disk, election-stopped, clock, roster-fork, terms-exhausted, policy-program,
   self-accused, key-overdue, audit-lost, audit-unwritable
