@@ -27,7 +27,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'daemon-old': 'The daemon was not restarted after an upgrade.',
   'no-cluster': 'This host is not a cluster member.',
   'open-files':
-    "The daemon is out of file descriptors. Run `doctor` as root or as the daemon's user, so that it can inspect the process. See docs/how-to/troubleshooting.md.",
+    "The daemon is out of file descriptors. Run `doctor` as root or as the daemon's user, so that it can list the daemon's open files. See docs/how-to/troubleshooting.md.",
   disk: 'Disk writes fail or hang. An idle host writes only every 30 seconds, so it notices a stall later. After 7 to 8 seconds of a stall, or 30 if the others lack a healthy majority, it also refuses local requests that need the disk.',
   'election-stopped':
     'This host stopped taking part in elections. After a failed write, it resumes once the disk is writable. After any other error, restart the daemon.',
