@@ -141,10 +141,12 @@ describe('backup and restore', () => {
       const { outdated } = await backupsOn(cluster.founder);
       return outdated.includes(lost.peerId);
     });
-    const { stdout } = await cluster.founder.cli(['status']);
-    expect(stdout).toMatch(
-      /warning .*the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
-    );
+    // Gossip can relay the announcement before the hosts connect. Until then, n3 counts as offline.
+    await expect
+      .poll(async () => (await cluster.founder.cli(['status'])).stdout)
+      .toMatch(
+        /warning .*the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
+      );
   });
 
   it('restoring an outdated backup does not silently revive an old epoch', async () => {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, expect, it, vi } from 'vitest';
 import { openSnapshot } from '../../src/backup/snapshot/read.ts';
 import type { PeerId } from '../../src/base/brands.ts';
+import type { KeyValue } from '../../src/base/ports.ts';
 import { CA_TABLE } from '../../src/ca/state/rows.ts';
 import { Keyring } from '../../src/mpc/keys/keyring.ts';
 import { openAuthorities } from '../../src/node/ca/authorities.ts';
@@ -31,7 +32,7 @@ expect(restored.code, restored.stderr).toBe(0);
 const { manifest, chain } = await openSnapshot(file);
 const store = await openStore(paths.db, 'existing');
 const env = { self: manifest.savedBy, clock: systemClock, random: systemRandom, log: quietLogger };
-const openKeyring = (kv) =>
+const openKeyring = (kv: KeyValue) =>
   Keyring.open({
     ...env,
     kv,
