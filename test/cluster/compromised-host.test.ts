@@ -122,7 +122,8 @@ it("cannot change the key's rules or holders, or retire it", async () => {
     expect(await cellar.sh('bzzz session ls')).toContain('pending approval');
     expect(await stateOn(cellar)).toEqual(before);
 
-    await Promise.all([attic, cellar].map((host) => host.sh(`bzzz key ${command}`)));
+    // Attic has consented, so its command fails if cellar's has completed the change before it starts.
+    await Promise.all([attic.attempt(`bzzz key ${command}`), cellar.sh(`bzzz key ${command}`)]);
     await expect.poll(() => stateOn(cellar)).toMatchObject(change);
   }
 });

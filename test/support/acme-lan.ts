@@ -71,6 +71,7 @@ export class AcmeLan {
 
   /** Before the next query for a name is answered, kills the daemon that the client is using. */
   killOnLookup(name: string): void {
+    for (const node of this.cluster.nodes) node.mayBeKilled = true;
     const pids = this.cluster.nodes.map(({ pid }) => pid);
     writeFileSync(this.path(`${name}.kill`), JSON.stringify(pids));
   }

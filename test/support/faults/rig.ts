@@ -118,7 +118,7 @@ export class FaultRig {
   /** Arms a fault. It fires on the first of `nodes` that reaches the step. */
   arm(kind: Kind, step: number, fault: Fault, nodes: readonly number[]): void {
     if (fault === 'cut') this.#lan?.split([]);
-    if (fault === 'kill') for (const i of nodes) this.node(i).mayKillItself = true;
+    if (fault === 'kill') for (const i of nodes) this.node(i).mayBeKilled = true;
     rmSync(join(this.#dir, 'fired'), { force: true });
     const names = nodes.map((i) => this.node(i).name);
     const cuts = Object.fromEntries(
