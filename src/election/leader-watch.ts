@@ -17,16 +17,23 @@ export class LeaderWatch {
   readonly #waits = new Set<(result: boolean) => void>();
   readonly #onListenerError: (error: unknown) => void;
   #current: Leadership | undefined;
+  #lostAt: number;
   #ended: BzzzError | undefined;
 
   /** @param onListenerError called when a listener throws. */
   constructor(clock: Clock, onListenerError: (error: unknown) => void) {
     this.#clock = clock;
     this.#onListenerError = onListenerError;
+    this.#lostAt = clock.now();
   }
 
   get current(): Leadership | undefined {
     return this.#current;
+  }
+
+  /** Time since the leader was lost in ms, or 0 while there is one. */
+  get lostMs(): number {
+    return this.#current === undefined ? this.#clock.now() - this.#lostAt : 0;
   }
 
   /**
@@ -39,7 +46,7 @@ export class LeaderWatch {
   /** Resolves all waits with false. Listeners are not called until {@link resume}. */
   end(reason: BzzzError): void {
     this.#ended ??= reason;
-    this.#current = undefined;
+    this.#update(undefined);
     for (const end of [...this.#waits]) end(false);
   }
 
@@ -49,7 +56,7 @@ export class LeaderWatch {
 
   set(leadership: Leadership | undefined): void {
     if (this.#ended !== undefined) return;
-    this.#current = leadership;
+    this.#update(leadership);
     for (const listener of [...this.#listeners]) {
       try {
         listener(this.#current);
@@ -112,5 +119,10 @@ export class LeaderWatch {
     this.#waits.add(end);
     const stop = this.#clock.after(Math.max(0, ms), () => end(false));
     return { result, cancel };
+  }
+
+  #update(leadership: Leadership | undefined): void {
+    if (this.#current !== undefined && leadership === undefined) this.#lostAt = this.#clock.now();
+    this.#current = leadership;
   }
 }

@@ -77,14 +77,12 @@ export class ElectionReporter {
   #election: Election | undefined;
   #proof: Proof | undefined;
   #retry: Cancel | undefined;
-  #lostAt: number;
   #failedElections = 0;
   #failureLoggedAt = Number.NEGATIVE_INFINITY;
   #stopped = false;
 
   constructor(deps: ReporterDeps) {
     this.#deps = deps;
-    this.#lostAt = deps.clock.now();
   }
 
   /** The election that this node won, or undefined if it is not the leader. */
@@ -95,11 +93,6 @@ export class ElectionReporter {
   /** Number of consecutive campaigns by this node that produced no leader. */
   get failedElections(): number {
     return this.#failedElections;
-  }
-
-  /** Time since the leader was lost in ms, or 0 while there is one. */
-  get lostMs(): number {
-    return this.#deps.watch.current === undefined ? this.#deps.clock.now() - this.#lostAt : 0;
   }
 
   /**
@@ -145,11 +138,10 @@ export class ElectionReporter {
   }
 
   leader({ leadership, trigger }: Effect<'leader'>): void {
-    const { self, watch, history, clock, log, emit } = this.#deps;
+    const { self, watch, history, log, emit } = this.#deps;
     const before = watch.current;
     this.#retry?.();
     if (leadership === null) {
-      if (before !== undefined) this.#lostAt = clock.now();
       history.end();
       log.info({ ...before, trigger }, 'lost the leader');
       emit('leader.lost', { ...before, trigger });

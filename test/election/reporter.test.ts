@@ -3,6 +3,7 @@
  */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../src/base/brands.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { EvidenceStore } from '../../src/election/evidence.ts';
 import { TermHistory } from '../../src/election/history.ts';
@@ -339,13 +340,21 @@ describe('the health of the election', () => {
 
   it('counts the time without a leader', () => {
     clock.advance(2_000);
-    expect(reporter.lostMs).toBe(2_000);
+    expect(watch.lostMs).toBe(2_000);
     follows(ada, 1);
-    expect(reporter.lostMs).toBe(0);
+    expect(watch.lostMs).toBe(0);
     clock.advance(500);
     reporter.leader({ type: 'leader', leadership: null, trigger: 'closed' });
     clock.advance(700);
-    expect(reporter.lostMs).toBe(700);
+    expect(watch.lostMs).toBe(700);
     expect(events.at(-1)?.data).toMatchObject({ leader: ada.peerId, term: 1, trigger: 'closed' });
+  });
+
+  it('counts the time without a leader from the start of a shutdown', () => {
+    follows(ada, 1);
+    clock.advance(240_000);
+    watch.end(new BzzzError('DRAINING', 'the daemon is shutting down'));
+    clock.advance(2_000);
+    expect(watch.lostMs).toBe(2_000);
   });
 });
