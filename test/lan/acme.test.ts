@@ -73,6 +73,7 @@ describe.skipIf(missing !== undefined || lacks('openssl') || lacks('curl'))('a m
       return result;
     } finally {
       for (const node of killed()) await node.start();
+      for (const node of lan.cluster.nodes) node.mayBeKilled = false;
       await lan.cluster.meshed();
     }
   }
