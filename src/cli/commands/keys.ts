@@ -212,7 +212,7 @@ export function addKeys(program: Command, act: Act): void {
   addNewKeyOptions(creating)
     .addHelpText(
       'after',
-      '\nBy default, up to five persistent hosts hold the key, and a majority of them must sign.\n' +
+      '\nBy default, three to five persistent hosts hold the key, and a majority of them must sign.\n' +
         'Without --participants, the host that serves the request normally becomes a holder.\n' +
         'One compromised requester can use an unguarded key with policy auto. In a cluster with\n' +
         'users, prevent that with --guard, which is the default in a hardened cluster.\n' +
