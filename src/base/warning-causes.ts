@@ -48,7 +48,10 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'mdns-port': 'Another program has exclusive use of 5353/udp.',
   'no-multicast': 'No interface supports multicast, which mDNS requires.',
   'small-packets': 'Large packets to another host are dropped.',
-  'cut-off': 'No other host responds.',
+  'cut-off':
+    'No other host responds. In a cluster with other persistent hosts, a host is not ready ' +
+    'after 45 seconds without a connection to any host, or with connections to fewer than half ' +
+    'of the other online persistent hosts.',
   'no-majority': 'Too few voters are online for a quorum. See docs/how-to/recover.md.',
   'not-admitted':
     'This host is waiting to join. The finding names its inviter, the addresses that it tries, and the last error.',

@@ -98,7 +98,8 @@ export const HOST = {
     'BZZZ_HTTP_NAMES',
     is.listOf(is.hostName, 16),
     [],
-    'Additional host names that API clients and browsers use to reach this host',
+    'Additional host names that API clients and browsers use to reach this host. The generated ' +
+      "certificate omits any name that is not a valid DNS name, even the machine's own",
   ),
   httpCertificate: defineSetting(
     'http.cert',
@@ -143,7 +144,8 @@ export const HOST = {
     'BZZZ_ANNOUNCE_ADDRS',
     is.listOf(is.announceAddress, LIMITS.addressesPerPeer),
     [],
-    'Addresses to advertise instead of the listen addresses',
+    'Addresses to advertise instead of the listen addresses. Links, invitations and join tokens ' +
+      'list them in the same order',
   ),
   logLevel: defineSetting<LogOptions['level']>(
     'log.level',
@@ -236,7 +238,9 @@ export const HOST = {
       'off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery ' +
       'list and otherwise off. Between two snapshots, the host waits at least 50 seconds for ' +
       'every 1,000 keys. Within an hour, it retries a failed snapshot, and replaces one that is ' +
-      'gone or truncated',
+      'gone or truncated. The files are named CLUSTER-TIME-ID.snap, with the time in UTC. The ' +
+      'host notices an unmounted disk within a minute, or within an hour with an automounter ' +
+      'or in a container',
     { live: true },
   ),
   snapshotKeep: defineSetting(

@@ -352,6 +352,9 @@ async function* withHeartbeat(stream: AsyncIterable<Uint8Array>, { onProgress }:
 
 export const sign = operation({
   summary: 'Create a threshold signature (send JSON, or the raw message with ?key=NAME)',
+  description:
+    'A request that fails or times out may still be signed, and a retry can return a second ' +
+    'valid signature, even with `cached: true`. Store the signature that you use.',
   scope: 'sign',
   budget: API_BUDGETS.work,
   retry: 'joined',

@@ -85,6 +85,7 @@ export function addLeader(program: Command, act: Act): void {
     .description('Show or change the leader (exit code 5 if there is no leader)')
     .examples('bzzz leader', 'bzzz leader --history')
     .option('--history', 'List the terms that this host has seen, with their leaders')
+    .addHelpText('after', '\nSINCE is when this host learned of the leader.')
     .action(
       act<{ history?: boolean }>((context, options) =>
         options.history === true ? history(context) : leader(context),

@@ -173,6 +173,7 @@ export function addRoster(program: Command, act: Act): void {
     .command('demote')
     .description('Demote a voter to a non-voting member')
     .examples('bzzz roster demote cellar')
+    .addHelpText('after', "\nThe host's open invitations do not work while it is not a voter.")
     .argument('<host>', 'Host name or peer ID')
     .action(act((context, _options, [peer = '']) => changeVote(context, 'demote', peer)));
   members
@@ -189,8 +190,8 @@ export function addRoster(program: Command, act: Act): void {
       `
 The command waits up to 3 seconds for an online host to hand over its data. If only that host
 has some large file, or this host is a learner, it waits while the data arrives at 256 KiB/s
-or more. After Ctrl-C the removal continues, and \`bzzz roster deny HOST\` cancels it. An approval
-that the leader has already collected stays valid until the roster changes.
+or more. After Ctrl-C or --timeout the removal continues, and \`bzzz roster deny HOST\` cancels
+it. An approval that the leader has already collected stays valid until the roster changes.
 
 With --json, the field \`loss\` is present if data may be lost:
   count, files  The files whose latest content no online host has, and up to 100 addresses

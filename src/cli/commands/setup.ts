@@ -466,9 +466,18 @@ export function addSetup(program: Command, act: Act): void {
     .examples('bzzz invite', 'bzzz invite --hosts 4 --ttl 1d --out invitation')
     .option('--role <role>', 'Role of the new host: persistent, delegate, temporary or observer')
     .option('--no-voter', 'Prevent the new host from becoming a voter')
-    .option('--ttl <duration>', 'How long the invitation is valid (default: 1h)')
+    .option(
+      '--ttl <duration>',
+      'How long the invitation is valid, at most until your user expires (default: 1h)',
+    )
     .option('--hosts <n>', 'Number of hosts that can join with the invitation (up to 32)')
     .option('--out <file>', 'Write the invitation to a file (mode 0600)')
+    .addHelpText(
+      'after',
+      `
+An invitation has the addresses of this host and of up to three other members. The new host can
+join through any of them, but this host must be online.`,
+    )
     .action(act<InviteOptions>((context, options) => invite(context, options)));
   inviteCommand
     .command('ls')
@@ -503,6 +512,8 @@ export function addSetup(program: Command, act: Act): void {
       'after',
       '\nKeep the daemon running until the command ends. If you interrupt it, the host stays a member.\n' +
         'It skips hosts that are offline, full or stalled for 15 seconds, and fails if none is left.\n' +
+        'It hands over files, signing results, key certificates, the access list, CA records\n' +
+        'and audit checkpoints, but no shares.\n' +
         'Without a terminal, there is no confirmation prompt.',
     )
     .option(...YES)

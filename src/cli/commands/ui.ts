@@ -92,5 +92,10 @@ export function addUi(program: Command, act: Act): void {
       'Local port to listen on, for example for an `ssh -L` tunnel (default: any free port)',
     )
     .option('--no-open', 'Print the link without opening a browser')
+    .addHelpText(
+      'after',
+      '\nA pending change of the members disappears within a minute when the requesting or\n' +
+        'joining host goes offline. It is not canceled, and reappears when that host returns.',
+    )
     .action(act<UiOptions>(ui));
 }

@@ -19,7 +19,8 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly tokens?: readonly string[] | undefined;
   /**
    * Whether to use the login that `bzzz login` saved. The command line passes an open login instead.
-   * @default true if there is one, unless tokens or endpoints are given or this user owns a daemon
+   * @default true if there is one, unless the options have tokens, a socket or a URL, or this user
+   * owns a daemon. An owner also gets the saved login by listing only host names in `endpoints`.
    */
   readonly login?: boolean | { readonly id: string } | undefined;
   /** Makes `call` fail over between the hosts of the tokens as it does with a login. */

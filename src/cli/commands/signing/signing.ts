@@ -419,7 +419,8 @@ Supported keys and signatures, in UTF-8 or UTF-16, also with email quoting or su
                      The output of \`bzzz key show\` and \`bzzz sign\` also works.
   ECDSA              PEM; DER or raw
 Not supported: RSA, DSA, Ed448, FIDO and OpenPGP ECDSA keys, SSH certificates, \`signify -z\`,
-\`gpg --sign\` messages, keyboxes and designated revokers.
+\`gpg --sign\` messages, keyboxes and designated revokers. Subkeys of an unsupported key are
+not supported either, and a cleartext-signed message must have no unsigned text around it.
 
 Every key in the key file is trusted, in any mix of formats. In allowed_signers, the options
 namespaces, valid-after, valid-before and cert-authority are enforced, but any principal is

@@ -4,8 +4,15 @@
  */
 
 export const EVENTS_HELP = `
+By default, notify.format depends on the URL's domain:
+  discord      discord.com and discordapp.com, unless the URL ends in /slack
+  teams        logic.azure.com and api.powerplatform.com
+  google-chat  chat.googleapis.com
+  json         All other URLs
+
 A json or teams body has the fields event, text, id, time, cluster, sender and count.
-Simultaneous events share a notification, and one of these fields lists the first 20:
+Simultaneous events share a notification. The field count is their number, and one of these
+fields lists the first 20:
   requests  sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, any
             warning, and hosts for a replacement. For roster.pending: change, host, approvedBy
             and waitingFor.
