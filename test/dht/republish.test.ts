@@ -113,16 +113,27 @@ describe('the republisher', () => {
     expect(batches).toHaveLength(2);
   });
 
-  it('restarts the short delay at each call of passSoon', async () => {
+  it('does not let further calls of passSoon postpone a pass', async () => {
     const { republisher, batches, advance } = setup(oneBatch);
     await advance(1_000);
     republisher.passSoon();
     await advance(999);
     republisher.passSoon();
-    await advance(999);
+    await advance(0);
     expect(batches).toHaveLength(1);
     await advance(1);
     expect(batches).toHaveLength(2);
+    await advance(10_000);
+    expect(batches).toHaveLength(2);
+  });
+
+  it('keeps running passes while a host reconnects more often than the delay', async () => {
+    const { republisher, batches, advance } = setup(oneBatch);
+    for (let i = 0; i < 10; i++) {
+      republisher.passSoon();
+      await advance(500);
+    }
+    expect(batches).toHaveLength(5);
   });
 
   it('finishes a running pass and then runs one more after passSoon', async () => {

@@ -12,7 +12,7 @@ import { Task, type TaskContext } from '../../base/task.ts';
 export interface RepublishTiming {
   /** Time between passes, with a jitter of ±10%. */
   readonly intervalMs: number;
-  /** Minimum delay of a pass after `start` or `passSoon`. The maximum is twice as long. */
+  /** The delay of a pass after `start` or `passSoon` is between this and twice as long. */
   readonly soonMs: number;
   /**
    * Limits the duty cycle of a routine pass: the pause after a batch is this many times the batch's
@@ -56,7 +56,10 @@ export class Republisher {
     return this.#task.stop();
   }
 
-  /** Schedules an early pass. If a pass is running, another one follows it. */
+  /**
+   * Schedules an early pass. If a pass is running, another one follows it. A pass that is due sooner
+   * keeps its time. Otherwise, a flapping host or a series of changes would prevent all repairs.
+   */
   passSoon(): void {
     this.#isRequested = true;
     this.#task.wake();
@@ -64,19 +67,21 @@ export class Republisher {
 
   async #run(context: TaskContext): Promise<void> {
     const { intervalMs, soonMs } = this.#timing;
-    const jitter = (): number => randomFraction(this.#deps.random);
+    const { clock, random } = this.#deps;
+    const jitter = (): number => randomFraction(random);
+    const soon = (): number => clock.now() + soonMs * (1 + jitter());
     this.#isRequested = false;
     let isUrgent = false;
-    let delayMs = soonMs * (1 + jitter());
-    while (await context.wait(delayMs)) {
+    let dueAt = soon();
+    while (await context.wait(Math.max(0, dueAt - clock.now()))) {
       if (this.#isRequested) {
         this.#isRequested = false;
         isUrgent = true;
-        delayMs = soonMs * (1 + jitter());
+        dueAt = Math.min(dueAt, soon());
       } else {
         await this.#pass(context, isUrgent);
         isUrgent = false;
-        delayMs = intervalMs * (0.9 + jitter() / 5);
+        dueAt = clock.now() + intervalMs * (0.9 + jitter() / 5);
       }
     }
   }
