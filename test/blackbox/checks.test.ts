@@ -124,8 +124,10 @@ const partition = (seconds: string, ...hosts: string[]) =>
   op(`all ${seconds}`, 'fault', { fault: 'partition', hosts });
 const slowdown = (seconds: string, ...hosts: string[]) =>
   op(`all ${seconds}`, 'fault', { fault: 'stalled-disk', hosts, isSlowdown: true });
-const call = (seconds: string, outcome: Outcome<object> = ok({})) =>
-  op(`app ${seconds}`, 'call', { call: 'sign' }, outcome);
+const call = (seconds: string, outcome: Outcome<object> = ok({}), name = 'sign') =>
+  op(`app ${seconds}`, 'call', { call: name }, outcome);
+const voters = (second: number, ...names: string[]) =>
+  op(`h2 ${second}`, 'voters', {}, ok({ voters: names }));
 const flood = (opened: number, failures: Record<string, number> = {}) =>
   op(
     'app 1 30',
@@ -477,6 +479,9 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       [call('1 11', TIMEOUT), call('76 86', TIMEOUT)],
       [call('31 41', TIMEOUT), partition('5 15', 'h1')],
       [call('31 41', TIMEOUT), slowdown('1 25', 'h2')],
+      // After a demotion, the slow host is one of two voters.
+      [call('31 41', TIMEOUT, 'put-conditional'), voters(35, 'h1', 'h2')],
+      [call('31 41', TIMEOUT, 'get-consistent'), voters(30, 'h1', 'h2')],
     ],
     bad: [
       [call('31 41', TIMEOUT)],
@@ -485,6 +490,14 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       [call('60 70', TIMEOUT)],
       [call('31 41', TIMEOUT), partition('1 10', 'h2')],
       [call('31 41', TIMEOUT), slowdown('1 25', 'h1')],
+      [call('31 41', TIMEOUT, 'put-quorum'), voters(35, 'h1', 'h2')],
+      [call('31 41', TIMEOUT, 'put-conditional'), voters(35, 'h2', 'h3')],
+      [call('31 41', TIMEOUT, 'put-conditional'), voters(42, 'h1', 'h2')],
+      [
+        call('31 41', TIMEOUT, 'put-conditional'),
+        voters(29, 'h1', 'h2'),
+        voters(30, 'h1', 'h2', 'guest'),
+      ],
     ],
   },
   'burst-queued': {

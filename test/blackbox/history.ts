@@ -76,6 +76,7 @@ interface Kinds {
   'leader-program': [{ term: number }];
   'change-member': [{ change: string; member: string }, { epoch: number }];
   'new-host': [object];
+  voters: [object, { voters: readonly string[] }];
   roster: [{ entries: readonly { epoch: number; hash: string; change: string; member: string }[] }];
   'add-user': [{ user: string }, object];
   'remove-user': [{ user: string }, object];
