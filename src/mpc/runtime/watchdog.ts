@@ -50,11 +50,16 @@ export class SessionWatchdog {
   }
 
   /**
-   * Observes the sessions that were unfinished before a restart. Each gets its full timeout again.
+   * Observes the sessions that were unfinished before a restart. Each gets only the rest of its
+   * timeout, or a host that restarts often would never end it (invariant S1). The cap at the full
+   * timeout covers a wall clock that was set back.
    */
   resume(): void {
-    for (const { signed, view } of this.#deps.sessions.list()) {
-      if (!isTerminal(view.state)) this.observe(signed);
+    const { sessions, clock } = this.#deps;
+    for (const { signed, view, receivedAtMs } of sessions.list()) {
+      if (isTerminal(view.state)) continue;
+      const elapsedMs = Math.max(0, clock.wallMs() - receivedAtMs);
+      this.#expireAfter(signed.sid, Math.max(0, signed.proposal.ttlMs - elapsedMs));
     }
   }
 
@@ -63,8 +68,11 @@ export class SessionWatchdog {
    * hosts' clocks may differ. A second call for the same session does not extend the deadline.
    */
   observe({ sid, proposal }: SignedProposal): void {
-    if (this.#deadlines.has(sid)) return;
-    const deadline = (this.#deps.clock.now() + proposal.ttlMs + OBSERVER_GRACE_MS) as Millis;
+    if (!this.#deadlines.has(sid)) this.#expireAfter(sid, proposal.ttlMs);
+  }
+
+  #expireAfter(sid: SessionId, ms: number): void {
+    const deadline = (this.#deps.clock.now() + ms + OBSERVER_GRACE_MS) as Millis;
     this.#deadlines.set(sid, deadline);
     this.wake();
   }

@@ -1,6 +1,6 @@
 /** Tests that the watchdog ends sessions that this host only observes. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
@@ -96,6 +96,23 @@ it('S1: expires a session with a result if its chain has no room to note that', 
   while (await sessions.append(signed.sid, 'note'));
   watch.observe(signed);
   clock.advance(8_000);
+  await setImmediate();
+  expect(state()).toBe('expired');
+});
+
+it.each([
+  { when: 'before the deadline', elapsedMs: 3_000, endsAfterMs: 4_000 },
+  { when: 'after the deadline', elapsedMs: 60_000, endsAfterMs: 2_000 },
+  { when: 'with the clock set back', elapsedMs: -60_000, endsAfterMs: 7_000 },
+])('S1: a restart $when does not extend a session', async ({ elapsedMs, endsAfterMs }) => {
+  const { clock, watch, state } = await watched([]);
+  const wallMs = clock.wallMs();
+  vi.spyOn(clock, 'wallMs').mockReturnValue(wallMs + elapsedMs);
+  watch.resume();
+  clock.advance(endsAfterMs - 1_000);
+  await setImmediate();
+  expect(state()).toBe('proposed');
+  clock.advance(1_000);
   await setImmediate();
   expect(state()).toBe('expired');
 });
