@@ -20,6 +20,12 @@ it('does not deadlock two ECDSA sessions of one request after a holder refused b
   expect(code, output).toBe(0);
 });
 
+it('completes an ECDSA session that only the last holder in the takeover order still runs', async () => {
+  const flags = ['--ecdsa', '--seeds', '1', '--from', '1919162389'];
+  const { code, output } = await simulate('sessions', flags);
+  expect(code, output).toBe(0);
+});
+
 it('produces the same trace for the same seed', async () => {
   for (const seed of ['3', '42']) {
     const flags = ['--seeds', '1', '--from', seed, '--trace'];

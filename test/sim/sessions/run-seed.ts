@@ -8,6 +8,7 @@ import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import { isReshare, isSigning } from '../../../src/mpc/proposal.ts';
+import { SIGNING_TIMING, withEcdsaRounds } from '../../../src/mpc/protocols/sign/machine/timing.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
@@ -17,6 +18,7 @@ import type { Stats } from './checker.ts';
 import { asViolation } from './cluster.ts';
 import { scheduleChaos } from './faults.ts';
 import type { Host } from './host.ts';
+import { IS_ECDSA } from './mode.ts';
 import { checkConvergence, checkPausedRequester } from './one-signature.ts';
 import type { Process } from './process.ts';
 import {
@@ -121,10 +123,7 @@ async function healAndCheck(world: World): Promise<void> {
   checker.checkDisks();
   const required = sessionsThatMustComplete(world, honest(world, alive));
   await world.run(RESPONSE_TIMEOUT_MS + 1_000);
-  for (const one of required) {
-    const hash = messageHashOf(one.host.process, one.sid);
-    if (hash === undefined || !waitsForCheater(world, alive, hash)) checkCompleted(world, one);
-  }
+  await checkCompleted(world, alive, required);
   await checkAgreement(world, alive, settledAt);
   await checkRepairs(world, alive);
   // A restarted host gives a session its full TTL again.
@@ -237,18 +236,47 @@ function messageHashOf(process: Process | undefined, sid: string): Uint8Array | 
   return signed !== undefined && isSigning(signed) ? signed.proposal.messageHash : undefined;
 }
 
-function checkCompleted(world: World, { host, sid, key }: RequiredSession): void {
-  const session = host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
-  const state = session?.state ?? 'forgotten';
-  if (state === 'completed' || state === 'cancelled') return;
-  // After a refresh or reshare, holders no longer sign with the old epoch's shares.
-  const keys = [...world.checker.keys.values()];
-  if (keys.some(({ keyId, epoch }) => keyId === key && epoch > 0)) return;
+/** S3: the required sessions have completed, or do so after the slower takeover of ECDSA. */
+async function checkCompleted(
+  world: World,
+  alive: readonly Host[],
+  required: readonly RequiredSession[],
+): Promise<void> {
+  const findLate = () => required.find((one) => isLate(world, alive, one));
+  if (IS_ECDSA && findLate() !== undefined) {
+    await world.run(ecdsaTakeoverDelayMs(world), () => findLate() === undefined);
+  }
+  const late = findLate();
+  if (late === undefined) return;
   world.checker.fail(
     'S3',
-    `session ${sid.slice(0, 8)} is ${state} at ${host.name} after the faults`,
+    `session ${late.sid.slice(0, 8)} is ${stateOf(late)} at ${late.host.name} after the faults`,
   );
 }
+
+/**
+ * How much later the last holder in the takeover order becomes a coordinator with ECDSA than with
+ * FROST. That holder may be the only survivor that still runs the session.
+ */
+function ecdsaTakeoverDelayMs({ plan }: World): number {
+  const idle = { runningAttempts: 0, medianMs: 0 };
+  const { takeoverMs } = withEcdsaRounds(SIGNING_TIMING, plan.threshold, 0, idle);
+  return ((plan.holders - 1) * (takeoverMs - SIGNING_TIMING.takeoverMs)) / (1 - plan.skew);
+}
+
+function isLate(world: World, alive: readonly Host[], session: RequiredSession): boolean {
+  const state = stateOf(session);
+  if (state === 'completed' || state === 'cancelled') return false;
+  const hash = messageHashOf(session.host.process, session.sid);
+  if (hash !== undefined && waitsForCheater(world, alive, hash)) return false;
+  // After a refresh or reshare, holders no longer sign with the old epoch's shares.
+  const keys = [...world.checker.keys.values()];
+  return !keys.some(({ keyId, epoch }) => keyId === session.key && epoch > 0);
+}
+
+const stateOf = ({ host, sid }: RequiredSession): string =>
+  host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid)?.state ??
+  'forgotten';
 
 /** S3, S6: without faults every request completes, and all hosts return the same signature. */
 async function checkAgreement(
