@@ -136,15 +136,26 @@ describe('a consistent read', () => {
   });
 });
 
-it('two competing conditional writes are decided without the slow voter', async () => {
+it.each([
+  ['is known to be slow', true, 500],
+  ['is not known to be slow yet', false, 1_500],
+])('two competing writes are decided without a voter that %s', async (_, isDetected, limitMs) => {
   const { a, b, delay, timed } = await threeHosts();
-  delay(NEVER);
+  delay(NEVER, { isDetected });
   const { result, ms } = await timed(() =>
     Promise.allSettled([a, b].map((host) => putText(host, host.name, { ifVersion: 0 }))),
   );
   const outcomes = result.map((one) => (one.status === 'rejected' ? one.reason.code : 'written'));
   expect(outcomes.sort()).toEqual(['CONFLICT', 'written']);
-  expect(ms).toBeLessThan(500);
+  expect(ms).toBeLessThan(limitMs);
+});
+
+it('a write outwaits the reservation of a writer that is not known to be slow yet', async () => {
+  const { slow, a, delay, timed } = await threeHosts();
+  const claim = { at: PAGE, seq: 1, id: '1'.repeat(64) as VersionId, parents: [] };
+  await slow.exchange.reservations.reserve(claim, { isReplicated: true, round: 1 });
+  delay(NEVER, { isDetected: false });
+  expect((await timed(() => putText(a, 'one', { ifVersion: 0 }))).ms).toBeLessThan(4_500);
 });
 
 it.each([

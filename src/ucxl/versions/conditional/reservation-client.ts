@@ -16,6 +16,7 @@ import { BzzzError, errorText } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Direct, Env } from '../../../base/ports.ts';
 import type { PeerSpeed } from '../../../base/slow-peers.ts';
+import { Timer } from '../../../base/task.ts';
 import { majority } from '../../../roster/entry.ts';
 import {
   type Configurations,
@@ -108,6 +109,11 @@ interface Poll {
 const RETRY_MARGIN_MS = 1_000;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
 const RETRY_STEP_MS = 25;
+/**
+ * How long a contested vote waits for the remaining voters once a quorum has responded. It takes
+ * seconds to detect a slow voter, and meanwhile the votes that this writer holds block the others.
+ */
+const CONTESTED_WAIT_MS = 1_000;
 /** How long a writer waits for a roster entry that a voter already has. */
 const ROSTER_WAIT_MS = 2_000;
 /** Limits the rounds that a faulty voter can use up by reporting a false promise. */
@@ -267,7 +273,8 @@ export class ReservationClient {
    * Asks all reachable voters, and returns as soon as a quorum agrees. If a majority has become
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
    * If the voters that have responded disagree because of another write, and are a quorum, slow
-   * voters count as failed. The others can settle the matter in another attempt.
+   * voters count as failed, and so does any voter after `CONTESTED_WAIT_MS`. The others can settle
+   * the matter in another attempt.
    */
   async #askAll(
     roster: Configurations,
@@ -280,10 +287,14 @@ export class ReservationClient {
     const queried = this.#toAsk(roster, isReplicated);
     const need = majority(currentOf(roster).voters.length);
     const pending = new Set(queried);
-    const { speed } = this.#deps;
+    const { speed, clock } = this.#deps;
+    const timer = new Timer(clock);
+    let isOver = false;
     const check = (): void => {
+      if (isOver) return;
       const yes = count(votes, agrees);
       const isContested = count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
+      if (isContested && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
       const awaited = [...pending].filter((voter) => !(isContested && speed.isSlow(voter)));
       const [next] = awaited;
       const first = queried.find((voter) => awaited.includes(voter) || votes.has(voter));
@@ -308,6 +319,8 @@ export class ReservationClient {
     }
     signal?.addEventListener('abort', check);
     await promise;
+    isOver = true;
+    timer.clear();
     signal?.removeEventListener('abort', check);
     return { votes, responses };
   }
