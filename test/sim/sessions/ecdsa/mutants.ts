@@ -48,7 +48,7 @@ export const ECDSA_MUTANTS: readonly SessionMutant[] = [
     "setup.onFault('mismatch');",
     'setup.revoke();',
   ]),
-  mutant('the coordinator forgets failed attempts', ['S3', 'LOOP'], 656, [
+  mutant('the coordinator forgets failed attempts', ['S3', 'LOOP'], 776, [
     'machine/ecdsa-coordinator.ts',
     'if (signers === undefined) return;',
     'return;',
