@@ -188,7 +188,8 @@ export class VersionWriter {
     const at = series(address);
     if (!(options.isReplicated ?? exchange.replicates(at))) return 'local';
     const { quorum } = exchange.catchUp;
-    if (ifVersion === undefined) return (await quorum.read(at)).ofMembers ? 'current' : 'stale';
+    if (ifVersion === undefined)
+      return (await quorum.readMembers(at)).ofMembers ? 'current' : 'stale';
     const seq = (await store.latest(address))?.seq ?? 0;
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
     if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough)) return 'local';

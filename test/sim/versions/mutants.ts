@@ -60,7 +60,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/writer.ts',
-        snippet: '(await quorum.read(at)).ofMembers',
+        snippet: '(await quorum.readMembers(at)).ofMembers',
         replacement: 'true',
       },
     ],

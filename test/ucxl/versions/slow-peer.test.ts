@@ -46,6 +46,16 @@ describe('a write', () => {
     expect(ms).toBeLessThan(50);
   });
 
+  it('with a quorum waits only briefly for the voters, which it does not need', async () => {
+    const { lan, slow, a, delay, timed } = await threeHosts();
+    const voters = [slow, a].map(({ signer }) => signer.peerId);
+    lan.voters = () => voters;
+    delay(NEVER);
+    const { result, ms } = await timed(() => putText(a, 'one', { require: 'quorum' }));
+    expect(result.ack).toBe('quorum');
+    expect(ms).toBeLessThan(1_500);
+  });
+
   it('still waits briefly for a host that is not known to be slow', async () => {
     const { a, delay, timed } = await threeHosts();
     delay(50, { isDetected: false });

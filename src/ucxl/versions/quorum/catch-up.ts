@@ -180,7 +180,7 @@ export class CatchUp {
    * @returns false if too few hosts respond.
    */
   async settle(at: string): Promise<boolean> {
-    const read = await this.quorum.read(at);
+    const read = await this.quorum.readMembers(at);
     return read.ofMembers && this.#writeBack(at, read);
   }
 

@@ -73,6 +73,11 @@ const POLL_MS = 100;
  * be an older copy, which no peer has told it yet.
  */
 const STARTUP_WAIT_MS = 500;
+/**
+ * How long to wait for the voters if the caller needs only the members. The voters may know of a
+ * conditional write, but one slow voter of two must not use up a client's timeout.
+ */
+const OPTIONAL_VOTERS_MS = 1_000;
 
 export class QuorumReader {
   readonly #deps: QuorumReaderDeps;
@@ -85,7 +90,16 @@ export class QuorumReader {
   }
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
-  async read(at: string, scope: ReadScope = 'latest'): Promise<ReadResult> {
+  read(at: string, scope: ReadScope = 'latest'): Promise<ReadResult> {
+    return this.#read(at, scope, TIMEOUT_MS);
+  }
+
+  /** Like `read`, for a caller that continues without a majority of the voters. */
+  readMembers(at: string): Promise<ReadResult> {
+    return this.#read(at, 'latest', OPTIONAL_VOTERS_MS);
+  }
+
+  async #read(at: string, scope: ReadScope, votersWaitMs: number): Promise<ReadResult> {
     const { self, roster, status, clock, direct, speed, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
     const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
@@ -123,7 +137,7 @@ export class QuorumReader {
         }
         if (!isNew || ![...pending].some(isPrompt) || elapsedMs >= STARTUP_WAIT_MS) return reached;
       }
-      if (elapsedMs >= TIMEOUT_MS) return reached;
+      if (elapsedMs >= (reached.ofMembers ? votersWaitMs : TIMEOUT_MS)) return reached;
       if (pending.size === 0 || elapsedMs >= hedgeMs)
         for (const peer of direct.connected()) void ask(peer);
       // A peer that is ahead counts once this host has received the new roster entries.
