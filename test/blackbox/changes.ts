@@ -7,7 +7,8 @@
  *   `roster remove` until no roster lists it. Send it a few consistent reads, and erase it.
  * - Replace a healthy host: add its successor, remove the host, and only then wait for three voters.
  * - Replace a lost host: kill and erase it, run `roster remove`, add its successor, run
- *   `roster replace` on both other holders, and wait for three voters.
+ *   `roster replace` on both other holders, and wait for three voters and the replicas of large
+ *   files.
  */
 import type { Faults } from './faults.ts';
 import type { Roster } from './harness/cluster.ts';
@@ -30,6 +31,7 @@ interface Status {
   readonly ready: boolean;
   readonly peers: number;
   readonly voters: number;
+  readonly storage: { readonly underReplicated: number; readonly unchecked: number };
 }
 
 const statusOf = async (host: Host): Promise<Status> => must(await host.get<Status>('/v1/status'));
@@ -112,7 +114,7 @@ class Operator {
     await this.#faults.outage(this.#round, [this.#round.anyHost()]);
   }
 
-  /** Each old host fails permanently, as soon as the successor of the previous one votes. */
+  /** Each old host fails permanently, as soon as the previous one has been replaced. */
   async replaceLostHosts(): Promise<void> {
     for (const old of [...this.#hosts]) {
       this.#hosts.splice(this.#hosts.indexOf(old), 1);
@@ -122,7 +124,8 @@ class Operator {
         return ok({});
       });
       await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
-      const unapproved = new Set(this.#hosts);
+      const remaining = [...this.#hosts];
+      const unapproved = new Set(remaining);
       const [added] = await this.#add(1);
       await this.#duringFault(`the keys move from ${old.name} to ${added!.name}`, async () => {
         const approval = ['replace', old.name, added!.name, '--no-wait', '--yes', old.name];
@@ -133,6 +136,12 @@ class Operator {
         return this.#areHolders(this.#hosts);
       });
       await this.#awaitVoters();
+      await this.#step(`${added!.name} has the large files`, () =>
+        forAll(remaining, async (host) => {
+          const { underReplicated, unchecked } = (await statusOf(host)).storage;
+          return underReplicated + unchecked === 0;
+        }),
+      );
     }
   }
 
