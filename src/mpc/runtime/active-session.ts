@@ -5,6 +5,7 @@
  * @module
  */
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
+import type { ErrorShape } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import type { ParsedMessage } from '../../formats/types.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
@@ -59,4 +60,6 @@ export interface ActiveSession {
   cancel(by: PeerId, reason: string): void;
   /** Stops the machine, cancels its timers and wipes its secrets. */
   close(): void;
+  /** Closes a session whose record could not be written, and fails its waiters. Reports nothing. */
+  discard(error: ErrorShape): void;
 }
