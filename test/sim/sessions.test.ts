@@ -26,6 +26,37 @@ it('completes an ECDSA session that only the last holder in the takeover order s
   expect(code, output).toBe(0);
 });
 
+it.for([
+  ['a session', '500000987'],
+  ['a retry after its requester was paused', '700003866'],
+] as const)(
+  'completes %s although the ECDSA takeover first picks a dead signer',
+  async ([, seed]) => {
+    const { code, output } = await simulate('sessions', [
+      '--ecdsa',
+      '--seeds',
+      '1',
+      '--from',
+      seed,
+    ]);
+    expect(code, output).toBe(0);
+  },
+);
+
+it("answers a request that waits for a peer's session whose record cannot be written", async () => {
+  const flags = ['--ecdsa', '--seeds', '1', '--from', '700001670', '--trace'];
+  const { code, output } = await simulate('sessions', flags);
+  expect(code, output.slice(-2_000)).toBe(0);
+  expect(output).toMatch(/-> signature of \S+ by h1: DISK_FAILED/);
+});
+
+it('signs again after the operators resolve a fork from two concurrent reshares', async () => {
+  const flags = ['--ecdsa', '--seeds', '1', '--from', '1435468039', '--trace'];
+  const { code, output } = await simulate('sessions', flags);
+  expect(code, output.slice(-2_000)).toBe(0);
+  expect(output).toMatch(/key resolve --with h\d: done.*-> signature of \S+ by h\d: [0-9a-f]{16}/s);
+});
+
 it('produces the same trace for the same seed', async () => {
   for (const seed of ['3', '42']) {
     const flags = ['--seeds', '1', '--from', seed, '--trace'];

@@ -2,17 +2,21 @@
 import { toHex } from '../../../src/base/bytes.ts';
 import { compareResults, openResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { ecdsaExtraMs } from './ecdsa/takeover.ts';
 import type { Host } from './host.ts';
 import { type ClientRequest, messageOf, requestSignature } from './requests.ts';
 import type { World } from './world.ts';
 
+/** Leaves time for a takeover from a paused requester. */
+const timeoutOf = ({ plan }: World): number => plan.ttlMs + Math.ceil(ecdsaExtraMs(plan));
+
 function send(world: World, { process }: Host, key: KeyInfo, message: Uint8Array): ClientRequest {
   if (process === undefined) throw new Error('the host is down');
-  return requestSignature(world, process, key, message);
+  return requestSignature(world, process, key, message, false, timeoutOf(world));
 }
 
 async function signatureOf(world: World, call: ClientRequest): Promise<string | undefined> {
-  await world.run(world.plan.ttlMs, () => (call.response ?? call.error) !== undefined);
+  await world.run(timeoutOf(world), () => (call.response ?? call.error) !== undefined);
   if (call.response === undefined)
     world.checker.fail('S3', `${call.what} is ${call.error ?? 'not answered'} after the faults`);
   return call.response;

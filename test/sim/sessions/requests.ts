@@ -38,10 +38,11 @@ export function requestSignature(
   key: KeyInfo,
   message: Uint8Array,
   fresh = false,
+  timeoutMs = world.plan.ttlMs,
 ): ClientRequest {
   const call = newRequest(process, `signature of ${key.name} by`, key, message, fresh);
   const { signal } = call.abort;
-  const request = { key: key.keyId, message, fresh, timeoutMs: world.plan.ttlMs };
+  const request = { key: key.keyId, message, fresh, timeoutMs };
   const work = process.party?.sign(request, signal).then((document) => {
     checkSignature(world, call, document.signature, document.signers);
     call.address = document.address;

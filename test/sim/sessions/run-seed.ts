@@ -8,7 +8,6 @@ import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import { isReshare, isSigning } from '../../../src/mpc/proposal.ts';
-import { SIGNING_TIMING, withEcdsaRounds } from '../../../src/mpc/protocols/sign/machine/timing.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
@@ -16,9 +15,10 @@ import type { SeedResult } from '../seeds.ts';
 import type { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
 import { asViolation } from './cluster.ts';
+import { ecdsaExtraMs } from './ecdsa/takeover.ts';
 import { scheduleChaos } from './faults.ts';
+import { isForked, resolveForks } from './forks.ts';
 import type { Host } from './host.ts';
-import { IS_ECDSA } from './mode.ts';
 import { checkConvergence, checkPausedRequester } from './one-signature.ts';
 import type { Process } from './process.ts';
 import {
@@ -124,9 +124,10 @@ async function healAndCheck(world: World): Promise<void> {
   const required = sessionsThatMustComplete(world, honest(world, alive));
   await world.run(RESPONSE_TIMEOUT_MS + 1_000);
   await checkCompleted(world, alive, required);
+  await resolveForks(world, alive);
   await checkAgreement(world, alive, settledAt);
   await checkRepairs(world, alive);
-  // A restarted host gives a session its full TTL again.
+  // Let the longest open session expire.
   const ttls = alive.flatMap(({ process }) => openSessionsOf(process).map(ttlOf));
   await world.run(Math.max(plan.ttlMs, ...ttls) * (1 + plan.skew) + LATE_MS);
   for (let i = 0; i < SESSIONS_IN_A_ROW; i++) await world.run(timeLeft(world, alive));
@@ -171,11 +172,12 @@ function sessionsThatMustComplete(
   alive: readonly Host[],
 ): readonly RequiredSession[] {
   if (world.checker.suspects.size > 0) return [];
+  const neededMs = RESPONSE_TIMEOUT_MS + 1_500 + ecdsaExtraMs(world.plan);
   return alive.flatMap((host) => {
     const { process } = host;
     return (process?.party?.sessions.list() ?? []).flatMap((session) => {
       const left = Date.parse(session.expiresAt) - (process?.deps?.clock.wallMs() ?? 0);
-      if (session.kind !== 'sign' || left < RESPONSE_TIMEOUT_MS + 1_500) return [];
+      if (session.kind !== 'sign' || left < neededMs) return [];
       if (process === undefined || !runsMachine(process, session.sessionId)) return [];
       if (isOver(session.state)) return [];
       const keys = [...world.checker.keys.values()];
@@ -243,8 +245,8 @@ async function checkCompleted(
   required: readonly RequiredSession[],
 ): Promise<void> {
   const findLate = () => required.find((one) => isLate(world, alive, one));
-  if (IS_ECDSA && findLate() !== undefined) {
-    await world.run(ecdsaTakeoverDelayMs(world), () => findLate() === undefined);
+  if (findLate() !== undefined && ecdsaExtraMs(world.plan) > 0) {
+    await world.run(ecdsaExtraMs(world.plan), () => findLate() === undefined);
   }
   const late = findLate();
   if (late === undefined) return;
@@ -252,16 +254,6 @@ async function checkCompleted(
     'S3',
     `session ${late.sid.slice(0, 8)} is ${stateOf(late)} at ${late.host.name} after the faults`,
   );
-}
-
-/**
- * How much later the last holder in the takeover order becomes a coordinator with ECDSA than with
- * FROST. That holder may be the only survivor that still runs the session.
- */
-function ecdsaTakeoverDelayMs({ plan }: World): number {
-  const idle = { runningAttempts: 0, medianMs: 0 };
-  const { takeoverMs } = withEcdsaRounds(SIGNING_TIMING, plan.threshold, 0, idle);
-  return ((plan.holders - 1) * (takeoverMs - SIGNING_TIMING.takeoverMs)) / (1 - plan.skew);
 }
 
 function isLate(world: World, alive: readonly Host[], session: RequiredSession): boolean {
@@ -295,15 +287,19 @@ async function checkAgreement(
   }
 }
 
-/** Returns each key's latest epoch that any of these hosts knows. The others will learn it. */
+/**
+ * Returns each key's latest epoch that any of these hosts knows. The others will learn it. A key
+ * with an unresolved fork is omitted, because neither branch may have enough holders.
+ */
 function newest({ checker }: World, alive: readonly Host[]): readonly KeyInfo[] {
   const found = new Map<string, KeyInfo>();
   for (const key of checker.keys.values()) {
-    const { keyId, epoch } = key;
+    const { keyId, epoch, sid } = key;
+    if (isForked(alive, keyId)) continue;
     // If only dead hosts have the certificate, the others keep their shares and wait.
     const known = alive.some(({ process }) => {
-      const own = process?.deps?.keyring.byId(keyId)?.key.epoch;
-      return own !== undefined && own >= epoch;
+      const own = process?.deps?.keyring.byId(keyId)?.key;
+      return own !== undefined && (own.epoch > epoch || own.sid === sid);
     });
     if (known && epoch >= (found.get(keyId)?.epoch ?? 0)) found.set(keyId, key);
   }
