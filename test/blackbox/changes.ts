@@ -8,8 +8,9 @@
  * - Replace a healthy host: add its successor, remove the host, and only then wait for three voters.
  * - Replace a lost host: kill and erase it, run `roster remove`, add its successor, run
  *   `roster replace` on both other holders, and wait for three voters and the replicas of large
- *   files.
+ *   files. The next host is lost no sooner than a minute after the join.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Faults } from './faults.ts';
 import type { Roster } from './harness/cluster.ts';
 import type { Host } from './harness/host.ts';
@@ -23,6 +24,8 @@ import { read, writesByAddress } from './work/file-client.ts';
 const STEP_MS = 600_000;
 /** A slow operator would give the hosts more time to copy the data than the manual demands. */
 const POLL_MS = 300;
+/** The time that the manual allows for copying signing results to a new host. */
+const REPAIR_MS = 60_000;
 
 /** A step has timed out. The history says which. */
 class StuckError extends Error {}
@@ -116,7 +119,9 @@ class Operator {
 
   /** Each old host fails permanently, as soon as the previous one has been replaced. */
   async replaceLostHosts(): Promise<void> {
+    let repairedAt = now();
     for (const old of [...this.#hosts]) {
+      await sleep(Math.max(0, repairedAt - now()));
       this.#hosts.splice(this.#hosts.indexOf(old), 1);
       const loss = { fault: 'loss', hosts: [old.name] };
       await this.#round.recorder.record('fault', old.name, loss, async () => {
@@ -127,6 +132,7 @@ class Operator {
       const remaining = [...this.#hosts];
       const unapproved = new Set(remaining);
       const [added] = await this.#add(1);
+      repairedAt = now() + REPAIR_MS;
       await this.#duringFault(`the keys move from ${old.name} to ${added!.name}`, async () => {
         const approval = ['replace', old.name, added!.name, '--no-wait', '--yes', old.name];
         for (const host of unapproved) {
