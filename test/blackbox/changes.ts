@@ -24,7 +24,7 @@ import { read, writesByAddress } from './work/file-client.ts';
 const STEP_MS = 600_000;
 /** A slow operator would give the hosts more time to copy the data than the manual demands. */
 const POLL_MS = 300;
-/** The time that the manual allows for copying signing results to a new host. */
+/** The guide tells operators to wait this long, so that a new host gets the signing results. */
 const REPAIR_MS = 60_000;
 
 /** A step has timed out. The history says which. */
