@@ -3,7 +3,11 @@ import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
+import {
+  decodeReserveResponse,
+  encodeReserveResponse,
+  TOPICS,
+} from '../../../src/ucxl/versions/sync/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -158,6 +162,16 @@ it.each([
   const outcomes = result.map((one) => (one.status === 'rejected' ? one.reason.code : 'written'));
   expect(outcomes.sort()).toEqual(['CONFLICT', 'written']);
   expect(ms).toBeLessThan(limitMs);
+});
+
+it('a voter that always reports a competitor cannot block a write that needs a late voter', async () => {
+  const { lan, a, b, delay, timed } = await threeHosts();
+  lan.override(b, TOPICS.reserve, (honest) => async (from, body) => {
+    const vote = decodeReserveResponse((await honest(from, body)) as Uint8Array);
+    return encodeReserveResponse({ ...vote, answer: 'claimed', by: b.signer.peerId });
+  });
+  delay(700, { isDetected: false });
+  expect((await timed(() => putText(a, 'one', { ifVersion: 0 }))).result.ack).toBe('quorum');
 });
 
 it('a write outwaits the reservation of a writer that is not known to be slow yet', async () => {

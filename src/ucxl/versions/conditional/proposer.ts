@@ -34,7 +34,7 @@ export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly isEnabled: () => boolean;
 }
 
-export interface ProposeOptions extends Omit<ReserveOptions, 'round'> {
+export interface ProposeOptions extends Omit<ReserveOptions, 'round' | 'isLastTry'> {
   /** When the write began to wait, on the monotonic clock. */
   readonly sinceMs: number;
   /** Awaited before the voters are asked to accept the version, which others can then complete. */
@@ -184,7 +184,10 @@ export class Proposer {
   ): Promise<Granted | undefined> {
     const { client, clock, speed } = this.#deps;
     while (options.signal?.aborted !== true) {
-      const result = await client.reserve(version, options);
+      const result = await client.reserve(version, {
+        ...options,
+        isLastTry: this.#isLate(options),
+      });
       if (result.state !== 'claimed') return result.state === 'granted' ? result : undefined;
       if (this.#isLate(options)) throw competitorError(version, result.by);
       // Asking sooner would take votes from the competitor. Its version ends the wait.

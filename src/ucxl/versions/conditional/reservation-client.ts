@@ -69,6 +69,8 @@ export interface ReserveOptions {
   readonly round?: number;
   /** Ends the wait for votes, because the address has changed. */
   readonly signal?: AbortSignal;
+  /** Disables `CONTESTED_WAIT_MS`, so that a late voter can outvote one that lies about a competitor. */
+  readonly isLastTry?: boolean;
 }
 
 /** A reservation that a majority of `voters` has granted. */
@@ -279,7 +281,7 @@ export class ReservationClient {
   async #askAll(
     roster: Configurations,
     request: ReserveRequest,
-    { isReplicated, signal }: ReserveOptions,
+    { isReplicated, signal, isLastTry }: ReserveOptions,
     agrees: (vote: Vote) => boolean,
   ): Promise<Poll> {
     const votes = new Map<PeerId, Vote>();
@@ -294,7 +296,7 @@ export class ReservationClient {
       if (isOver) return;
       const yes = count(votes, agrees);
       const isContested = count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
-      if (isContested && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
+      if (isContested && !isLastTry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
       const awaited = [...pending].filter((voter) => !(isContested && speed.isSlow(voter)));
       const [next] = awaited;
       const first = queried.find((voter) => awaited.includes(voter) || votes.has(voter));
