@@ -50,6 +50,12 @@ it("answers a request that waits for a peer's session whose record cannot be wri
   expect(output).toMatch(/-> signature of \S+ by h1: DISK_FAILED/);
 });
 
+it('ends a canceled session on a host that missed the cancellation', async () => {
+  const flags = ['--ecdsa', '--seeds', '1', '--from', '620000852'];
+  const { code, output } = await simulate('sessions', flags);
+  expect(code, output).toBe(0);
+});
+
 it('signs again after the operators resolve a fork from two concurrent reshares', async () => {
   const flags = ['--ecdsa', '--seeds', '1', '--from', '1435468039', '--trace'];
   const { code, output } = await simulate('sessions', flags);

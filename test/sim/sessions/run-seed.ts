@@ -257,8 +257,9 @@ async function checkCompleted(
 }
 
 function isLate(world: World, alive: readonly Host[], session: RequiredSession): boolean {
-  const state = stateOf(session);
-  if (state === 'completed' || state === 'cancelled') return false;
+  if (stateOf(session) === 'completed') return false;
+  // A host that missed the cancellation only sees the other holders refuse.
+  if (alive.some((host) => stateOf({ ...session, host }) === 'cancelled')) return false;
   const hash = messageHashOf(session.host.process, session.sid);
   if (hash !== undefined && waitsForCheater(world, alive, hash)) return false;
   // After a refresh or reshare, holders no longer sign with the old epoch's shares.
