@@ -13,9 +13,11 @@
  * before those already stored.
  * @module
  */
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { errorText, toBzzzError } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import type { Clock, Logger } from '../../../base/ports.ts';
 import { Timer } from '../../../base/task.ts';
 import { BATCH_RECORDS } from '../../../dht/kad/replica-batches.ts';
@@ -79,6 +81,8 @@ export class ResultPublisher {
   readonly #watched: Result[] = [];
   /** The latest witnessed results, oldest first. An author's queue is normally no longer. */
   #recent: Witnessed[] = [];
+  /** When each peer last disconnected. Its last results may be processed after that. */
+  readonly #disconnectedAt = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
   /** Orders the results at one address, so that each is compared with those before it. */
   readonly #addresses = new KeyQueue();
   #publishing = false;
@@ -115,7 +119,12 @@ export class ResultPublisher {
 
   /** Backs up a result that another host signed and is expected to publish. */
   witness(result: Result, author: PeerId): void {
-    this.#recent.push({ result, author, at: this.#deps.clock.now() });
+    const at = this.#deps.clock.now();
+    if (at - (this.#disconnectedAt.get(author) ?? Number.NEGATIVE_INFINITY) < WITNESS_MS) {
+      this.author(result);
+      return;
+    }
+    this.#recent.push({ result, author, at });
     if (this.#recent.length > URGENT_BACKLOG) this.#recent.shift();
     this.#watched.push(result);
     if (!this.#keepTimer.isPending) this.#keepTimer.set(WITNESS_MS, () => void this.#keepDue());
@@ -126,7 +135,9 @@ export class ResultPublisher {
    * the only copy, and the other holders would sign the request again.
    */
   onDisconnected(peer: PeerId): void {
-    const since = this.#deps.clock.now() - RECENT_MS;
+    const now = this.#deps.clock.now();
+    this.#disconnectedAt.set(peer, now);
+    const since = now - RECENT_MS;
     const orphans = this.#recent.filter(({ author, at }) => author === peer && at > since);
     this.#recent = this.#recent.filter(({ author }) => author !== peer);
     for (const { result } of orphans) this.author(result);
