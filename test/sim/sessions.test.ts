@@ -50,9 +50,13 @@ it("answers a request that waits for a peer's session whose record cannot be wri
   expect(output).toMatch(/-> signature of \S+ by h1: DISK_FAILED/);
 });
 
-it('ends a canceled session on a host that missed the cancellation', async () => {
-  const flags = ['--ecdsa', '--seeds', '1', '--from', '620000852'];
-  const { code, output } = await simulate('sessions', flags);
+it.for([
+  ['a holder missed the cancellation of a session', '620000852'],
+  ['only the requester has heard of a refusal', '640001267'],
+  ["a host replaces a reshare's link with its rival at once", '630000524'],
+  ['a result arrives after its author has lost power', '640004607'],
+] as const)('keeps the invariants if %s', async ([, seed]) => {
+  const { code, output } = await simulate('sessions', ['--ecdsa', '--seeds', '1', '--from', seed]);
   expect(code, output).toBe(0);
 });
 

@@ -341,8 +341,9 @@ export class Checker {
     const { host } = process;
     if (this.#world.traces) this.#world.trace(host, `   ${kind} ${JSON.stringify(data)}`);
     this.#checkBlame(host, kind, data);
-    // Record this epoch now, because a later certificate may omit it.
-    if (kind === 'key.refreshed') this.#checkCertificates(host);
+    // Record this epoch now, because a later certificate may omit it. A link that a rival replaces
+    // at once emits no `key.refreshed`, but it has failed the rival's session.
+    if (kind === 'key.refreshed' || kind === 'session.failed') this.#checkCertificates(host);
     if (kind === 'key.repaired') this.losses.onRepaired(process, String(data.keyId) as KeyId);
     if (data.event === 'refused') this.refusals.add(`${data.sessionId} ${data.peerId}`);
     if (data.event === 'started') process.machines.add(String(data.sessionId));

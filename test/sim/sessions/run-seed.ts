@@ -184,7 +184,9 @@ function sessionsThatMustComplete(
       const able = session.parties.filter(({ peerId }) => {
         const other = alive.find(({ id }) => id === peerId);
         const refusal = `${session.sessionId} ${peerId}`;
-        const refused = world.checker.refusals.has(refusal) || process.refusals.has(refusal);
+        const refused =
+          world.checker.refusals.has(refusal) ||
+          world.list.some((one) => one.process?.refusals.has(refusal));
         if (other === undefined || refused || !holdsShare(world, other, keys)) return false;
         return couldSign(other, session.sessionId);
       });
