@@ -285,7 +285,9 @@ export class Checker {
     await this.#world.run(10_000);
     const { id } = (await response).version;
     const before = await store.ofRequest(write.request ?? '', write.at);
-    if (store.end !== end || before?.id !== id) {
+    // The voters may meanwhile complete another client's undecided write.
+    const added = await Array.fromAsync(store.feed(end));
+    if (added.some(({ request }) => request === write.request) || before?.id !== id) {
       this.fail('A9', `a retried request created another version at ${write.at}`);
     }
   }
