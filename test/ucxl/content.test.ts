@@ -190,7 +190,8 @@ describe('content stored through the resolver', () => {
       () => expect.fail('no key is concerned'),
       () => expect.fail('no holder is concerned'),
     );
-    const byAddress = repair as (address: string) => Promise<string>;
+    const byAddress = async (address: string) =>
+      repair?.(address, new AbortController().signal, { id: 'job', attempt: 1 });
     expect(await byAddress(theirs)).toBe('one: 1 holder');
     expect(blocks.ensured).toEqual([[pin, list]]);
     expect([blocks.reads, blocks.roots.size, store.puts.length]).toEqual([0, 0, 1]);

@@ -13,6 +13,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
+import { unlessAborted } from '../../base/pause.ts';
 import type { Executors } from '../../election/jobs/ports.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { Records } from '../records/records.ts';
@@ -28,12 +29,16 @@ export function executorsOf(
   party: () => Party,
   repairs: () => Repairs,
 ): Executors {
-  const repair = async (address: string): Promise<string> => {
+  const runRepair = async (address: string): Promise<string> => {
     if (Repairs.listsHosts(address)) return repairs().run(address);
     const { ack, holders } = await records.resolver.repair(address);
     return `${ack}: ${counted(holders.length, 'holder')}`;
   };
+  // A repair ends only when the record store stops. A shutdown stops the jobs before that, and must
+  // not wait for them.
+  const repair = (address: string, signal: AbortSignal): Promise<string> =>
+    unlessAborted(signal, runRepair(address));
   const refresh = (subject: string, signal: AbortSignal): Promise<string> =>
     refreshByJob(subject, party(), signal);
-  return { repair, refresh, index: (name) => repair(party().key(name).address) };
+  return { repair, refresh, index: (name, signal) => repair(party().key(name).address, signal) };
 }
