@@ -128,6 +128,13 @@ const call = (seconds: string, outcome: Outcome<object> = ok({}), name = 'sign')
   op(`app ${seconds}`, 'call', { call: name }, outcome);
 const voters = (second: number, ...names: string[]) =>
   op(`h2 ${second}`, 'voters', {}, ok({ voters: names }));
+const demote = (seconds: string, member: string, outcome?: typeof CONFLICT) =>
+  op(`h2 ${seconds}`, 'change-member', { change: 'demote', member }, outcome ?? ok({ epoch: 1 }));
+/** A conditional write that fails after the last report of the voters. */
+const afterReport = (...names: string[]) => [
+  voters(29, ...names),
+  call('31 41', TIMEOUT, 'put-conditional'),
+];
 const flood = (opened: number, failures: Record<string, number> = {}) =>
   op(
     'app 1 30',
@@ -482,6 +489,9 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       // After a demotion, the slow host is one of two voters.
       [call('31 41', TIMEOUT, 'put-conditional'), voters(35, 'h1', 'h2')],
       [call('31 41', TIMEOUT, 'get-consistent'), voters(30, 'h1', 'h2')],
+      // No host has reported the demotion yet.
+      [...afterReport('h1', 'h2', 'h3'), demote('30 42', 'h3')],
+      [...afterReport('h1', 'h2', 'h3'), demote('30', 'h3')],
     ],
     bad: [
       [call('31 41', TIMEOUT)],
@@ -498,6 +508,13 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
         voters(29, 'h1', 'h2'),
         voters(30, 'h1', 'h2', 'guest'),
       ],
+      // The demotion is too late, is outdated, has failed, or leaves a healthy majority.
+      [...afterReport('h1', 'h2', 'h3'), demote('42', 'h3')],
+      [...afterReport('h1', 'h2', 'h3'), demote('20', 'h3')],
+      [...afterReport('h1', 'h2', 'h3'), demote('30 42', 'h3', CONFLICT)],
+      [...afterReport('h1', 'h2', 'h3'), demote('30 42', 'h1')],
+      [...afterReport('h1', 'h2', 'h3', 'guest'), demote('30 42', 'h3')],
+      [call('31 41', TIMEOUT, 'put-quorum'), voters(29, 'h1', 'h2', 'h3'), demote('30 42', 'h3')],
     ],
   },
   'burst-queued': {

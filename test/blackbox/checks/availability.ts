@@ -10,13 +10,19 @@ const MAX_CONNECTIONS = 200;
 /** These calls need a majority of the voters, who are fewer than the hosts after a demotion. */
 const NEEDS_VOTERS = new Set(['put-conditional', 'get-consistent']);
 
-/** The sets of voters that hosts reported during a call, and the last one before it. */
+/**
+ * The sets of voters that hosts reported during a call, and the last one before it. Reports can be
+ * seconds apart, so this adds the sets that result from a successful demotion in the same period.
+ */
 function votersDuring(history: History, call: Operation): (readonly string[])[] {
   const reports = successes(history, 'voters').toSorted((a, b) => a.end - b.end);
   const since = reports.findLast(({ end }) => end <= call.begin)?.end ?? call.begin;
-  return reports
-    .filter(({ begin, end }) => end >= since && begin < call.end)
-    .map(({ output }) => output.voters);
+  const isInPeriod = ({ begin, end }: Operation): boolean => end >= since && begin < call.end;
+  const reported = reports.filter(isInPeriod).map(({ output }) => output.voters);
+  const afterDemotion = successes(history, 'change-member')
+    .filter((op) => op.input.change === 'demote' && isInPeriod(op))
+    .flatMap(({ input }) => reported.map((hosts) => hosts.filter((host) => host !== input.member)));
+  return [...reported, ...afterDemotion];
 }
 
 export const quorumAvailable: Check = function* (history) {
