@@ -287,8 +287,12 @@ export class Dispatcher {
       // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
       // round would time out, and hide the cause.
       const isWaiting = isLagging(error);
-      if (!isWaiting && retries++ >= this.#options.retryAttempts) break;
-      if (error.details.queued === true || (isOverloaded(error) && !this.#takeRetryToken())) break;
+      // A call that got no connection to a working host has not had its turn there, so it queues
+      // again without using up a retry. This ends when the host stops completing other calls.
+      const isRequeued = isOverloaded(error) && errors.some(isSlowDialError);
+      if (!isWaiting && !isRequeued && retries++ >= this.#options.retryAttempts) break;
+      if (error.details.queued === true) break;
+      if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
       const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);
       const lastStart = Math.min(this.#expiryOf(deadlines), end);
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
@@ -663,6 +667,9 @@ const slowDialError = (name: string, cause: BzzzError): BzzzError =>
     details: { sent: false, endpoint: name },
     cause,
   });
+
+const isSlowDialError = ({ code, cause }: BzzzError): boolean =>
+  code === 'BUSY' && cause instanceof BzzzError && isDialFailure(cause);
 
 const queueFullError = (): BzzzError =>
   new BzzzError('BUSY', `this client already has ${MAX_CALLS} such calls in progress`, {

@@ -191,6 +191,40 @@ describe('a burst', () => {
     await client.close();
   });
 
+  describe('whose new connections time out', () => {
+    function slowToConnect(isSlow: (attempt: number) => boolean) {
+      const world = cluster(undefined, 1);
+      const { first, clock } = world;
+      const send = first.send.bind(first);
+      let attempts = 0;
+      first.send = async (request) => {
+        if (request.path === '/livez' || !isSlow(attempts++)) return send(request);
+        await new Promise<void>((done) => clock.after(2_000, done));
+        throw new BzzzError('DAEMON_UNREACHABLE', 'cannot connect', { details: { sent: false } });
+      };
+      return world;
+    }
+
+    it.each(['sign', 'put', 'get'] as const)(
+      'retries %s while the host completes other calls',
+      async (kind) => {
+        const { first, calls, start, pass, tally } = slowToConnect((n) => n < 400 && n % 4 === 0);
+        first.workMs = 100;
+        times(400, () => start(calls[kind]({ timeoutMs: 240_000 })));
+        await pass(120_000);
+        expect(tally()).toEqual({ ok: 400 });
+        expect(first.requests).toBe(400);
+      },
+    );
+
+    it('fails long before its deadline once the host completes no more calls', async () => {
+      const { calls, start, pass, tally, ended } = slowToConnect((n) => n >= 5);
+      times(10, () => start(calls.put({ timeoutMs: 240_000 })));
+      await pass(30_000);
+      expect([ended.length, tally().ok]).toEqual([10, 5]);
+    });
+  });
+
   it('ends at once when its signal aborts, which has a single listener', async () => {
     const { hosts, calls, start, pass, tally } = cluster();
     const abort = new AbortController();
