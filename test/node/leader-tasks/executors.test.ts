@@ -14,7 +14,7 @@ it.each([
     () => ({ run: never }) as never,
   );
   const stop = new AbortController();
-  const job = executors[kind]?.(subject, stop.signal).catch((reason) => reason);
+  const job = executors[kind]?.(subject, stop.signal, {} as never).catch((reason) => reason);
   stop.abort('stopped');
   const nextTurn = new Promise((resolve) => setImmediate(resolve, 'still running'));
   expect(await Promise.race([job, nextTurn])).toBe('stopped');
