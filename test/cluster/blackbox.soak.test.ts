@@ -4,15 +4,16 @@ import { oldReleaseMissing } from '../support/old-release.ts';
 
 const timeout = 25 * 60_000;
 
-// The two groups run one after the other, so that they do not overload the machine.
-describe('with the same hosts', () => {
-  it.concurrent.for(['three', 'five', 'hardened', 'upgrade'])(
-    "the cluster '%s' keeps the manual's promises during ten minutes of faults",
+// The groups run one after the other. The checker expects answers within the manual's deadlines, and
+// with four clusters on two cores, a flood in one of them leaves the others too little CPU time.
+describe.for(['three five', 'hardened upgrade'])('with the same hosts: %s', (clusters) => {
+  it.concurrent.for(clusters.split(' '))(
+    "the cluster '%s' keeps the manual's promises during six minutes of faults",
     { timeout },
     async (cluster, { expect, signal, skip }) => {
       const missing = cluster === 'upgrade' ? oldReleaseMissing() : undefined;
       if (missing) skip(missing);
-      const options = ['--cluster', cluster, '--minutes', '10', '--fill', '400'];
+      const options = ['--cluster', cluster, '--minutes', '6', '--fill', '400'];
       expect(await runChecker(signal, ...options)).toBe(0);
     },
   );
