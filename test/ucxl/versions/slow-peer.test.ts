@@ -164,15 +164,18 @@ it.each([
   expect(ms).toBeLessThan(limitMs);
 });
 
-it('a voter that always reports a competitor cannot block a write that needs a late voter', async () => {
-  const { lan, a, b, delay, timed } = await threeHosts();
-  lan.override(b, TOPICS.reserve, (honest) => async (from, body) => {
-    const vote = decodeReserveResponse((await honest(from, body)) as Uint8Array);
-    return encodeReserveResponse({ ...vote, answer: 'claimed', by: b.signer.peerId });
-  });
-  delay(700, { isDetected: false });
-  expect((await timed(() => putText(a, 'one', { ifVersion: 0 }))).result.ack).toBe('quorum');
-});
+it.each([false, true])(
+  'the last try of a write waits for a late voter (known to be slow: %s)',
+  async (isDetected) => {
+    const { lan, a, b, delay, timed } = await threeHosts();
+    lan.override(b, TOPICS.reserve, (honest) => async (from, body) => {
+      const vote = decodeReserveResponse((await honest(from, body)) as Uint8Array);
+      return encodeReserveResponse({ ...vote, answer: 'claimed', by: b.signer.peerId });
+    });
+    delay(700, { isDetected });
+    expect((await timed(() => putText(a, 'one', { ifVersion: 0 }))).result.ack).toBe('quorum');
+  },
+);
 
 it('a write outwaits the reservation of a writer that is not known to be slow yet', async () => {
   const { slow, a, delay, timed } = await threeHosts();

@@ -276,7 +276,7 @@ export class ReservationClient {
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
    * If the voters that have responded disagree because of another write, and are a quorum, slow
    * voters count as failed, and so does any voter after `CONTESTED_WAIT_MS`. The others can settle
-   * the matter in another attempt.
+   * the matter in another attempt. This does not apply to the last try.
    */
   async #askAll(
     roster: Configurations,
@@ -296,8 +296,9 @@ export class ReservationClient {
       if (isOver) return;
       const yes = count(votes, agrees);
       const isContested = count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
-      if (isContested && !isLastTry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
-      const awaited = [...pending].filter((voter) => !(isContested && speed.isSlow(voter)));
+      const canRetry = isContested && !isLastTry;
+      if (canRetry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
+      const awaited = [...pending].filter((voter) => !(canRetry && speed.isSlow(voter)));
       const [next] = awaited;
       const first = queried.find((voter) => awaited.includes(voter) || votes.has(voter));
       const isFirstKnown = next !== first || count(votes, isOther) > 0;
