@@ -261,6 +261,7 @@ export class JobWorker {
       abort();
     });
     this.#stop.signal.addEventListener('abort', abort, { once: true });
+    if (this.#stop.signal.aborted) abort();
     try {
       const { id, attempt } = job;
       return await executor(job.subject, controller.signal, { id, attempt });

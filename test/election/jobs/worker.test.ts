@@ -206,6 +206,24 @@ describe('a job worker', () => {
     await second.worker.stop();
   });
 
+  it('aborts a job whose start was being stored when the node stopped', async () => {
+    const host = await Host.open();
+    let stopped: Promise<void> | undefined;
+    let wasAborted: boolean | undefined;
+    host.disk.set = (key, value) => {
+      stopped ??= host.worker.stop();
+      return Map.prototype.set.call(host.disk, key, value);
+    };
+    host.work = async (_, signal) => {
+      wasAborted = signal.aborted;
+      return 'done';
+    };
+    await host.assign('a', 1);
+    await until('runs', () => host.runs.length === 1);
+    await stopped;
+    expect(wasAborted).toBe(true);
+  });
+
   it('keeps an unreported result across a restart', async () => {
     const first = await Host.open();
     await first.assign('a', 1);
