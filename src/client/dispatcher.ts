@@ -147,7 +147,8 @@ const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
 /**
  * Retry throttling, as in gRPC. Another round after `BUSY` costs a token, and a completed call earns
- * a tenth of one, so retries add little to the load of an overloaded cluster.
+ * a tenth of one, so retries add little to the load of an overloaded cluster. A round that is repeated
+ * because a working host was slow to accept a connection is free.
  */
 const RETRY_TOKENS = { max: 32, perCall: 0.1 } as const;
 /** A connection that takes this long to fail has timed out. */

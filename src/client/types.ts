@@ -34,7 +34,10 @@ export interface ConnectorOptions {
    * it for `get` and `put`. @default 5000
    */
   readonly timeoutMs?: number | undefined;
-  /** Number of additional rounds over all hosts if no host responds. @default 3 */
+  /**
+   * Number of additional rounds over all hosts if no host responds. A round does not count if a host
+   * that completes other calls was slow to accept the connection. @default 3
+   */
   readonly retryAttempts?: number | undefined;
 }
 

@@ -117,7 +117,7 @@ class Operator {
     await this.#faults.outage(this.#round, [this.#round.anyHost()]);
   }
 
-  /** Each old host fails permanently, as soon as the previous one has been replaced. */
+  /** Each old host fails permanently, after the previous one has been replaced and repaired. */
   async replaceLostHosts(): Promise<void> {
     let repairedAt = now();
     for (const old of [...this.#hosts]) {

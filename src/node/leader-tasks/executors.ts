@@ -35,7 +35,7 @@ export function executorsOf(
     return `${ack}: ${counted(holders.length, 'holder')}`;
   };
   // A repair ends only when the record store stops. A shutdown stops the jobs before that, and must
-  // not wait for them.
+  // not wait for them. A repair whose job timed out may thus overlap its retry, which is harmless.
   const repair = (address: string, signal: AbortSignal): Promise<string> =>
     unlessAborted(signal, runRepair(address));
   const refresh = (subject: string, signal: AbortSignal): Promise<string> =>
