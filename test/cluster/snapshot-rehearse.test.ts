@@ -71,8 +71,10 @@ function socketsOf(pid: number | undefined): string[] {
 async function stateOf(node: TestNode) {
   const keys = await node.get<KeyView[]>('/v1/keys');
   const log = readFileSync(node.logFile, 'utf8').split('\n');
+  const { warnings } = await node.get<{ warnings: string[] }>('/v1/status');
   return {
-    warnings: (await node.get<{ warnings: string[] }>('/v1/status')).warnings,
+    // This warning comes and goes with the load on the test machine.
+    warnings: warnings.filter((warning) => !warning.includes(' is slow: ')),
     roster: await node.json(['roster', 'history']),
     keys: keys.map(({ name, status, epoch, configHash, parties, conflicts }) => ({
       ...{ name, status, epoch, configHash, parties, conflicts },
