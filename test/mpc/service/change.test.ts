@@ -196,10 +196,13 @@ describe('a reshare', () => {
     expect(moved).toMatchObject({ keyId: key.keyId, publicKey: key.publicKey, threshold: 3 });
     await all(next, 'active 1');
     await all(old, 'public 1');
-    expect(a.party.sessions.get(moved.sessionId)).not.toHaveProperty('refresh');
-    for (const node of old) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([0, 0]);
-    for (const node of old) await cluster.kill(node);
+    // A departing holder may be left out of the session, even the one that asked for the reshare.
     const [d] = next as [TestNode];
+    expect(d.party.sessions.get(moved.sessionId)).not.toHaveProperty('refresh');
+    await until('the old shares are erased', () =>
+      old.every((node) => onDisk(node, 'a') + onDisk(node, 'p') === 0),
+    );
+    for (const node of old) await cluster.kill(node);
     const { publicKey, signers } = await sign(d, 'second');
     expect(publicKey).toBe(key.publicKey);
     expect(signers.every((peer) => ids(next).includes(peer as never))).toBe(true);
