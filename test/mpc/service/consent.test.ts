@@ -459,6 +459,18 @@ describe('a key that is stopped on one host', () => {
   });
 });
 
+it('stops waiting for consent if the client disconnected while the change was being stored', async () => {
+  const setup = { consents: onlyOn() };
+  const [a] = (await startWithKey({ count: 3, holders: 3, threshold: 2 }, setup)) as [TestNode];
+  const client = new AbortController();
+  a.disk.set = (key, value) => {
+    if (key.startsWith('changes!')) client.abort();
+    return Map.prototype.set.call(a.disk, key, value);
+  };
+  const change = a.party.changeKey({ key: 'release', threshold: 3 }, client.signal);
+  expect((await failure(change)).code).toBe('INTERRUPTED');
+});
+
 it('tells a new holder the agreed change although undecided ones would fill the message', async () => {
   const nodes = await startWithKey(
     { count: 3, holders: 2, threshold: 2 },
