@@ -10,7 +10,7 @@ import { verifyLeaderCertificate } from '../../src/election/record/certificate.t
 import { openLeaderHead } from '../../src/election/record/head.ts';
 import { type Chain, createChain, extendChain } from '../../src/roster/chain.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
-import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { Cluster, IGNORE_SLOW_HOSTS, type TestNode, until } from '../support/cluster.ts';
 import {
   agreedLeader,
   chainOf,
@@ -95,7 +95,7 @@ describe('a growing cluster', () => {
   });
 
   it('two or four voters cause a warning', async () => {
-    const cluster = await startCluster(4, MANUAL);
+    const cluster = await startCluster(4, { ...MANUAL, ...IGNORE_SLOW_HOSTS });
     for (const [i, few] of [
       [1, /\b(2|two) voters/],
       [2, undefined],
@@ -152,7 +152,7 @@ describe('three daemons and an observer', () => {
   let cluster: Cluster;
   let observerNode: TestNode;
   beforeAll(async () => {
-    cluster = await Cluster.start(3);
+    cluster = await Cluster.start(3, IGNORE_SLOW_HOSTS);
     observerNode = await cluster.add('observer');
   });
   beforeEach(async () => {

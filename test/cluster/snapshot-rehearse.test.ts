@@ -16,7 +16,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemCode } from '../../src/base/errors.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { SUITES } from '../../src/threshold/suite-names.ts';
-import { bzzzPath, type TestNode, until } from '../support/cluster.ts';
+import { bzzzPath, IGNORE_SLOW_HOSTS, type TestNode, until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
 import { HOSTS, setUpOrdinary, setUpRecoveryKeys } from '../support/guide-procedures.ts';
 import { guide, steps } from '../support/pages.ts';
@@ -71,10 +71,8 @@ function socketsOf(pid: number | undefined): string[] {
 async function stateOf(node: TestNode) {
   const keys = await node.get<KeyView[]>('/v1/keys');
   const log = readFileSync(node.logFile, 'utf8').split('\n');
-  const { warnings } = await node.get<{ warnings: string[] }>('/v1/status');
   return {
-    // This warning comes and goes with the load on the test machine.
-    warnings: warnings.filter((warning) => !warning.includes(' is slow: ')),
+    warnings: (await node.get<{ warnings: string[] }>('/v1/status')).warnings,
     roster: await node.json(['roster', 'history']),
     keys: keys.map(({ name, status, epoch, configHash, parties, conflicts }) => ({
       ...{ name, status, epoch, configHash, parties, conflicts },
@@ -85,7 +83,7 @@ async function stateOf(node: TestNode) {
 }
 
 beforeAll(async () => {
-  machines = await Machines.start(HOSTS, { BZZZ_SNAPSHOT_DIR: 'off' });
+  machines = await Machines.start(HOSTS, { ...IGNORE_SLOW_HOSTS, BZZZ_SNAPSHOT_DIR: 'off' });
   laptop = machines.get('laptop');
   const [a, b] = [machines.get('attic'), machines.get('cellar')];
   [temporary, snapshot] = [join(laptop.home, 'tmp'), join(laptop.home, 'lab.snap')];
