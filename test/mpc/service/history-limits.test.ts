@@ -160,7 +160,8 @@ it("other members' open changes cannot use up a holder's slot", async () => {
 });
 
 it('a failed reshare is shown as undecided, with its recipients, until another completes', async () => {
-  const fixture = await start(4);
+  // With a third consent, two hosts could start the reshare, and the retry could leave out b.
+  const fixture = await start(4, {}, { consents: (name) => name === 'node1' });
   const [a, b, faulty, d] = fixture.nodes;
   const participants = idsOf([a, faulty, d]);
   await fixture.withheldLink(faulty, () => a.party.changeKey({ key, participants }, forever()));
