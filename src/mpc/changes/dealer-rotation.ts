@@ -8,8 +8,8 @@
  * hosts fail. A host whose attempt fails retries with exponential backoff.
  *
  * Each host counts only the consents that it has seen, so two hosts can start at once if operators
- * consent at the same moment. Their sessions refuse each other. A departing holder that refuses is
- * left out of the retry (reshare-key.ts), and erases its share when it receives the certificate.
+ * consent at the same moment. Their sessions may refuse each other. A departing holder that refuses
+ * is left out of the retry (reshare-key.ts), and learns of the reshare from its certificate.
  *
  * A key has one reshare at a time, so if a dealer crashes, the other participants cannot join a new
  * attempt until the dealer's session expires. The first session therefore lasts only one turn, and

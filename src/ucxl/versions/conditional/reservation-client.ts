@@ -69,7 +69,7 @@ export interface ReserveOptions {
   readonly round?: number;
   /** Ends the wait for votes, because the address has changed. */
   readonly signal?: AbortSignal;
-  /** Disables `CONTESTED_WAIT_MS`, so that a late voter can outvote one that lies about a competitor. */
+  /** Waits for slow and late voters, so that they can outvote one that lies about a competitor. */
   readonly isLastTry?: boolean;
 }
 
@@ -276,7 +276,7 @@ export class ReservationClient {
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
    * If the voters that have responded disagree because of another write, and are a quorum, slow
    * voters count as failed, and so does any voter after `CONTESTED_WAIT_MS`. The others can settle
-   * the matter in another attempt. This does not apply to the last try.
+   * the matter in another attempt. The last try does not skip slow or late voters.
    */
   async #askAll(
     roster: Configurations,
