@@ -199,9 +199,7 @@ describe('a reshare', () => {
     // A departing holder may be left out of the session, even the one that asked for the reshare.
     const [d] = next as [TestNode];
     expect(d.party.sessions.get(moved.sessionId)).not.toHaveProperty('refresh');
-    await until('the old shares are erased', () =>
-      old.every((node) => onDisk(node, 'a') + onDisk(node, 'p') === 0),
-    );
+    for (const node of old) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([0, 0]);
     for (const node of old) await cluster.kill(node);
     const { publicKey, signers } = await sign(d, 'second');
     expect(publicKey).toBe(key.publicKey);
