@@ -1,6 +1,6 @@
 /**
- * `npm run release:record` records the checked-out commit in test/compat: its contract, a data
- * archive, and the wire samples that no earlier release has.
+ * `npm run release:record` records the checked-out commit in test/compat: a data archive, and
+ * the wire samples that no earlier release has.
  *
  * With `--out DIR`, it makes a trial recording of the working tree in a new folder instead. That
  * needs no commit and changes nothing in the checkout.
@@ -16,7 +16,6 @@ import { programVersion } from '../../src/system/version.ts';
 import { RECORDED, SAMPLES } from '../../test/compat/wire/samples.ts';
 import { progress, runMain } from '../program.ts';
 import { root } from '../root.ts';
-import { publicNames } from './contract.ts';
 import { recordData } from './data-archive.ts';
 import {
   COMPAT_DIR,
@@ -50,7 +49,7 @@ function writeLines(path: string, lines: readonly string[]): void {
   writeFileSync(path, `${lines.join('\n')}\n`);
 }
 
-/** Adds a release to `dir`, which changes only after all three parts have been recorded. */
+/** Adds a release to `dir`, which changes only after both parts have been recorded. */
 async function record(commit: string, dir: string, earlier: readonly Release[]): Promise<void> {
   const version = programVersion();
   const same = earlier.find((release) => release.version === version);
@@ -63,12 +62,10 @@ async function record(commit: string, dir: string, earlier: readonly Release[]):
   const scratch = mkdtempSync(join(tmpdir(), 'bzzz-record-'));
   try {
     const files = recordingOf(commit, scratch);
-    const names = await publicNames();
-    writeLines(files.contract, names);
     const samples = newWireSamples();
     if (samples.length > 0) writeLines(files.wire, samples);
     await recordData(files.data);
-    const release: Release = { version, commit, names: names.length, samples: samples.length };
+    const release: Release = { version, commit, samples: samples.length };
     writeLines(join(scratch, RELEASE_LIST), [JSON.stringify([...earlier, release], undefined, 2)]);
     mkdirSync(dir, { recursive: true });
     cpSync(scratch, dir, { recursive: true });

@@ -9,13 +9,10 @@ import { root } from '../root.ts';
 export const COMPAT_DIR = join(root, 'test/compat');
 export const RELEASE_LIST = 'releases.json';
 
-/** The counts guard against making a test pass by deleting a line from a recording. */
 export interface Release {
   readonly version: string;
   readonly commit: string;
-  /** The number of names in its contract. */
-  readonly names: number;
-  /** The number of wire samples that it added. */
+  /** The number of wire samples that it added, so that deleting one cannot make a test pass. */
   readonly samples: number;
 }
 
@@ -26,8 +23,7 @@ export const recordedReleases = (dir: string = COMPAT_DIR): readonly Release[] =
 export const recordingOf = (
   commit: string,
   dir: string = COMPAT_DIR,
-): Readonly<Record<'contract' | 'data' | 'wire', string>> => ({
-  contract: join(dir, `contract-${commit}.txt`),
+): Readonly<Record<'data' | 'wire', string>> => ({
   data: join(dir, `data-${commit}.tar.gz`),
   wire: join(dir, `wire/${commit}.txt`),
 });

@@ -13,7 +13,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
-import { publicNames } from '../../scripts/release/contract.ts';
 import { RECORDING_PROGRAMS } from '../../scripts/release/data-archive.ts';
 import { recordedReleases, recordingOf } from '../../scripts/release/recordings.ts';
 import { programVersion } from '../../src/system/version.ts';
@@ -44,15 +43,13 @@ describe('a trial recording', async () => {
   const out = join(home, 'trial');
   const { code, stderr } = await record(projectRoot, '--out', out);
   if (code !== 0) throw new Error(stderr);
-  const { contract, data, wire } = recordingOf('trial', out);
+  const { data, wire } = recordingOf('trial', out);
 
-  it('has the contract and the unreleased wire samples', async () => {
-    const names = await publicNames();
+  it('has the unreleased wire samples', () => {
     const samples = RECORDED.filter(({ file }) => file === 'unreleased.txt');
-    expect(linesOf(contract)).toEqual(names);
     expect(linesOf(wire).sort()).toEqual(samples.map(({ name, hex }) => `${name}\t${hex}`).sort());
     expect(recordedReleases(out)).toEqual([
-      { version: programVersion(), commit: 'trial', names: names.length, samples: samples.length },
+      { version: programVersion(), commit: 'trial', samples: samples.length },
     ]);
   });
 
