@@ -1,5 +1,5 @@
 /**
- * Real daemons of releases before 0.6 are refused, and are accepted once they are upgraded. The
+ * Real daemons of releases before 0.7 are refused, and are accepted once they are upgraded. The
  * tests of each release are consecutive stages of one cluster.
  */
 import { readFile } from 'node:fs/promises';
@@ -29,7 +29,7 @@ async function upgrade(node: TestNode): Promise<void> {
   await node.start();
 }
 
-for (const version of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const) {
+for (const version of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const) {
   const missing = oldReleaseMissing(commitOf(version));
   if (missing !== undefined) console.warn(`skipped: refusal of release ${version}: ${missing}`);
 

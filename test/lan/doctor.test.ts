@@ -235,10 +235,10 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
         cpSync(join(projectRoot, part), join(old, part), { recursive: true });
       }
       symlinkSync(join(projectRoot, 'node_modules'), join(old, 'node_modules'));
-      writeFileSync(join(old, 'package.json'), '{"version":"0.6.9","type":"module"}');
+      writeFileSync(join(old, 'package.json'), '{"version":"0.7.9","type":"module"}');
       const { program } = cluster.node(2);
       await restart(2, {}, join(old, 'bin/bzzz'));
-      await expectCause(member(0), 'versions', 'n3 0.6.9');
+      await expectCause(member(0), 'versions', 'n3 0.7.9');
       await restart(2, {}, program);
     });
 

@@ -125,8 +125,8 @@ it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' 
 );
 
 it.each([
-  ['0.5.0', 0],
-  ['0.6.0', 1],
+  ['0.6.0', 0],
+  ['0.7.0', 1],
 ])('of a host that runs %s, keeps %i forwarded announcements', (version, count) => {
   const { announcer, hear } = announcerWith({});
   const fields = { ...announcer.self(), peerId: ben.peerId, version };

@@ -1,4 +1,4 @@
-/** The refusal of releases before 0.6, and what a host knows about the tags of its peers. */
+/** The refusal of releases before 0.7, and what a host knows about the tags of its peers. */
 
 import type { Connection } from '@libp2p/interface';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -22,7 +22,7 @@ function setup(version: string) {
   const identify = vi.fn<VersionCheckDeps['identify']>(async () => ({
     agentVersion: `bzzz/${version} node/24.0.0`,
   }));
-  const versions = new VersionCheck('0.7.0', {
+  const versions = new VersionCheck('0.8.0', {
     clock,
     identify,
     log: { ...quietLogger, warn },
@@ -37,19 +37,19 @@ function setup(version: string) {
   return { clock, warn, identify, versions, abort, connect };
 }
 
-it.each(['0.6.0', '0.7.0', '0.10.0', '0.51.0', '1.2.0'])('accepts version %s', async (version) => {
+it.each(['0.7.0', '0.8.0', '0.10.0', '0.51.0', '1.2.0'])('accepts version %s', async (version) => {
   expect(await setup(version).connect()).toBe('accepted');
 });
 
 it('logs a member once however often it reconnects, and lists it until it is gone', async () => {
-  const { clock, warn, versions, abort, connect } = setup('0.5.0');
+  const { clock, warn, versions, abort, connect } = setup('0.6.0');
   for (let closed = 0; closed < 5; closed++) {
     expect(await connect()).toBeInstanceOf(BzzzError);
     expect(abort).toHaveBeenCalledTimes(closed);
     clock.advance(30_000);
   }
   expect(warn).toHaveBeenCalledOnce();
-  expect(versions.refusals()).toEqual([expect.stringContaining('ben runs bzzz 0.5.0')]);
+  expect(versions.refusals()).toEqual([expect.stringContaining('ben runs bzzz 0.6.0')]);
   clock.advance(30_000);
   expect(versions.refusals()).toEqual([]);
 });
@@ -71,7 +71,7 @@ it('asks again if identify fails', async () => {
 });
 
 it('closes the connection of a peer that never identifies itself', async () => {
-  const { clock, identify, abort, connect } = setup('0.6.0');
+  const { clock, identify, abort, connect } = setup('0.7.0');
   identify.mockRejectedValue(new Error('timeout'));
   const verdict = connect('x');
   for (let seconds = 0; seconds < 60; seconds++) {
@@ -92,7 +92,7 @@ async function network() {
 
 it('exchanges nothing with an old member until it is upgraded', async () => {
   const { lab, chain, ada, bootstrapPeers } = await network();
-  const old = await lab.start('ben', chain, { bootstrapPeers, version: '0.5.0' });
+  const old = await lab.start('ben', chain, { bootstrapPeers, version: '0.6.0' });
   await until('the refusal', () => ada.network.versions.isRefused(old.peerId));
   // Old releases open their streams without waiting for the roster exchange.
   await rawStream(old.network.host, ada, protocolNames(ada.roster.view.tag).direct);
