@@ -12,3 +12,7 @@ describe('a key of every suite from release 0.4.0', () => {
 describe('owned keys, a derived account and conditional writes of release 0.6.0', () => {
   testArchive(join(COMPAT_DIR, 'data-96b73a38-owned.tar.gz'), { hasBackup: false });
 });
+
+describe('a delegate and a compacted key history of release 0.6.0', () => {
+  testArchive(recordingOf(commitOf('0.6.0')).data);
+});

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
 import { isDecryptionSuite } from '../../src/threshold/suite-names.ts';
-import { ArchivedCluster, expectedOf, SCRIPT_PROGRAMS } from './archived-cluster.ts';
+import { ArchivedCluster, type Expected, expectedOf, SCRIPT_PROGRAMS } from './archived-cluster.ts';
 import { until } from './cluster.ts';
 import { isMissing } from './signing-tools.ts';
 
@@ -14,15 +14,30 @@ interface Signed {
   readonly cached: boolean;
 }
 
+interface ArchiveOptions {
+  readonly hasBackup?: boolean;
+  /** The second host's backup, and the file with its passphrase. */
+  readonly backup?: readonly [file: string, passphraseFile: string];
+  /** Keys with the policy `approve` that `expected.json` lists only as restricted. */
+  readonly approved?: readonly string[];
+  readonly hardens?: boolean;
+  /** Scripts to run after those of the archive. */
+  readonly moreScripts?: Expected['scripts'];
+}
+
 /** Defines the tests of the archive at a path. Call it inside `describe`. */
-export function testArchive(archive: string, { hasBackup = true, hardens = false } = {}): void {
+export function testArchive(archive: string, options: ArchiveOptions = {}): void {
+  const { hasBackup = true, hardens = false, approved = [], moreScripts = [] } = options;
+  const [backupFile, backupPassphrase] = options.backup ?? ['n1.backup', 'pass'];
   const expected = expectedOf(archive);
-  const { commands = [], content = [], restricted = [], scripts = [] } = expected;
+  const { commands = [], content = [] } = expected;
+  const restricted = (expected.restricted ?? []).filter((name) => !approved.includes(name));
+  const scripts = [...(expected.scripts ?? []), ...moreScripts];
   const keys = Object.entries(expected.keys).map(([name, key]) => ({
     name,
     suite: String(key.suite),
     status: key.status ?? 'active',
-    policy: key.policy ?? 'auto',
+    policy: key.policy ?? (approved.includes(name) ? 'approve' : 'auto'),
   }));
   const active = keys.filter(({ status }) => status === 'active');
   const unrestricted = active.filter(({ name }) => !restricted.includes(name));
@@ -153,8 +168,8 @@ export function testArchive(archive: string, { hasBackup = true, hardens = false
       const lost = kept.node(1);
       await lost.kill();
       rmSync(lost.dataDir, { recursive: true });
-      const backup = join(kept.home, 'n1.backup');
-      await lost.json(['restore', backup, '--passphrase-file', kept.passphraseFile]);
+      const backup = join(kept.home, backupFile);
+      await lost.json(['restore', backup, '--passphrase-file', join(kept.home, backupPassphrase)]);
       await kept.start();
       for (const { name } of active) {
         await until(`the other holders confirm ${name}`, async () => {
