@@ -137,8 +137,6 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'decryption-token': 'A decryption token that is in use expires within 14 days.',
   'settings-differ': 'A setting that should be the same everywhere differs between hosts.',
   'local-backend': 'A component uses its local backend although `NODE_ENV` is `production`.',
-  'policy-shebang':
-    'The policy program has no `#!` line, so `/bin/sh` runs it. A request is refused if the shell reports a missing command.',
   'notify-failing': 'This host cannot deliver notifications. See docs/how-to/notifications.md.',
   'election-term':
     'A voter reports an election term that is too high to adopt. See docs/security/membership.md.',
@@ -229,7 +227,6 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'slow-handshake':
     'Another host accepts connections, but does not complete the handshake in time.',
   'high-latency': 'The round-trip time to another host is 250 ms or more.',
-  'empty-setting': 'A security setting is present but empty, which turns its check off.',
   'log-lost':
     'Log lines have been lost since the daemon started. If the log is full or stalled, the daemon drops lines and keeps working. The note stays until a restart.',
 };

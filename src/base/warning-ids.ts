@@ -137,7 +137,6 @@ const TABLE = {
     joiner: '; ',
   },
   'local-backend': { severity: 'warning', ignorable: true, notify: 'each' },
-  'policy-shebang': { severity: 'warning', joiner: '; ' },
   'notify-failing': { severity: 'warning' },
 
   // Elections and the roster
@@ -210,7 +209,6 @@ const TABLE = {
   'slow-host': { severity: 'note', joiner: '; ' },
   'slow-handshake': { severity: 'note', joiner: '; ' },
   'high-latency': { severity: 'note', joiner: '; ' },
-  'empty-setting': { severity: 'note', notify: 'each', joiner: '; ' },
   'log-lost': { severity: 'note', notify: 'each', joiner: '; ' },
 } as const satisfies Record<string, Traits>;
 

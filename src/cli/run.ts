@@ -14,7 +14,7 @@ import { addExamples, Command, pathOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { GROUPS, HELP_CONFIGURATION, helpFooter, isOverview, topicHelp } from './terminal/help.ts';
 import { groupCommands, HELP_COMMAND } from './terminal/help-groups.ts';
-import { watchIgnoredOptions } from './terminal/ignored-options.ts';
+import { enforceOptionRules } from './terminal/option-rules.ts';
 import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
@@ -54,10 +54,7 @@ export async function buildProgram(
     .option('--login', 'Use the saved login instead of your local daemon')
     .option('--data-dir <dir>', 'Data directory')
     .option('--config <file>', 'Configuration file')
-    .option(
-      '--timeout <duration>',
-      'Timeout, such as 5m, 30s or 250ms (a plain number is in milliseconds)',
-    )
+    .option('--timeout <duration>', 'Timeout, such as 5m, 30s or 250ms')
     .option('--full', 'Show all details, and full IDs')
     .option('-q, --quiet', 'Print only the result, such as an ID, address or signature')
     .option('-V, --version', 'Print the version')
@@ -147,8 +144,7 @@ export async function run(
     io,
     withVersionCommand(words),
   );
-  // There is no field for these warnings, so they are printed with --json too.
-  watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
+  enforceOptionRules(program);
   const name = words.find((word) => program.commands.some((one) => one.name() === word));
   const joined = TAKE_WRAPPED_VALUES.has(name ?? '')
     ? (await import('./terminal/pasted-values.ts')).joinPastedWords(words)

@@ -42,8 +42,6 @@ export const LAYERS = ['default', 'file', 'env', 'flag'] as const;
 export interface Origin {
   readonly layer: (typeof LAYERS)[number];
   readonly label: string;
-  /** For a default value, the variable or file that names the setting without giving a value. */
-  readonly emptyIn?: string;
   /** The source only writes out the default. */
   readonly isDefault?: true;
 }

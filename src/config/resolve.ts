@@ -41,6 +41,19 @@ const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
   ['rustle', (yaml) => yaml.startsWith('connector.')],
 ]);
 
+/**
+ * An empty value selects the default, except for these settings, whose default turns a protection
+ * off. It usually comes from a template whose variable was not set.
+ */
+const GUARDS: ReadonlySet<SettingKey> = new Set([
+  'policyProgram',
+  'keyMaxAge',
+  'signPolicy',
+  'keyPassphraseFile',
+  'auditReads',
+  'forbidMock',
+]);
+
 const ENV_PREFIX = /^(?:BZZZ|RUSTLE)_/;
 
 /**
@@ -94,8 +107,9 @@ export function resolveConfig(sources: ConfigSources): EffectiveConfig {
       problems,
     );
     values.set(key, value);
-    const emptyIn = origin.layer === 'default' ? empty.get(key) : undefined;
-    origins.set(key, emptyIn === undefined ? origin : { ...origin, emptyIn });
+    origins.set(key, origin);
+    if (origin.layer === 'default' && GUARDS.has(key) && empty.has(key))
+      problems.push(`${empty.get(key)} is empty; set a value, or remove the setting`);
   }
   // The cast is safe: the loop has set every key to a value of its type.
   const config = Object.fromEntries(values) as unknown as Config;
@@ -216,6 +230,8 @@ function fromFile(
           ? unknownSetting(label, path, byPath.keys())
           : `${label} is an environment variable; use ${fileKey} in the configuration file`,
       );
+    } else if (raw === null) {
+      empty.set(key, label);
     } else if (given.has(key)) {
       problems.push(
         `${label} duplicates ${given.get(key)?.origin.label}; specify the setting only once`,
@@ -241,11 +257,7 @@ function fromFile(
       const path = prefix === '' ? String(word) : `${prefix}.${word}`;
       if (prefix === '' && inRoot === undefined && ROOTS.has(path)) walk('', path, child);
       else if (groups.has(path)) walk(path, inRoot, child);
-      else if (child !== null) addValue(path, inRoot, child);
-      else {
-        const key = byPath.get(path);
-        if (key !== undefined) empty.set(key, `file ${file.path}: ${path}`);
-      }
+      else addValue(path, inRoot, child);
     }
   };
   walk('', undefined, file.root);

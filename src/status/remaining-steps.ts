@@ -165,7 +165,7 @@ function rosterSteps(facts: StepFacts): readonly Step[] {
         `if the host was lost, restore ${host} (add --force to repeat a restore) and start its daemon; if the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES`,
         withTerminal(
           host,
-          `sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts ${all.join(',')}`,
+          `sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - --hosts ${all.join(',')}`,
         ),
       ),
     ]),

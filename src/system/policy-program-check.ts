@@ -3,8 +3,8 @@
  * They run at startup and before each request.
  *
  * - The program must be runnable, because otherwise every request is refused.
- * - It must be able to refuse. An empty or damaged script would exit with 0. A script without a
- *   `#!` line is run by /bin/sh, as in release 0.3, and causes a warning.
+ * - It must be able to refuse. An empty or damaged script would exit with 0, and so can a
+ *   script without a `#!` line, because /bin/sh skips the commands that it does not understand.
  * - As with OpenSSH's StrictModes, nobody except this user and root may have write access to the
  *   file, or to any directory or symbolic link on its path.
  * @module
@@ -17,12 +17,10 @@ import { shellQuote } from '../base/shell-quote.ts';
 import { type Warning, warning } from '../base/warning.ts';
 
 /**
- * @returns the defect for which the program must not be run, if any. It does not prevent the daemon
- * from starting, because earlier releases started with such a file.
- * @throws BAD_CONFIG if it is not an executable file, or its interpreter is missing;
+ * @throws BAD_CONFIG if it is not an executable file, is damaged, or its interpreter is missing;
  * LOOSE_PERMISSIONS if other users could modify or replace it.
  */
-export async function checkPolicyProgram(path: string): Promise<string | undefined> {
+export async function checkPolicyProgram(path: string): Promise<void> {
   const info = await stat(path).catch((cause: unknown) => {
     throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, {
       cause,
@@ -44,7 +42,10 @@ export async function checkPolicyProgram(path: string): Promise<string | undefin
     }
   }
   const defect = await contentDefect(path);
-  return defect && `policy program ${path} ${defect}`;
+  if (defect === undefined) return;
+  throw new BzzzError('BAD_CONFIG', `policy program ${path} ${defect}`, {
+    hint: 'correct the file, or restore it from a copy',
+  });
 }
 
 /** Linux follows at most this many `#!` lines. */
@@ -61,43 +62,26 @@ async function contentDefect(path: string, depth = 0): Promise<string | undefine
   if (depth === MAX_SCRIPTS) return 'has too many nested interpreters';
   const line = head.slice(0, FIRST_LINE_BYTES).split('\n', 1)[0] ?? '';
   const interpreter = await checkInterpreter(path, line);
-  const defect = scriptDefect(head, depth > 0);
+  const defect = scriptDefect(head);
   if (defect !== undefined || interpreter === undefined) return defect;
   const inner = await contentDefect(interpreter, depth + 1);
   return inner && `has the interpreter ${interpreter}, which ${inner}`;
 }
 
-/** Returns a warning if a policy program fails {@link checkPolicyProgram}, or lacks a `#!` line. */
+/** Returns a warning if a policy program fails {@link checkPolicyProgram}. */
 export async function policyProgramWarnings(path: string | undefined): Promise<readonly Warning[]> {
   if (!path) return [];
   try {
-    const defect = await checkPolicyProgram(path);
-    if (defect !== undefined)
-      return [unusable(defect, 'correct the file, or restore it from a copy')];
-    if (!(await lacksShebang(path))) return [];
-    const text = `policy program ${path} does not start with a #! line, so /bin/sh runs it`;
-    return [warning('policy-shebang', text, ADD_LINE)];
+    await checkPolicyProgram(path);
+    return [];
   } catch (thrown) {
     const hint = thrown instanceof BzzzError ? thrown.hint : undefined;
-    return [unusable(errorText(thrown), hint ?? CHECK_FILE)];
+    const text = `${errorText(thrown)}; this host refuses to sign or decrypt until the file is fixed`;
+    return [warning('policy-program', text, hint ?? CHECK_FILE)];
   }
 }
 
-const unusable = (problem: string, remedy: string): Warning =>
-  warning(
-    'policy-program',
-    `${problem}; this host refuses to sign or decrypt until the file is fixed`,
-    remedy,
-  );
-
 const CHECK_FILE = 'check that the file exists and that the user that runs bzzz can read it';
-const ADD_LINE = 'add one, such as #!/bin/sh';
-
-/** Whether the file is a script that names no interpreter. @throws BAD_CONFIG. */
-export async function lacksShebang(path: string): Promise<boolean> {
-  const head = await headOf(path);
-  return head !== undefined && !head.startsWith(ELF_MAGIC) && !SHEBANG.test(head);
-}
 
 const SHEBANG = /^#![ \t]*[^\s\0]/;
 const ELF_MAGIC = '\x7fELF';
@@ -112,23 +96,19 @@ const NO_COMMAND = /^[\s\0]*(?:$|#|\/\/)/;
 /**
  * If the kernel cannot execute a file, it is passed to /bin/sh, which skips the commands that it
  * does not understand.
- * @param isInterpreter an interpreter needs a `#!` line, or else /bin/sh runs the script without it.
  */
-function scriptDefect(head: string, isInterpreter: boolean): string | undefined {
+function scriptDefect(head: string): string | undefined {
   if (/^[\s\0]*$/.test(head)) return 'is empty';
   if (/^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)/.test(head)) {
     return 'starts with a byte order mark; save it as UTF-8 without one';
   }
-  const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
+  if (/^\s+#!/.test(head)) return 'has a blank line or a space before its #! line';
   if (!SHEBANG.test(head)) {
-    // The kernel ignores such a line, which is harmless only if it asks for plain /bin/sh.
-    if (/^\s+#!(?![ \t]*\/bin\/sh[ \t]*\n)/.test(head)) {
-      return 'has a blank line or a space before its #! line';
-    }
-    if (isInterpreter) return `has no #! line; ${ADD_LINE}`;
-    if (isBlank) return 'has no commands';
-    return head.includes('\0') ? 'is neither a script nor an ELF binary' : undefined;
+    return head.includes('\0')
+      ? 'is neither a script nor an ELF binary'
+      : 'has no #! line; add one, such as #!/bin/sh';
   }
+  const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
   // Any other interpreter can be the real program, as in `#!/usr/local/bin/check --strict`.
   if (!SCRIPT_INTERPRETER.test(head)) return undefined;
   return isBlank ? 'has no commands after its #! line' : undefined;

@@ -15,14 +15,12 @@ import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { sentenceOf } from '../base/warning.ts';
 import type { PolicyDecision, PolicyHook } from '../mpc/policy/policy-program.ts';
-import { checkPolicyProgram, lacksShebang, policyProgramWarnings } from './policy-program-check.ts';
+import { checkPolicyProgram, policyProgramWarnings } from './policy-program-check.ts';
 import { failureOf, Program } from './program.ts';
 
 const TIMEOUT_MS = 2_000;
 /** How much of the program's standard error is kept. */
 const STDERR_BYTES = 4_096;
-/** The message of dash, BusyBox or bash. */
-const SKIPPED_COMMAND = /: (?:line )?\d+: .*: (?:command )?not found$/m;
 
 interface ProgramDeps {
   readonly clock: Clock;
@@ -30,7 +28,7 @@ interface ProgramDeps {
 }
 
 /**
- * Logs a warning if the program is already unusable, or lacks a `#!` line.
+ * Logs a warning if the program is already unusable.
  * @returns a policy check that runs the program at `path`. Its promise never rejects.
  */
 export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyHook {
@@ -42,12 +40,9 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
   return async (request) => {
     let stderr = Buffer.alloc(0);
     let program: Program;
-    let isGuessedShell: boolean;
     const checked = await versionOf(path);
     try {
-      const defect = await checkPolicyProgram(path);
-      if (defect !== undefined) return refuse(defect);
-      isGuessedShell = await lacksShebang(path);
+      await checkPolicyProgram(path);
       program = await Program.start(path, [], {
         requiresProc: true,
         input: `${JSON.stringify(request)}\n`,
@@ -68,8 +63,7 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
     const exit = await Promise.race([program.exited, timeout.promise]);
     const failure = exit && failureOf(exit);
     // The rest of the standard error may still be in the pipe.
-    if (failure !== undefined || isGuessedShell)
-      await Promise.race([program.drained, timeout.promise]);
+    if (failure !== undefined) await Promise.race([program.drained, timeout.promise]);
     cancel();
     program.kill();
     program.closePipes();
@@ -83,11 +77,6 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
     }
     if (exit === undefined) return refuse(`timed out after ${TIMEOUT_MS} ms`);
     if (failure !== undefined) return refuse(firstLine(stderr) ?? failure);
-    // A script for another interpreter can reach exit code 0 without its checks: /bin/sh takes
-    // `if [[ ... ]]; then exit 1; fi` for a missing command, and goes on.
-    if (isGuessedShell && SKIPPED_COMMAND.test(stderr.toString())) {
-      return refuse('it has no #! line, and /bin/sh did not find one of its commands');
-    }
     // An interpreter exits with 0 if its script is truncated under it, as `cp` does for a moment.
     const isUnchanged = checked !== undefined && checked === (await versionOf(path));
     return isUnchanged ? { ok: true } : refuse('its file changed while it was running; try again');

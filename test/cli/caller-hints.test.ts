@@ -187,12 +187,3 @@ it.each([
   const login = { user: user('ada', fields), keys: [], paths: [] };
   expect(userLacks(login, 'this', 'sign:ca').hint).toMatch(hint);
 });
-
-it.each([
-  ['--timeout 30', 'warning: --timeout 30 means 30 milliseconds; add a unit, as in 30ms or 30s'],
-  ['--timeout 30ms', 'error:'],
-])('`%s` first prints "%s"', async (option, start) => {
-  const { bzzz } = await setUp();
-  const { stderr } = await bzzz(`status --socket ~/none ${option}`);
-  expect(stderr.slice(0, start.length)).toBe(start);
-});

@@ -233,7 +233,7 @@ describe.skipIf(lacksSsh())('cert ssh', () => {
       ['--principals=root', 'does not allow principal root'],
       ['--principals=', 'is empty'],
       ['--ttl=2h', 'limits it to 1h'],
-      ['--ttl=30', 'shorter than 1m'],
+      ['--ttl=30s', 'shorter than 1m'],
       ['--source=10.0.0.0/33', 'not an IP address'],
       ['--host', '--principals'],
     ] as const) {

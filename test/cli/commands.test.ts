@@ -286,28 +286,11 @@ describe('a command that does less than the user may expect says so', () => {
     ['token revoke ci', 'if other hosts have a token named'],
     ['invite revoke bb', 'does not remove the hosts that already joined with it: '],
     [`roster remove ${PEER_B}`, 'shares of the removed host stay valid'],
-    ['key rules release --policy approve --policy auto', '--policy is repeated'],
-    ['--timeout 20s key ls --timeout 30s --json', '--timeout is repeated'],
-    [`key rules release --requester= --requester ${PEER_A}`, '--requester has an empty value'],
   ])('%s', async (line, warning) => {
     expect(await run(line.split(' '))).toMatchObject({
       code: 0,
       stderr: expect.stringContaining(warning),
     });
-  });
-
-  it.each([
-    [`verify release --message a --signature ${'00'.repeat(64)} --namespace git`, '--namespace'],
-    ['rm --list --if-version 3', '--if-version'],
-    ['audit verify /dev/null --since 2h', '--since'],
-    ['demo --end nowhere --keep', '--keep'],
-    ['leader --history step-down', '--history'],
-    ['roster recover --cancel --from-epoch 3', '--from-epoch'],
-    ['top --once --every 5s', '--every'],
-    ['key passphrase --none --token-file none', '--token-file'],
-    ['key ls --socket none --token-file none', '--socket'],
-  ])('%s', async (line, option) => {
-    expect((await run(line.split(' '))).stderr).toContain(`warning: ${option} is ignored`);
   });
 
   it('key stop, if the other holders can still sign', async () => {
@@ -321,8 +304,43 @@ describe('a command that does less than the user may expect says so', () => {
       },
     );
   });
+});
 
-  it('but not for a list or a value that is repeated without loss', async () => {
+describe('an option that would not take effect', () => {
+  it.each([
+    ['key rules release --policy approve --policy auto', '--policy is specified more than once'],
+    ['--timeout 20s key ls --timeout 30s', '--timeout is specified more than once'],
+    ['key rules release --guard --no-guard', '--guard is specified in two ways'],
+    [`key rules release --requester= --requester ${PEER_A}`, '--requester is empty'],
+    ['key create narrow --requester ,', '--requester is empty'],
+    ['sign release --message a --path=', '--path is empty'],
+    ['sign release --message a --token-file=', '--token-file is empty'],
+    ['leader transfer ', 'the argument HOST is empty'],
+    ['key ls --timeout 30', '--timeout 30 has no unit'],
+    ['audit --since 2026', '--since 2026 has no unit'],
+    [
+      `verify release --message a --signature ${'00'.repeat(64)} --namespace git`,
+      '--namespace cannot',
+    ],
+    ['rm --list --if-version 3', '--if-version cannot'],
+    ['audit verify /dev/null --since 2h', '--since cannot'],
+    ['demo --end nowhere --keep', "cannot be used with option '--keep'"],
+    ['leader --history step-down', '--history cannot'],
+    ['roster recover --cancel --from-epoch 3', '--from-epoch cannot'],
+    ['top --once --every 5s', '--every cannot'],
+    ['key passphrase --none --token-file none', '--token-file cannot'],
+    ['key ls --socket none --token-file none', '--token-file cannot be used with --socket'],
+    ['backup verify --passphrase-file pass', "missing required argument 'files'"],
+  ])('is refused before any request: %s', async (line, message) => {
+    const before = h.node.calls.length;
+    expect(await run(line.split(' '))).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(message),
+    });
+    expect(h.node.calls.slice(before)).toEqual([]);
+  });
+
+  it('does not include a list, or a value that is repeated without loss', async () => {
     const rules = ['--requester', PEER_A, '--requester', PEER_B, '--max-rate=5', '--max-rate=5'];
     expect(await json(['key', 'rules', 'release', ...rules])).toEqual(KEY);
   });

@@ -258,12 +258,13 @@ describe('--out', () => {
     expect((await readFile(path)).toString('hex')).toBe(SIGNED.signature);
   });
 
-  it('replaces a signature without asking, and any file in a script', async () => {
+  it('replaces a signature without asking, but no other file in a script', async () => {
     const path = join(h.dir, 'app.sig');
     expect((await sign(path)).code).toBe(0);
     expect((await sign(path, { terminal: true })).stderr).toMatch(/app\.sig already exists/);
     await writeFile(path, 'anything');
-    expect(await sign(path)).toMatchObject({ code: 0, stderr: '' });
+    expect((await sign(path)).code).toBe(8);
+    expect(await readFile(path, 'utf8')).toBe('anything');
   });
 });
 

@@ -229,7 +229,7 @@ describe('join', () => {
   it('refuses an invalid invitation (2) and writes nothing', async () => {
     const good = await invitationTo('lab');
     const dir = join(home, 'nothing');
-    for (const bad of ['', 'bzzz1', 'hello', good.slice(0, -3), `${good}x`]) {
+    for (const bad of ['bzzz1', 'hello', good.slice(0, -3), `${good}x`]) {
       const ran = await run(['join', bad, '--data-dir', dir]);
       expectFailure(ran, 2, /error: invalid invitation/, 'INVALID_INVITATION');
       expect(ran.stderr).not.toContain(good.slice(20, 60));
@@ -313,19 +313,20 @@ describe('config check refuses what the daemon would refuse', () => {
     await writeFile(path, '#!/bin/sh\n', { mode: 0o600 });
     expectFailure(await checked(env), 2, /not an executable file/, 'BAD_CONFIG');
     await chmod(path, 0o700);
-    const { code, stdout } = await checked(env);
-    expect([code, stdout]).toEqual([0, expect.stringMatching(/warning: .* has no commands/)]);
+    expectFailure(await checked(env), 2, /has no commands/, 'BAD_CONFIG');
   });
 
-  it('a security setting without a value, as a warning', async () => {
-    expect((await checked({ BZZZ_POLICY_PROGRAM: '' })).stdout).toContain(
-      'warning: env BZZZ_POLICY_PROGRAM is empty, so no policy program checks requests',
+  it('a security setting without a value', async () => {
+    expectFailure(
+      await checked({ BZZZ_POLICY_PROGRAM: '' }),
+      2,
+      /BZZZ_POLICY_PROGRAM is empty/,
+      'BAD_CONFIG',
     );
     const file = join(home, 'template.yaml');
     await writeFile(file, 'sessions:\n  key_max_age:\n', { mode: 0o600 });
     const check = ['--config', file, 'config', 'check', '--data-dir', dir];
-    const { code, stdout } = await run(check, {});
-    expect([code, stdout]).toEqual([0, expect.stringContaining('key_max_age is empty')]);
+    expectFailure(await run(check, {}), 2, /key_max_age is empty/, 'BAD_CONFIG');
     expect((await run(check, { BZZZ_KEY_MAX_AGE: '90d' })).stdout).toContain('is valid');
   });
 
@@ -411,12 +412,6 @@ describe('usage', () => {
     [['completion', 'cmd'], /completion is not available for cmd/],
   ])('%o is refused with 2', async (args, message) => {
     expectFailure(await run(args), 2, message, 'BAD_USAGE');
-  });
-
-  it('an empty list that is required is refused with 2, after its warning', async () => {
-    const { code, stderr } = await run(['roster', 'recover', '--voters', ',']);
-    expect(code).toBe(2);
-    expect(stderr).toMatch(/^warning: --voters has an empty value.*\nerror: no voters specified/);
   });
 
   it.each([

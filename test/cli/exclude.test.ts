@@ -4,11 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import {
-  directoryWildcards,
-  excludeFilter,
-  excludeMistakes,
-} from '../../src/cli/commands/content/exclude.ts';
+import { checkExcludes, excludeFilter } from '../../src/cli/commands/content/exclude.ts';
 import { scanTree } from '../../src/cli/commands/content/local-files.ts';
 import { lacks } from '../support/programs.ts';
 
@@ -36,7 +32,7 @@ describe.skipIf(lacks('git'))('--exclude skips the same files as git', () => {
 
   it.each([
     ...`.env /.env **/.env api/**/.env api/*/.env **/node_modules node_modules/ **/*.pem certs/** certs/*
-      certs/**/*.key *.py[co] *.py[!c] .*.sw? a[0-9] a[[:digit:]] a\\* /build build/ web/build ** [ [z-a]`
+      certs/**/*.key *.py[co] *.py[!c] .*.sw? a[0-9] a[[:digit:]] a\\* /build build/ */ web/*/ web/build ** [ [z-a]`
       .split(/\s+/)
       .map((one) => [one]),
     ['*.key', '!certs/site.key'],
@@ -57,7 +53,7 @@ describe.skipIf(lacks('git'))('--exclude skips the same files as git', () => {
   });
 });
 
-describe('--exclude still skips what release 0.4 did', () => {
+describe('--exclude also skips the name that it spells', () => {
   const FILES = ['[id].key', '#a#', '!b', 'c\\d', 'e ', 'out', 'sub/out', 'u\u0308', 'other'];
   const excluded = treeOf('released', FILES);
 
@@ -76,37 +72,34 @@ describe('--exclude still skips what release 0.4 did', () => {
   });
 });
 
-it('warns about a pattern that would exclude a file in tar or a shell', () => {
-  const patterns = ['app/.env', '*.{key,pem}', 'app/absent', '*.{a,b}', '*.tmp'];
-  expect(excludeMistakes('./app/', patterns, ['.env', 'tls/site.pem'])).toEqual([
-    '--exclude app/.env does not exclude .env; write --exclude /.env',
-    "--exclude '*.{key,pem}' does not exclude tls/site.pem; write --exclude '*.key' --exclude '*.pem'",
-  ]);
+it.each([
+  ['app/.env', '.env', '--exclude /.env'],
+  ['*.{key,pem}', 'tls/site.pem', "--exclude '*.key' --exclude '*.pem'"],
+  ['.env,*.pem', '.env', "--exclude .env --exclude '*.pem'"],
+  ['*.key *.pem', 'tls/site.pem', "--exclude '*.key' --exclude '*.pem'"],
+  ['tls\\site.pem', 'tls/site.pem', '--exclude tls/site.pem'],
+  ['.\\app\\.env', '.env', '--exclude /.env'],
+  [join(process.cwd(), 'app/.env'), '.env', '--exclude /.env'],
+])('refuses %j, which lets %s through', (pattern, missed, options) => {
+  expect(() => checkExcludes('./app/', [pattern], ['.env', 'tls/site.pem'])).toThrow(
+    expect.objectContaining({
+      code: 'BAD_USAGE',
+      message: expect.stringContaining(`does not exclude ${missed}`),
+      hint: `write ${options}`,
+    }),
+  );
+});
+
+it('accepts patterns that let nothing through', () => {
+  const patterns = ['app/absent', '*.{a,b}', '*.tmp', 'my tls', '[a,b]tls', '# keys, tls\n*.key'];
+  expect(() => checkExcludes('app', patterns, ['.env', 'tls/site.pem'])).not.toThrow();
 });
 
 it.each([
-  ['.env,*.pem', ".env; write --exclude .env --exclude '*.pem'"],
-  ['*.key *.pem', "tls/site.pem; write --exclude '*.key' --exclude '*.pem'"],
-  ['tls\\site.pem', 'tls/site.pem; write --exclude tls/site.pem'],
-  ['.\\app\\.env', '.env; write --exclude /.env'],
-  [join(process.cwd(), 'app/.env'), '.env; write --exclude /.env'],
-  ['my tls', undefined],
-  ['[a,b]tls', undefined],
-  ['# keys, tls\n*.key', undefined],
-])('checks what %j was meant to exclude', (pattern, advice) => {
-  const warnings = excludeMistakes('app', [pattern], ['.env', 'tls/site.pem']);
-  expect(warnings.map((one) => one.split(' does not exclude ')[1])).toEqual(advice ? [advice] : []);
-});
-
-it.each([
-  ['*/', 'a', 'd/a'],
-  ['**/', 'a', 'd/e/a'],
-  ['x/**/', 'x/a', 'x/d/a'],
-  ['*.d/', 'x/a.d', 'x/b.d/a'],
-])('warns that %s skips the file %s, and offers a pattern that keeps it', (pattern, ...paths) => {
-  const warnings = directoryWildcards([pattern, 'build/', '**/build/', '!*/', '*.key']);
-  const offered = warnings.map((text) => text.split("'").at(-2)!);
-  expect(offered).toHaveLength(1);
-  expect(paths.map(excludeFilter([pattern]))).toEqual([true, true]);
-  expect(paths.map(excludeFilter(offered))).toEqual([false, true]);
+  ['*/', 'a', 'd/'],
+  ['**/', 'a', 'd/e/'],
+  ['x/**/', 'x/a', 'x/d/'],
+  ['*.d/', 'x/a.d', 'x/b.d/'],
+])('%s keeps the file %s, and skips the directory %s', (pattern, ...paths) => {
+  expect(paths.map(excludeFilter([pattern]))).toEqual([false, true]);
 });

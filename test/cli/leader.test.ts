@@ -164,12 +164,7 @@ describe('roster recover', () => {
       /does not match the name/,
     ],
     ['another --yes', {}, ['--yes', 'lap'], /"lap" does not match the name/],
-    [
-      'an empty --yes',
-      { terminal: true, input: 'lab\n' },
-      ['--yes', ''],
-      /"" does not match the name/,
-    ],
+    ['an empty --yes', { terminal: true, input: 'lab\n' }, ['--yes', ''], /--yes is empty/],
     [
       'no terminal',
       { input: 'lab\n' },

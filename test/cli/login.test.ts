@@ -188,11 +188,11 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
     const { bzzz, createKey, at, link } = await setUp();
     createKey('.ssh/key', { owner: 'bob' });
     await bzzz('login LINK');
-    const who = async (flags: string, env = {}) => {
-      const { stdout, stderr } = await bzzz(`whoami -q --timeout 1s ${flags}`.trim(), env);
+    const who = async (flags: string, env = {}, timeout = '1s') => {
+      const { stdout, stderr } = await bzzz(`whoami -q --timeout ${timeout} ${flags}`.trim(), env);
       return stderr.includes('control.sock') ? 'socket' : stdout.trim() || stderr;
     };
-    const remote = (flags: string, env = {}) => who(`--timeout 30s ${flags}`, env);
+    const remote = (flags: string, env = {}) => who(flags, env, '30s');
     const BZZZ_TOKEN = loginText(link);
     expect([await remote('', { BZZZ_TOKEN }), await remote('--login', { BZZZ_TOKEN })]).toEqual([
       'ada',
@@ -204,7 +204,7 @@ describe.skipIf(lacks('ssh-keygen') || lacks('ssh-agent'))('with SSH keys', () =
       who('', { BZZZ_LOGIN: '0' }),
     ];
     expect(await Promise.all(local)).toEqual(['socket', 'socket', 'socket']);
-    expect((await bzzz('leader run --timeout 100 -- true')).stderr).toContain('control.sock');
+    expect((await bzzz('leader run --timeout 100ms -- true')).stderr).toContain('control.sock');
     mkdirSync(at('.local/share/bzzz'), { recursive: true });
     writeFileSync(at('.local/share/bzzz/identity.key'), '');
     expect(await who('')).toBe('socket');

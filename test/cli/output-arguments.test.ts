@@ -1,5 +1,14 @@
-/** `-` as an output file is standard output or is refused, and never names a file. */
-import { existsSync, rmSync } from 'node:fs';
+/** Output files: `-` never names a file, and neither inputs nor unrelated files are overwritten. */
+import {
+  existsSync,
+  linkSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import { writeOutput } from '../../src/cli/terminal/output-file.ts';
@@ -52,4 +61,28 @@ it('a command that does not handle `-` cannot create that file', async () => {
   await expect(writeOutput({} as Context, '-', Uint8Array.of(1))).rejects.toMatchObject({
     code: 'BAD_USAGE',
   });
+});
+
+it.each([
+  ['sign release --file @file --out @file', 'which the command reads'],
+  ['sign release --file @file --out @symlink', 'which the command reads'],
+  ['sign release --file @file --out @link', 'which the command reads'],
+  ['sign release --message hi --shown @file --out @file', 'which the command reads'],
+  ['get page --token-file @file --out @link', 'which the command reads'],
+  ['cert ssh ca --public-key @file --out @file', 'which the command reads'],
+  ['offline unseal --from @none --file @none -i @file --out @symlink', 'which the command reads'],
+  ['invite --out @file', 'already exists'],
+  ['sign release --message hi --out @other', 'already exists'],
+])('`%s` leaves the file alone', async (line, message) => {
+  const at = `${mkdtempSync(join(h.dir, 'out-'))}/`;
+  // It has the size of a signature.
+  const content = 'x'.repeat(64);
+  writeFileSync(`${at}file`, content, { mode: 0o600 });
+  writeFileSync(`${at}other`, 'other');
+  linkSync(`${at}file`, `${at}link`);
+  symlinkSync(`${at}file`, `${at}symlink`);
+  const before = h.node.calls.length;
+  expect((await run(line.replaceAll('@', at))).stderr).toContain(message);
+  const after = ['file', 'other'].map((name) => readFileSync(at + name, 'utf8'));
+  expect([after, h.node.calls.length]).toEqual([[content, 'other'], before]);
 });

@@ -35,7 +35,6 @@ describe('the readers', () => {
   });
 
   it.each([
-    [[], 'BAD_USAGE'],
     [['all', 'cellar'], 'BAD_USAGE'],
     [['celar'], 'NOT_FOUND'],
     [['delegate'], 'NOT_FOUND'],

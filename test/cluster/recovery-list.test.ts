@@ -152,9 +152,7 @@ it('restores a host, but not under a roster that the saving host took over', asy
       `ssh cellar bzzz snapshot restore ${words} --recovery-list hosts.txt -i - < cellar.key`,
     );
   for (const hosts of ['', '--hosts cellar,office --yes lab'])
-    await expect(restore(`forged.snap --strict ${hosts}`)).rejects.toThrow(
-      /attic alone.*signed by attic/s,
-    );
+    await expect(restore(`forged.snap ${hosts}`)).rejects.toThrow(/attic alone.*signed by attic/s);
   expect(await restore('lab.snap --strict')).not.toContain('forged');
-  expect(await restore('forged.snap --force')).toContain('roster may be forged');
+  expect(await restore('forged.snap --force --no-strict')).toContain('roster may be forged');
 }, 300_000);

@@ -240,14 +240,14 @@ it('the audit log names tokens that were created or revoked', async () => {
   expect(stdout).toMatch(/token.make \(create token\) +ok +brief\n.*token.revoke +ok +brief\n$/);
 });
 
-it('`bzzz mcp` is its own actor, and warns if it is unrestricted', async () => {
+it('`bzzz mcp` is its own actor, and names its user', async () => {
   const request = (id: number, method: string, params: object): string =>
     `${JSON.stringify({ jsonrpc: '2.0', id, method, params })}\n`;
   const clientInfo = { name: 'test', version: '1' };
   const input =
     request(1, 'initialize', { protocolVersion: '2025-06-18', capabilities: {}, clientInfo }) +
     request(2, 'tools/call', { name: 'sign', arguments: { key: 'unknown', message: 'hello' } });
-  expect((await attic.cli(['mcp'], input)).stderr).toMatch(/^warning: without --may/);
+  await attic.cli(['mcp', '--may', 'sign'], input);
   const row = await until(
     'an entry by mcp',
     async () => (await rowsOf(attic, 'key.sign')).find(({ actor }) => actor === 'mcp'),
@@ -256,7 +256,6 @@ it('`bzzz mcp` is its own actor, and warns if it is unrestricted', async () => {
   expect(row).toMatchObject({
     details: { socket: 'owner', user: process.env.SUDO_USER || userInfo().username },
   });
-  expect((await attic.cli(['mcp', '--may', 'read'], '')).stderr).toBe('');
 });
 
 it('a person with several tokens can list and approve while a host is down', async () => {

@@ -7,10 +7,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { settingsFile } from '../../scripts/package/settings.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
-import { sentenceOf } from '../../src/base/warning.ts';
 import type { Config, EffectiveConfig, SettingKey } from '../../src/config/config.ts';
 import { describeConfig, isGiven, SETTING_LIST, SETTINGS } from '../../src/config/config.ts';
-import { emptyGuardWarnings } from '../../src/config/empty-guards.ts';
 import { settingRows } from '../../src/config/format.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { nearest } from '../../src/config/nearest.ts';
@@ -258,6 +256,10 @@ describe('settings', () => {
     expect(moved.config.configFile).toBe('/y/config.yaml');
   });
 
+  it('refuse an unknown name without a value', async () => {
+    await expect(loadFile('polcy.program:')).rejects.toThrow('unknown setting');
+  });
+
   it('treat an empty variable as unset', async () => {
     const { config, origins } = await load({ BZZZ_MAX_CONNECTIONS: '' });
     expect(config.maxConnections).toBe(300);
@@ -278,7 +280,6 @@ describe('writing out the defaults', () => {
     return {
       config: effective.config,
       given,
-      warnings: emptyGuardWarnings(effective).map(sentenceOf),
     };
   }
 

@@ -45,7 +45,7 @@ describe('bzzz mcp, with the official SDK', () => {
   }
 
   it('stores and returns any Unicode text unchanged', async () => {
-    const client = await connect();
+    const client = await connect('--may', 'read,write');
     const address = 'ucxl://shared:notes@lab:mcp/unicode.md';
     // Long enough for a character to be split between two reads of the pipe.
     const text = TEXT + '€'.repeat(50_000);
@@ -59,7 +59,7 @@ describe('bzzz mcp, with the official SDK', () => {
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
     const holders = ['--threshold', '2', '--parties', '3', '--participants', participants];
     await cluster.founder.json(['key', 'create', 'mcp-approve', ...holders, '--policy', 'approve']);
-    const client = await connect('--timeout', '2500ms');
+    const client = await connect('--may', 'read,sign', '--timeout', '2500ms');
     const call = { name: 'sign', arguments: { key: 'mcp-approve', message: TEXT } };
     const progress: unknown[] = [];
     const options = { onprogress: (one: unknown) => void progress.push(one) };
@@ -85,8 +85,9 @@ describe('bzzz mcp, with the official SDK', () => {
   it('serves a client that speaks only revision 2026-07-28', async () => {
     const client = new ClientV2(ME, { versionNegotiation: { mode: { pin: '2026-07-28' } } });
     onTestFinished(() => client.close());
-    await client.connect(new TransportV2(server('--may', 'read')));
-    expect((await client.listTools()).tools.map(({ name }) => name)).toContain('status');
+    await client.connect(new TransportV2(server()));
+    const names = (await client.listTools()).tools.map(({ name }) => name);
+    expect(names.filter((name) => ['status', 'sign', 'put'].includes(name))).toEqual(['status']);
     const status = documentOf(await client.callTool({ name: 'status' }));
     expect(status.peerId).toBe(cluster.founder.peerId);
   });

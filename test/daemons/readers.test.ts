@@ -176,7 +176,7 @@ describe('unencrypted content', () => {
 describe('put refuses', () => {
   it.each([
     [['--for', 'nobody'], 4, /host "nobody" not found/],
-    [['--for', ''], 2, /--for requires at least one reader/],
+    [['--for', ''], 2, /--for is empty/],
     [['--for', 'all,n2'], 2, /--for all cannot be combined with other readers/],
     [['--for', 'delegate'], 4, /no host has the role delegate/],
   ])('%j', async (args, code, says) => {

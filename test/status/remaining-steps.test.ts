@@ -83,7 +83,7 @@ describe('a restore', () => {
   it('lists every step with its host, for a lost and for a surviving partner', () => {
     expect(commandsOf(RESTORING)).toEqual([
       'a trusted machine$ scp FILE hosts.txt cellar:',
-      'a trusted machine$ ssh -t cellar sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - --hosts attic,cellar',
+      'a trusted machine$ ssh -t cellar sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - --hosts attic,cellar',
       'cellar$ sudo bzzz roster recover --voters attic,cellar',
       '$ null',
       unlock(cellar),

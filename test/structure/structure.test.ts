@@ -165,6 +165,7 @@ describe('the source tree', () => {
       'src/cli/commands/signing/verify-file.ts',
       [
         '@noble/curves/ed25519.js',
+        'commander',
         'libsodium-wrappers-sumo',
         'multiformats',
         'multiformats/bases/base32',

@@ -217,7 +217,7 @@ describe('an external policy program', () => {
   it('that is its own interpreter is refused', async () => {
     const path = await program('');
     await writeFile(path, `#!${path}\n`);
-    expect(await checkPolicyProgram(path)).toContain('too many nested interpreters');
+    await expect(checkPolicyProgram(path)).rejects.toThrow('too many nested interpreters');
   });
 
   it('that is only a #! line is run if the interpreter itself decides', async () => {
@@ -235,8 +235,9 @@ describe('an external policy program', () => {
   it.each([
     ['', 'is empty'],
     ['\0\0\0\0', 'is empty'],
-    ['#', 'has no commands'],
-    ['#!\n\n# Allows only relea', 'has no commands'],
+    ['#', 'has no #! line'],
+    ['#!\nexit 0\n', 'has no #! line'],
+    ['if function_of_zsh; then exit 1; fi\n', 'has no #! line'],
     ['\x7fEL\0\nexit 0\n', 'is neither a script nor'],
     ['\n#!/bin/sh -e\nfalse\ntrue\n', 'has a blank line or a space before'],
     ['\n#!/bin/bash\nif [[ a ]]; then exit 1; fi\n', 'has a blank line or a space before'],
@@ -244,42 +245,27 @@ describe('an external policy program', () => {
     ['#!/bin/sh', 'has no commands'],
     ['#!/bin/sh\n\n  # Allows only relea', 'has no commands'],
     ['#!/bin/sh\n\0\0\0', 'has no commands'],
-  ])('that has become %j is refused, and causes a warning at startup', async (text, cause) => {
-    const path = await program('exit 0');
-    const hook = policyProgram(path, deps);
-    expect(await hook(question)).toEqual({ ok: true });
-    await writeFile(path, text);
-    const naming = expect.stringContaining(`policy program ${path} ${cause}`);
-    expect(await hook(question)).toEqual({ ok: false, reason: naming });
-    await expect(checkPolicyProgram(path)).resolves.toEqual(naming);
-    expect((await policyProgramWarnings(path)).map(sentenceOf)).toEqual([naming]);
-    const warn = vi.fn();
-    policyProgram(path, { ...deps, log: { ...quietLogger, warn } });
-    await expect
-      .poll(() => warn.mock.calls[0]?.[0], { timeout: 10_000 })
-      .toEqual({ path, hint: naming });
-  });
-
-  it.each(['', '#!\n', '\n#!/bin/sh\n'])(
-    'that begins with %j decides, with a warning',
-    async (start) => {
-      const path = await program('');
-      await writeFile(path, `${start}grep -q '"requester":"ann"'\n`);
+  ])(
+    'that has become %j refuses requests, causes a warning, and is rejected at startup',
+    async (text, cause) => {
+      const path = await program('exit 0');
       const hook = policyProgram(path, deps);
       expect(await hook(question)).toEqual({ ok: true });
-      expect(await hook({ ...question, requester: 'eve' })).toMatchObject({ ok: false });
-      expect((await policyProgramWarnings(path)).map(sentenceOf)).toEqual([
-        expect.stringContaining('/bin/sh runs it'),
-      ]);
+      await writeFile(path, text);
+      const naming = expect.stringContaining(`policy program ${path} ${cause}`);
+      expect(await hook(question)).toEqual({ ok: false, reason: naming });
+      await expect(checkPolicyProgram(path)).rejects.toMatchObject({
+        code: 'BAD_CONFIG',
+        message: naming,
+      });
+      expect((await policyProgramWarnings(path)).map(sentenceOf)).toEqual([naming]);
+      const warn = vi.fn();
+      policyProgram(path, { ...deps, log: { ...quietLogger, warn } });
+      await expect
+        .poll(() => warn.mock.calls[0]?.[0], { timeout: 10_000 })
+        .toEqual({ path, hint: naming });
     },
   );
-
-  it('without a #! line is refused if /bin/sh skips one of its checks', async () => {
-    const path = await program('');
-    await writeFile(path, 'if function_of_zsh; then exit 1; fi\n');
-    const reason = expect.stringContaining('did not find one of its commands');
-    expect(await policyProgram(path, deps)(question)).toEqual({ ok: false, reason });
-  });
 
   it('is refused if it is truncated while it runs, or has become writable by others', async () => {
     expect(await ask(': > "$0"')).toMatchObject({ reason: expect.stringContaining('changed') });

@@ -14,8 +14,8 @@ import { exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
 import { oneOf } from '../terminal/input.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { programWords } from '../terminal/user-program.ts';
 
 const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_AUTH_SOCK;`;
@@ -106,18 +106,14 @@ async function agent(
   options: AgentOptions,
   program: readonly string[],
 ): Promise<unknown> {
-  if (options.api && options.transit) {
-    throw new BzzzError('BAD_USAGE', '--api and --transit cannot be combined', {
-      hint: 'run one agent for each',
-    });
-  }
+  const { api, transit, shell } = options;
+  if (api) refuseOptions({ transit, shell }, 'with --api');
+  if (transit) refuseOptions({ shell }, 'with --transit');
   if (options.api) {
-    warnIgnored(context, { shell: options.shell }, 'with --api');
     const { serveApi } = await import('./agent-api.ts');
     return serveApi(context, options, program);
   }
   if (options.transit) {
-    warnIgnored(context, { shell: options.shell }, 'with --transit');
     const { serveTransit } = await import('./agent-transit.ts');
     return serveTransit(context, options, program);
   }

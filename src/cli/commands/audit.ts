@@ -31,8 +31,8 @@ import {
   streamNames,
   userVia,
 } from '../terminal/host-names.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import {
   type AuditOptions,
@@ -183,7 +183,7 @@ async function verify(
     found = await client.invoke('GET /v1/audit/verify', { query, timeoutMs });
     members = await membersToShow(context, client);
   } else {
-    warnIgnored(context, { since }, 'for an archive');
+    refuseOptions({ since }, 'for an archive');
     const { checkReadable, fileSource } = await import('../../backup/file-io.ts');
     const { verifyArchive } = await import('../../audit/archive.ts');
     await checkReadable(file);

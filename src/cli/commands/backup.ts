@@ -222,7 +222,7 @@ export function addBackup(program: Command, act: Act): void {
         'If a share is damaged, the command saves the others, names the key and fails.',
     )
     .action(act<Options>((context, options, [file = '']) => backup(context, file, options)));
-  addBackupVerify(creating, act, backup);
+  addBackupVerify(creating, act);
   const restoring = program
     .command('restore')
     .description('Restore a stopped host from a backup; for a snapshot, use `snapshot restore`')

@@ -12,7 +12,6 @@ import {
   type EffectiveConfig,
   SETTINGS,
 } from '../../config/config.ts';
-import { emptyGuardWarnings } from '../../config/empty-guards.ts';
 import { settingRows } from '../../config/format.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { exists } from '../../storage/datadir.ts';
@@ -67,7 +66,6 @@ async function checkConfig(context: Context): Promise<void> {
   const isProduction = context.io.env.NODE_ENV === 'production';
   const warnings = [
     ...(isProduction ? productionWarnings(effective) : []),
-    ...emptyGuardWarnings(effective).map(sentenceOf),
     ...(isUnreadable ? [] : await policyProgramWarnings(effective.config.policyProgram)).map(
       sentenceOf,
     ),

@@ -3,12 +3,12 @@
  * @module
  */
 import { join } from 'node:path';
+import { Option } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 
@@ -39,13 +39,14 @@ export function addDemo(program: Command, act: Act): void {
     .examples('bzzz demo', 'bzzz demo --keep', 'bzzz demo --end /tmp/bzzz-demo-x1Y2z3')
     .option('--nodes <n>', 'Number of holders, from 5 to 10', '5')
     .option('--keep', 'Leave the cluster running after the demo')
-    .option('--end <dir>', 'Stop and delete a cluster that was started with --keep')
+    .addOption(
+      new Option('--end <dir>', 'Stop and delete a cluster that was started with --keep').conflicts(
+        ['nodes', 'keep'],
+      ),
+    )
     .action(
       act<{ nodes: string; keep?: boolean; end?: string }>(async (context, options) => {
-        if (options.end !== undefined) {
-          warnIgnored(context, { keep: options.keep }, 'with --end');
-          return endDemo(context, options.end);
-        }
+        if (options.end !== undefined) return endDemo(context, options.end);
         const nodes = parseInteger('--nodes', options.nodes);
         // The progress lines are the command's output, except with `--json`.
         const print = (line: string): void =>

@@ -6,7 +6,6 @@
 import { BzzzError } from '../../base/errors.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Command } from '../terminal/examples.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { programWords } from '../terminal/user-program.ts';
 
@@ -67,12 +66,6 @@ export function addDev(program: Command, act: Act): void {
       act<{ port?: string; hardened?: boolean }>(async (context, options, args) => {
         const words = programWords(program, 'dev', args);
         const port = parsePort(options.port);
-        const { dataDir, config, socket, tokenFile, endpoint, login } = context.options;
-        warnIgnored(
-          context,
-          { dataDir, config, socket, tokenFile, endpoint, login },
-          'by a temporary cluster',
-        );
         const { runDev } = await import('../local-cluster/dev.ts');
         return runDev(context, { port, hardened: options.hardened === true }, words);
       }),

@@ -11,7 +11,7 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, nameLookup, namesOrIds } from '../terminal/host-names.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table } from '../terminal/text.ts';
 import { programWords } from '../terminal/user-program.ts';
 
@@ -91,29 +91,18 @@ export function addLeader(program: Command, act: Act): void {
         options.history === true ? history(context) : leader(context),
       ),
     );
-  const warnOfHistory = (context: Context): void =>
-    warnIgnored(context, { history: command.opts().history }, 'with a subcommand');
+  command.hook('preSubcommand', () => refuseOptions(command.opts(), 'with a subcommand'));
   command
     .command('transfer')
     .description('Transfer leadership to another voter')
     .examples('bzzz leader transfer', 'bzzz leader transfer cellar')
     .argument('[host]', 'Host name or peer ID (default: the most suitable voter)')
-    .action(
-      act((context, _options, [peer]) => {
-        warnOfHistory(context);
-        return transfer(context, peer);
-      }),
-    );
+    .action(act((context, _options, [peer]) => transfer(context, peer)));
   command
     .command('step-down')
     .description('Make the leader step down; it has the lowest priority in the next election')
     .examples('bzzz leader step-down')
-    .action(
-      act((context) => {
-        warnOfHistory(context);
-        return stepDown(context);
-      }),
-    );
+    .action(act((context) => stepDown(context)));
   command
     .command('run')
     .description('Run a program only while this host is the leader, with the term in BZZZ_TERM')
@@ -150,9 +139,8 @@ When the program exits, the command stops its descendants, and exits with its co
 plus its signal. If the command is killed, a watchdog process stops the program.`,
     )
     .action(
-      act<{ grace: string }>(async (context, { grace }, args) => {
-        warnOfHistory(context);
-        return run(context, grace, programWords(program, 'leader run', args));
-      }),
+      act<{ grace: string }>((context, { grace }, args) =>
+        run(context, grace, programWords(program, 'leader run', args)),
+      ),
     );
 }

@@ -14,12 +14,6 @@ import {
 } from '../../node/control-socket/find-socket.ts';
 import { exists } from '../../storage/datadir.ts';
 import type { Context } from '../terminal/context.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
-
-function warnIfRemote(context: Context): void {
-  const { endpoint, tokenFile } = context.options;
-  warnIgnored(context, { endpoint, tokenFile }, 'because the command changes the local host');
-}
 
 /**
  * Returns the settings of this user's node.
@@ -28,7 +22,6 @@ function warnIfRemote(context: Context): void {
  * node. The command would otherwise create a useless second node in the user's home directory.
  */
 export async function ownSettings(context: Context, command: string): Promise<EffectiveConfig> {
-  warnIfRemote(context);
   const effective = await context.settings();
   if (isGiven(effective, 'dataDir') || (await hasIdentity(effective.config.dataDir))) {
     return effective;
@@ -56,7 +49,6 @@ export async function restoreTarget(context: Context, command: string): Promise<
   const service = await serviceSettingsOfRoot(context);
   if (service === undefined || !(await exists(SYSTEM.dataDir)))
     return { config: (await ownSettings(context, command)).config, becomeOwner() {} };
-  warnIfRemote(context);
   const { uid, gid } = await stat(SYSTEM.dataDir);
   const becomeOwner = (): void => {
     process.setgroups?.([gid]);

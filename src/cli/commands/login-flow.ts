@@ -32,7 +32,7 @@ import { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { loginFailover } from '../terminal/failover.ts';
 import { readLine } from '../terminal/input.ts';
-import { confirmOverwrite, writeOutput } from '../terminal/output-file.ts';
+import { requireSafeOverwrite, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { fields, visible } from '../terminal/text.ts';
 
@@ -258,7 +258,7 @@ async function copyLoginFile(context: Context, link: Link | undefined, out: stri
   }
   const accepted = await authenticate(context, link ?? trustedLink(old), old.credential);
   const { seed } = old.credential;
-  await confirmOverwrite(context, out, ({ head }) => Buffer.from(head).includes(seed));
+  await requireSafeOverwrite(context, out, ({ head }) => Buffer.from(head).includes(seed));
   const text = formatLoginFile(Buffer.from(seed, 'base64url'), trustedLink(accepted.login));
   await writeOutput(context, out, Buffer.from(text), { secret: true });
   printLogin(context, accepted, []);

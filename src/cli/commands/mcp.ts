@@ -17,13 +17,8 @@ import { isSigning, ownRequest } from './signing/session-progress.ts';
 
 const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
 
-const UNRESTRICTED =
-  'warning: without --may, the assistant can sign and write files; use `--may read` to prevent this, or `--may read,sign,write` to hide this warning\n';
-
-async function serve(context: Context, given: readonly string[] | undefined): Promise<void> {
+async function serve(context: Context, may: readonly string[] = ['read']): Promise<void> {
   checkOneStdin(['-', context.options.tokenFile ?? context.io.env.BZZZ_TOKEN_FILE]);
-  const may = given ?? KINDS;
-  if (given === undefined) context.io.err.write(UNRESTRICTED);
   const unknown = may.find((kind) => !KINDS.includes(kind));
   if (unknown !== undefined) {
     throw new BzzzError(
@@ -79,8 +74,8 @@ export function addMcp(program: Command, act: Act): void {
   program
     .command('mcp')
     .description('Run a Model Context Protocol (MCP) server for AI assistants on stdio')
-    .examples('bzzz mcp', 'bzzz mcp --may read')
-    .option('--may <groups>', 'Tool groups to enable: read, sign, write (default: all)', commaList)
+    .examples('bzzz mcp', 'bzzz mcp --may read,sign')
+    .option('--may <groups>', 'Tool groups to enable: read, sign, write (default: read)', commaList)
     .addHelpText(
       'after',
       `

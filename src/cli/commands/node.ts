@@ -11,7 +11,7 @@ import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import type { Command } from '../terminal/examples.ts';
 import { membersToShow, streamNames } from '../terminal/host-names.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { table } from '../terminal/text.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { healthText, lostText, statusText, summaryText } from './texts/status-text.ts';
@@ -26,7 +26,7 @@ interface StatusOptions {
 }
 
 async function status(context: Context, { watch, ready, lost }: StatusOptions): Promise<number> {
-  if (watch === true) warnIgnored(context, { ready }, 'with --watch');
+  if (watch === true) refuseOptions({ ready }, 'with --watch');
   // Do not wait for a daemon that is starting, because scripts poll with this command.
   const client = await context.client({ waitForStart: false });
   const fetch = () => client.invoke('GET /v1/status', { query: { lost } });

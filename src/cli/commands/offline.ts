@@ -10,7 +10,6 @@ import type { OfflineDecryptOptions } from '../offline/decrypt.ts';
 import type { UnsealOptions } from '../offline/unseal.ts';
 import type { VerifyOptions } from '../offline/verify.ts';
 import type { Act } from '../terminal/command.ts';
-import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { checkOneStdin, commaList, repeated } from '../terminal/input.ts';
 import type { OfflineSignOptions } from './signing/sign-offline.ts';
@@ -109,16 +108,8 @@ export function addOffline(program: Command, act: Act): void {
     );
 }
 
-/**
- * Adds `verify` to the command `backup`.
- * @param create creates a backup. In releases up to 0.3, `backup verify --passphrase-file F` wrote a
- * file named `verify`, so it still does.
- */
-export function addBackupVerify(
-  backup: Command,
-  act: Act,
-  create: (context: Context, file: string, options: { passphraseFile: string }) => Promise<unknown>,
-): void {
+/** Adds `verify` to the command `backup`. */
+export function addBackupVerify(backup: Command, act: Act): void {
   // Commander gives an option to the first command that has it, and also requires a parent's
   // mandatory options of its subcommands.
   const passphraseFile: string[] = [];
@@ -131,7 +122,7 @@ export function addBackupVerify(
     .description('Check that a set of backups has enough shares of every key; needs no daemon')
     .examples('bzzz backup verify attic.backup cellar.backup --passphrase-file pass')
     .addHelpText('after', OFF_CLUSTER_HELP)
-    .argument('[files...]', 'Backup files of the hosts of one cluster')
+    .argument('<files...>', 'Backup files of the hosts of one cluster')
     .option(...PASSPHRASE_FILES)
     .option('--key <keys>', 'Check only these keys (comma-separated names or IDs)', commaList)
     .addHelpText(
@@ -146,16 +137,8 @@ export function addBackupVerify(
     );
   verify.action(
     act<VerifyOptions>(async (context, options) => {
-      if (verify.args.length > 0) {
-        const { verifyBackups } = await import('../offline/verify.ts');
-        return verifyBackups(context, verify.args, { ...options, passphraseFile });
-      }
-      const last = passphraseFile.at(-1);
-      if (last === undefined || options.key !== undefined) {
-        throw new BzzzError('BAD_USAGE', "missing required argument 'files'");
-      }
-      context.warnAlways(['no files to verify; creating a backup named "verify"']);
-      return create(context, 'verify', { passphraseFile: last });
+      const { verifyBackups } = await import('../offline/verify.ts');
+      return verifyBackups(context, verify.args, { ...options, passphraseFile });
     }),
   );
 }

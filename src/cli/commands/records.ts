@@ -21,7 +21,7 @@ import {
   withPath,
 } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds, userVia } from '../terminal/host-names.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { withFileArgument } from './content/directories.ts';
 import { VERSION_FORMS } from './content/find-version.ts';
@@ -109,7 +109,7 @@ async function remove(
   const client = await context.client({ waitForStart: true });
   const { ack, ifVersion, request } = options;
   if (what === undefined) {
-    warnIgnored(context, { ack, ifVersion, request }, 'with --list');
+    refuseOptions({ ack, ifVersion, request }, 'with --list');
     const all = await client.invoke('GET /v1/records/contents');
     const nameOf = await namesOrIds(context, client);
     context.result(
@@ -137,7 +137,7 @@ async function remove(
   }
   if (isFile) return removeFiles(context, client, what, options);
   const address = await addressArgument(client, what);
-  warnIgnored(context, { ack, ifVersion, request }, 'for a content hash');
+  refuseOptions({ ack, ifVersion, request }, 'for a content hash');
   await confirm(context, options.yes, () => unpinPrompt(client, address));
   const json = { content: address };
   const done = await client.invoke('POST /v1/records/rm', { json });

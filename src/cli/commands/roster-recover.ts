@@ -9,8 +9,8 @@ import { BzzzError } from '../../base/errors.ts';
 import type { RecoveryResponse, RosterResponse } from '../../schemas/schemas.ts';
 import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
 import {
   cancelRollback,
@@ -27,12 +27,9 @@ export interface RecoverOptions extends Partial<Omit<RollbackOptions, 'fromEpoch
 /** @throws BAD_USAGE if it is not confirmed, or the daemon's error. */
 export async function recover(context: Context, options: RecoverOptions): Promise<void> {
   const { voters = [], without, readmit, dryRun } = options;
-  if (options.cancel && dryRun) {
-    throw new BzzzError('BAD_USAGE', '--cancel cannot be combined with --dry-run');
-  }
   if (options.cancel) {
     const unused = { voters: options.voters, fromEpoch: options.fromEpoch, without, readmit };
-    warnIgnored(context, unused, 'with --cancel');
+    refuseOptions({ ...unused, dryRun }, 'with --cancel');
     return cancelRollback(context);
   }
   if (voters.length === 0) {

@@ -24,7 +24,7 @@ import type { Command } from '../terminal/examples.ts';
 import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
 import { parseInteger, repeated } from '../terminal/input.ts';
 import { printNextStep } from '../terminal/next-step.ts';
-import { confirmOverwrite, type ExistingFile, writeOutput } from '../terminal/output-file.ts';
+import { type ExistingFile, requireSafeOverwrite, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
@@ -336,7 +336,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
     // Omitted unless given, because an older daemon that is still running would reject the field.
     ...(hosts === undefined ? {} : { hosts: parseInteger('--hosts', hosts) }),
   };
-  if (out !== undefined) await confirmOverwrite(context, out, isInvitation);
+  if (out !== undefined) await requireSafeOverwrite(context, out, isInvitation);
   const client = await context.client({ waitForStart: true });
   await (await import('./earlier-invitations.ts')).reviewInvitations(context, client);
   const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { json });

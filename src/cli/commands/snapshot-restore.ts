@@ -144,8 +144,8 @@ async function prepare(
 
 /**
  * Returns a warning if the roster may be forged. A genuine one looks the same after a recovery that
- * this host missed, so a refusal is optional.
- * @throws CONFLICT instead, with `--strict`.
+ * this host missed, so the owner can override the refusal.
+ * @throws CONFLICT instead, unless `--no-strict` is given.
  */
 function checkRoster(
   snapshot: Snapshot,
@@ -158,14 +158,15 @@ function checkRoster(
   if (!isStrict) return [`the roster may be forged, unless you recovered it yourself: ${why}`];
   throw new BzzzError('CONFLICT', `cannot trust the roster in ${snapshot.file}`, {
     why,
-    hint: `${distrustSource(snapshot)}. Omit --strict only if your own \`bzzz roster recover\` or restore explains this`,
+    hint: `${distrustSource(snapshot)}. Add --no-strict only if your own \`bzzz roster recover\` or restore explains this`,
   });
 }
 
 /**
  * Returns warnings about keys that may be forged. Rules that are only older than this host's
  * receipt are never refused, because the saving host may have missed a change.
- * @throws CONFLICT with `--strict`, if a key's rules, holders, name or retirement are in doubt.
+ * @throws CONFLICT if a key's rules, holders, name or retirement are in doubt, unless `--no-strict`
+ * is given.
  */
 export function checkKeyRules(
   { snapshot, hosts, access }: Pick<SnapshotRestore, 'snapshot' | 'hosts' | 'access'>,
@@ -208,7 +209,7 @@ export function checkKeyRules(
   if (isStrict && doubts.length > 0)
     throw new BzzzError('CONFLICT', `cannot trust the key rules in ${snapshot.file}`, {
       why: doubts.join('; '),
-      hint,
+      hint: `${hint}. Add --no-strict only if your own records explain this`,
     });
   return [
     ...doubts.map((why) => `${why}; ${hint}`),
@@ -225,7 +226,7 @@ export function checkRestore(
   { snapshot, state, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'hosts'>,
   { list, conflict, warnings: listWarnings }: BoundList,
   keys: readonly RecoveryKey[],
-  { recoveryList: listFile, strict = false }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
+  { recoveryList: listFile, strict = true }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
   const self = state.peerId;
   // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone

@@ -2,6 +2,7 @@
  * Defines the `snapshot` commands. Their code is loaded on demand.
  * @module
  */
+import { Option } from 'commander';
 import type { Act } from '../terminal/command.ts';
 import { YES } from '../terminal/confirm.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -11,6 +12,12 @@ import type { RehearseFlags } from './snapshot-rehearse.ts';
 import type { RestoreFlags } from './snapshot-restore.ts';
 import type { VerifyFlags } from './snapshot-verify.ts';
 import { OFF_CLUSTER_HELP, PIPING_HELP, SEVERAL_KEYS_HELP } from './texts/recovery-key-help.ts';
+
+/** The hidden `--strict` states the default. */
+const NO_STRICT = [
+  '--no-strict',
+  'Accept a roster or key rules that one host could have forged',
+] as const;
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
@@ -70,7 +77,8 @@ export function addSnapshot(program: Command, act: Act): void {
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--strict', 'Refuse a roster or key rules that one host could have forged')
+    .addOption(new Option('--strict').hideHelp())
+    .option(...NO_STRICT)
     .addHelpText('after', OFF_CLUSTER_HELP)
     .addHelpText(
       'after',
@@ -95,7 +103,7 @@ more than the snapshot, and you can delete it.`,
     .command('restore')
     .description('Restore the host that a recovery key belongs to (the daemon must be stopped)')
     .examples(
-      'bzzz snapshot restore lab.snap --recovery-list hosts.txt --strict -i - < attic.key',
+      'bzzz snapshot restore lab.snap --recovery-list hosts.txt -i - < attic.key',
       'bzzz snapshot restore lab.snap -i - --hosts attic,cellar --yes lab < attic.key',
     )
     .argument('<file>', 'Snapshot file')
@@ -113,7 +121,8 @@ more than the snapshot, and you can delete it.`,
       '--recovery-list <file>',
       'Use your own recovery list instead of the one in the snapshot',
     )
-    .option('--strict', 'Refuse a roster or key rules that one host could have forged')
+    .addOption(new Option('--strict').hideHelp())
+    .option(...NO_STRICT)
     .option('--force', "Move this host's existing data aside")
     .option(...YES)
     .addHelpText('after', PIPING_HELP)

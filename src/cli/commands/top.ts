@@ -11,7 +11,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
-import { warnIgnored } from '../terminal/ignored-options.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { Screen } from '../terminal/screen.ts';
 import { visible } from '../terminal/text.ts';
 import { userApprovals } from './load-user-approvals.ts';
@@ -38,7 +38,7 @@ async function top(context: Context, { find, every, once = false }: TopOptions):
   if (!once && !context.json && context.io.out.isTTY === true) {
     return follow(context, find, everyMs);
   }
-  warnIgnored(context, { every }, 'because the overview is printed only once');
+  refuseOptions({ every }, 'when the overview is printed only once');
   const client = await context.client({ waitForStart: true });
   const { overview, decoded } = await snapshot(context, client, await userApprovals(context), find);
   const { tableWidth, columns } = context;

@@ -61,7 +61,7 @@ export async function decryptOffline(
       hint: 'specify --file FILE, or - for stdin',
     });
   }
-  const output = await prepareOfflineOutput(context, options.out, options);
+  const output = await prepareOfflineOutput(context, options.out);
   checkJsonOutput(context, output, 'plaintext');
   await using input = await EncryptedInput.open(context, options);
   using quorum = await openKey(context, nameOrId, 'decrypt', options);

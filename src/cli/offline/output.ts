@@ -6,7 +6,7 @@ import { backupVersion } from '../../backup/file-io.ts';
 import type { Context } from '../terminal/context.ts';
 import { failure } from '../terminal/output-file.ts';
 import { type Output, prepareOutput, refuseOverwrite, tryStat } from '../terminal/stream-files.ts';
-import { isSnapshotFile, type SourceOptions } from './sources.ts';
+import { isSnapshotFile } from './sources.ts';
 
 /**
  * Checks the destination before any work is done.
@@ -15,10 +15,8 @@ import { isSnapshotFile, type SourceOptions } from './sources.ts';
 export async function prepareOfflineOutput(
   context: Context,
   path: string | undefined,
-  { file, passphraseFile = [], identity = [] }: SourceOptions & { readonly file?: string },
 ): Promise<Output> {
-  const inputs = [file ?? '-', ...passphraseFile, ...identity];
-  const output = await prepareOutput(context, path, { inputs, secret: true });
+  const output = await prepareOutput(context, path, { secret: true });
   if (path === undefined || !output.isAtomic || (await tryStat(path)) === undefined) return output;
   const version = await backupVersion(path).catch(failure(path, {}));
   if (typeof version === 'number') throw refuseOverwrite(path, 'the file is a backup');

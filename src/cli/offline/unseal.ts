@@ -61,7 +61,7 @@ async function contentKey(
 export async function unsealOffline(context: Context, options: UnsealOptions): Promise<void> {
   const { file: input, identity, out } = options;
   checkOneStdin([input, ...identity]);
-  const output = await prepareOfflineOutput(context, out, { ...options, from: [options.from] });
+  const output = await prepareOfflineOutput(context, out);
   checkJsonOutput(context, output, 'plaintext');
   await using cleanup = new AsyncDisposableStack();
   const content = cleanup.adopt(new ChunkReader(readParts(context, input)), (one) => one.close());

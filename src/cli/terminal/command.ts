@@ -4,6 +4,7 @@
  * @module
  */
 import { type Command, Option } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
 import type { SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
@@ -63,7 +64,7 @@ const WRITES_DATA_DIR = [
 ];
 
 /** A write below an empty mount point succeeds, so a scheduled job would not notice it. */
-async function warnOfMissingDisk(context: Context, command: Command, name: string): Promise<void> {
+async function requireDisk(context: Context, command: Command, name: string): Promise<void> {
   let path: unknown = command.getOptionValue('out');
   if (WRITES_ARGUMENT.includes(name)) path ??= command.processedArgs[0];
   // The command itself reports invalid settings.
@@ -72,9 +73,10 @@ async function warnOfMissingDisk(context: Context, command: Command, name: strin
   if (typeof path !== 'string' || path === '-') return;
   const mountPoint = await (await import('../../system/mounts.ts')).missingMount(path);
   if (mountPoint === undefined) return;
-  context.warnAlways([
-    `${path} is not on its usual disk: ${mountPoint} is in /etc/fstab, but is not mounted`,
-  ]);
+  throw new BzzzError('DISK_FAILED', `${path} is not on its usual disk`, {
+    why: `${mountPoint} is in /etc/fstab, but is not mounted`,
+    hint: 'mount the disk, or remove its line from /etc/fstab',
+  });
 }
 
 /**
@@ -105,7 +107,9 @@ export const createAct =
           pasted,
         )
       : [...command.processedArgs];
-    await warnOfMissingDisk(context, command, name);
+    await requireDisk(context, command, name);
+    if (command.options.some(({ long }) => long === '--out'))
+      await (await import('./own-input.ts')).protectInputs(context, command);
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));
     });

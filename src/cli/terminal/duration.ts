@@ -13,6 +13,6 @@ export function durationMs(option: string, text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined && ms >= 1) return ms;
   throw new BzzzError('BAD_USAGE', `invalid duration "${text}" for ${option}`, {
-    hint: 'specify a duration such as 1h, 5m or 30s, or a number of milliseconds',
+    hint: 'specify a duration such as 1h, 5m, 30s or 250ms',
   });
 }

@@ -1,6 +1,5 @@
 /**
- * Writes output files safely. It keeps `--out` from overwriting an unrelated file by mistake, such
- * as the file that is being signed.
+ * Writes output files safely. It keeps `--out` from overwriting an unrelated file by mistake.
  * @module
  */
 
@@ -16,7 +15,7 @@ import {
   replaceFile,
   UserFile,
 } from '../../system/user-file.ts';
-import { confirm, type Prompt, requireName } from './confirm.ts';
+import { type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
 import { notToStdout } from './output-arguments.ts';
@@ -57,43 +56,26 @@ const overwritePrompt = (path: string, { size }: ExistingFile): Prompt => ({
 });
 
 /**
- * On a terminal, asks before overwriting a file that does not look like this command's output.
- * @throws BAD_USAGE unless the user types the file's name.
- */
-export async function confirmOverwrite(
-  context: Context,
-  path: string,
-  isOfKind: (found: ExistingFile) => boolean,
-): Promise<void> {
-  const found = await inspect(path);
-  if (found === undefined) return;
-  if (isOfKind(found)) {
-    context.inform(`${visible(path)} already exists and will be overwritten`);
-    return;
-  }
-  await confirm(context, undefined, async () => overwritePrompt(path, found));
-}
-
-/**
- * Like {@link confirmOverwrite}, but a non-interactive run fails where an interactive one would
- * ask. Use it for new options, where no existing script depends on overwriting.
- * @param why the error's reason, if the caller can describe the mismatch more precisely.
+ * Protects a file that does not look like this command's output. On a terminal, the user can confirm
+ * the overwrite by typing the file's name.
+ * @param options.why the error's reason, if the caller can describe the mismatch more precisely.
+ * @param options.mayAsk false if a prompt would consume the command's input.
  * @throws CONFLICT or BAD_USAGE.
  */
 export async function requireSafeOverwrite(
   context: Context,
   path: string,
   isOfKind: (found: ExistingFile) => boolean,
-  why = 'the file contains a different kind of data than this command writes',
+  {
+    why = 'the file contains a different kind of data than this command writes',
+    mayAsk = true,
+  } = {},
 ): Promise<void> {
   const found = await inspect(path);
   if (found === undefined) return;
-  if (isOfKind(found)) {
-    if (!context.quiet)
-      context.io.err.write(`${visible(path)} already exists and will be overwritten\n`);
-    return;
-  }
-  if (!context.interactive || context.json) {
+  if (isOfKind(found))
+    return context.inform(`${visible(path)} already exists and will be overwritten`);
+  if (!mayAsk || !context.interactive || context.json) {
     throw new BzzzError('CONFLICT', `${path} already exists`, {
       why,
       hint: 'specify another file with --out, or move the existing file away first',

@@ -78,48 +78,25 @@ export async function* readParts(context: Context, path: string): AsyncGenerator
 export const refuseOverwrite = (path: string, why: string): BzzzError =>
   new BzzzError('CONFLICT', `refusing to overwrite ${path}`, { why, hint: OTHER_FILE });
 
-/** Whether the output is a regular file that is also an input. */
-async function isInput(
-  { io }: Context,
-  output: Stats | undefined,
-  inputs: readonly string[],
-): Promise<boolean> {
-  if (!output?.isFile()) return false;
-  for (const input of inputs) {
-    const other = isStdin(input) ? statStream(io.stdin) : await tryStat(input);
-    if (other?.dev === output.dev && other.ino === output.ino) return true;
-  }
-  return false;
-}
-
 /**
  * Checks the destination before any work is done.
- * @param options.inputs the files that the command reads, with `-` for stdin.
- * @throws BAD_USAGE for a directory; CONFLICT for an input; DISK_FAILED.
+ * @throws BAD_USAGE for a directory; DISK_FAILED.
  */
 export async function prepareOutput(
   context: Context,
   path: string | undefined,
-  { inputs, secret }: { readonly inputs: readonly string[]; readonly secret: boolean },
+  { secret }: { readonly secret: boolean },
 ): Promise<Output> {
   const { out } = context.io;
   if (path === undefined || path === '-' || path === '/dev/stdout') {
-    if (await isInput(context, statStream(out), inputs)) {
-      throw new BzzzError('CONFLICT', 'stdout is redirected to a file that the command reads', {
-        hint: OTHER_FILE,
-      });
-    }
     const isTerminal = out.isTTY === true;
     const write = measured(context, !isTerminal, (parts) => writeStdout(context, parts));
     return { path: undefined, isAtomic: false, isTerminal, write };
   }
   const fail = failure(path, { hint: OTHER_FILE });
   const found = await tryStat(path);
-  if (found?.isDirectory() || path === '' || path.endsWith('/')) {
+  if (found?.isDirectory() || path.endsWith('/')) {
     throw new BzzzError('BAD_USAGE', `--out "${path}" is not a file name`, { hint: OTHER_FILE });
-  }
-  if (await isInput(context, found, inputs)) {
-    throw refuseOverwrite(path, 'the command reads this file');
   }
   const isAtomic = !(await isWrittenDirectly(path).catch(fail));
   if (isAtomic) await access(found ? path : dirname(path), constants.W_OK).catch(fail);

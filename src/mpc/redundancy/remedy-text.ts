@@ -88,7 +88,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'restore':
       if (on.length === 0 && unlock)
         return run(
-          'sudo bzzz snapshot restore FILE --recovery-list hosts.txt --strict -i - < KEY',
+          'sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - < KEY',
           '',
           ` on ${machines} to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
         );

@@ -33,7 +33,7 @@ async function pipeline(input: Uint8Array) {
   const written: Uint8Array[] = [];
   const io = { out: { write: (part: Uint8Array) => written.push(part) } };
   const context = { io, signal: new AbortController().signal } as unknown as Context;
-  const output = await prepareOutput(context, undefined, { inputs: [file], secret: false });
+  const output = await prepareOutput(context, undefined, { secret: false });
   return { context, output, written };
 }
 

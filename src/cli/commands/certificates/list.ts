@@ -91,12 +91,6 @@ function serialFor({ ca }: AuthorityView, text: string): string | undefined {
 
 function filterOf({ name, user, expiring, all }: ListOptions): Filter {
   const now = Date.now();
-  // A bare number would mean milliseconds, and an empty list would look like good news.
-  if (expiring !== undefined && /^[\d.]+$/.test(expiring)) {
-    throw new BzzzError('BAD_USAGE', `--expiring ${expiring} has no unit`, {
-      hint: `specify a duration such as ${expiring}d`,
-    });
-  }
   const expiresBefore =
     expiring === undefined ? undefined : now + durationMs('--expiring', expiring);
   return { name, user, expiresBefore, expiresAfter: all ? undefined : now };

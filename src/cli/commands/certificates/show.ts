@@ -86,7 +86,7 @@ export async function openCaOutput(
   kind: 'x509' | 'ssh',
   view: AuthorityView | undefined,
 ): Promise<(text: string, summary: Summary) => Promise<void>> {
-  await prepareOutput(context, out, { inputs: [], secret: false });
+  await prepareOutput(context, out, { secret: false });
   const key = view && keyOfView(view);
   if (kind === 'x509' || out === '-') {
     const isOwn = (body: Uint8Array): boolean => {
@@ -104,7 +104,9 @@ export async function openCaOutput(
   }
   const own = key && sshPublicKey(key.groupKey, key.name);
   const why = "the file contains something other than this CA's public key";
-  await requireSafeOverwrite(context, out, ({ head }) => Buffer.from(head).toString() === own, why);
+  await requireSafeOverwrite(context, out, ({ head }) => Buffer.from(head).toString() === own, {
+    why,
+  });
   return async (text, summary) => {
     await writeOutput(context, out, Buffer.from(text));
     printSummary(context, out, summary);

@@ -86,8 +86,10 @@ export async function openOutput(
     out,
     () => isOfKind && first !== undefined && isOlderVersion(first.body),
     isOfKind && first !== undefined
-      ? `the file contains an unrelated ${kind}, such as one with a different subject or key`
-      : undefined,
+      ? {
+          why: `the file contains an unrelated ${kind}, such as one with a different subject or key`,
+        }
+      : {},
   );
   const others = (keepsOthers && isOfKind && first && isOlderVersion(first.body) ? blocks : [])
     .map(({ bytes }) => readSigned(bytes))

@@ -29,7 +29,7 @@ import {
   pathBelow,
   type StoredFile,
 } from './directories.ts';
-import { directoryWildcards, excludeMistakes } from './exclude.ts';
+import { checkExcludes } from './exclude.ts';
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
 
@@ -60,13 +60,15 @@ export async function putTree(
 ): Promise<void> {
   const { source, directory } = upload;
   const { files, skipped, problems } = await scanTree(source, upload.exclude, context.signal);
+  checkExcludes(
+    source,
+    upload.exclude,
+    files.map(({ relative }) => relative),
+  );
   const all = await checkFiles(upload, files, problems);
   requireNoProblems(context, 'BAD_USAGE', problems, 'fix the files, or skip them with --exclude');
 
   const { stored, warnings } = await storedFiles(context, client, directory, all);
-  const paths = files.map(({ relative }) => relative);
-  for (const text of excludeMistakes(source, upload.exclude, paths)) warnings.add(text);
-  for (const text of directoryWildcards(upload.exclude)) warnings.add(text);
   const unchanged = new Set<Item>();
   const encrypted: Problem[] = [];
   await forEachConcurrently(all, WORKERS, async (item) => {

@@ -25,11 +25,6 @@ export function resolveReaders(
   self: string | undefined,
   words: readonly string[],
 ): 'all' | readonly PeerId[] {
-  if (words.length === 0) {
-    throw new BzzzError('BAD_USAGE', '--for requires at least one reader', {
-      hint: 'specify hosts or roles, separated by commas; run `bzzz roster` to list them',
-    });
-  }
   if (words.includes(ALL)) {
     requireUnambiguous(members, ALL, 'all hosts');
     if (words.length === 1) return ALL;

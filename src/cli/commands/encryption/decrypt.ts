@@ -121,8 +121,7 @@ export async function decrypt(
   nameOrId: string,
   options: DecryptOptions,
 ): Promise<void> {
-  const inputs = [options.file ?? '-'];
-  const output = await prepareOutput(context, options.out, { inputs, secret: true });
+  const output = await prepareOutput(context, options.out, { secret: true });
   checkJsonOutput(context, output, 'plaintext');
   const { key, client } = await findDecryptionKey(context, nameOrId, 'decrypt');
   await using input = await EncryptedInput.open(context, options);

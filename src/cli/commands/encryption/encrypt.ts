@@ -22,7 +22,7 @@ import {
   type DecryptOptions,
 } from '../../ciphertext/encrypted-input.ts';
 import type { Context } from '../../terminal/context.ts';
-import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
+import { type ExistingFile, requireSafeOverwrite } from '../../terminal/output-file.ts';
 import { inputName, type Output, prepareOutput, readParts } from '../../terminal/stream-files.ts';
 import { fields } from '../../terminal/text.ts';
 import { findDecryptionKey } from './hosts.ts';
@@ -104,14 +104,14 @@ export async function encrypt(
   options: EncryptOptions,
 ): Promise<void> {
   const { file: source = '-' } = options;
-  const output = await prepareOutput(context, options.out, { inputs: [source], secret: false });
+  const output = await prepareOutput(context, options.out, { secret: false });
   checkJsonOutput(context, output, 'ciphertext');
   const { key } = await findDecryptionKey(context, nameOrId, 'encrypt');
   // A person gets the chance to choose another key as soon as its retirement is proposed.
   checkEncryptable({ name: key.name, status: key.status });
   const { path: file } = output;
-  // The prompt would consume the input if that is stdin.
-  if (file !== undefined && source !== '-') await confirmOverwrite(context, file, isEncrypted);
+  if (file !== undefined)
+    await requireSafeOverwrite(context, file, isEncrypted, { mayAsk: source !== '-' });
   const input = new ChunkReader(readParts(context, source));
   let bytes: number;
   try {

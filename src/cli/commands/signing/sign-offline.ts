@@ -60,7 +60,7 @@ export async function signOffline(
   checkOptions(format, options);
   const isBinary = format === 'raw' || format === 'der';
   const besideInput = isBinary || format === 'jws' ? undefined : defaultOutOf(format, options.file);
-  const output = await prepareOfflineOutput(context, options.out ?? besideInput, options);
+  const output = await prepareOfflineOutput(context, options.out ?? besideInput);
   const create = await prepare(context, dash, options);
   using quorum = await openKey(context, nameOrId, 'sign', options);
   const { key, files } = quorum;

@@ -19,7 +19,6 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
-import { warnIgnored } from '../../terminal/ignored-options.ts';
 import {
   hexBytes,
   type MessageOptions,
@@ -28,6 +27,7 @@ import {
   readMessage,
   tooLargeToSign,
 } from '../../terminal/input.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import type { ExistingFile } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
@@ -80,8 +80,8 @@ async function sign(
   }
   checkOptions(format, options);
   if (options.out !== undefined) {
-    const { confirmOverwrite } = await loadOutputFile();
-    await confirmOverwrite(context, options.out, isSignature);
+    const { requireSafeOverwrite } = await loadOutputFile();
+    await requireSafeOverwrite(context, options.out, isSignature);
   }
   // A request with a share or attached content is sent as JSON, which has a lower size limit.
   const isJson = options.share !== undefined || options.shown !== undefined;
@@ -263,7 +263,7 @@ async function verifySignature(
     const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
-  warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
+  refuseOptions({ namespace: options.namespace }, 'with a signature that is not in the ssh format');
   const signature = Buffer.from(given).toString('hex');
   const octets = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
   const client = await context.client(KEY_LOOKUP);

@@ -17,7 +17,6 @@ import { isSshSuite } from '../../../formats/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import type { Context } from '../../terminal/context.ts';
-import { warnIgnored } from '../../terminal/ignored-options.ts';
 import {
   forEachChunk,
   hexBytes,
@@ -25,6 +24,7 @@ import {
   readInput,
   readMessage,
 } from '../../terminal/input.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import { visible } from '../../terminal/text.ts';
 import { VERIFY_FILE_BYTES } from './sign-options.ts';
 
@@ -96,7 +96,7 @@ export async function verifyFile(
     const path = options.signatureFile ?? '--signature';
     return verifyOther(readKeyFile(file, keyFile), readSignatureFile(signature, path));
   }
-  warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
+  refuseOptions({ namespace: options.namespace }, 'with a signature that is not in the ssh format');
   // Import lazily, because no other kind of key needs the curve libraries.
   const { verifyAnyEncoding } = await import('../../../mpc/policy/ecdsa-request.ts');
   const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
@@ -160,7 +160,10 @@ async function verifyWith(
     });
   }
   if (signature.form !== 'ssh')
-    warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
+    refuseOptions(
+      { namespace: options.namespace },
+      'with a signature that is not in the ssh format',
+    );
   const expected = { namespace: options.namespace ?? NAMESPACE, now: Date.now() };
   const text = 'text' in signature ? signature.text : undefined;
   const isAlone = [options.file, options.message, options.hex, dash].every(

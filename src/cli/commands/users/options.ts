@@ -127,7 +127,6 @@ export function expiryOf({ ttl }: UserOptions): number | null | undefined {
   if (ttl === undefined) return undefined;
   if (ttl === 'never') return null;
   const ms = durationMs('--ttl', ttl);
-  // A plain number is in milliseconds, so `--ttl 90` is a mistake.
   if (ms >= 1_000 && ms <= 36_500 * D) return Date.now() + ms;
   throw usage(`invalid value "${ttl}" for --ttl`, 'specify a duration from 1s to 36500d, or never');
 }
