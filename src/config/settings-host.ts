@@ -235,7 +235,7 @@ export const HOST = {
     is.autoOrOff(is.path),
     'auto',
     'Directory in which this host saves a snapshot of the cluster daily and after key changes, ' +
-      'off, or auto for snapshots/ in the data directory in a hardened cluster with a recovery ' +
+      'off, or auto for snapshots/ in the data directory if the host has a recovery ' +
       'list and otherwise off. Between two snapshots, the host waits at least 50 seconds for ' +
       'every 1,000 keys. Within an hour, it retries a failed snapshot, and replaces one that is ' +
       'gone or truncated. The files are named CLUSTER-TIME-ID.snap, with the time in UTC. The ' +

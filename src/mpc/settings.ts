@@ -39,7 +39,7 @@ export const PARTY_SETTINGS = {
     'BZZZ_KEY_REFRESH',
     is.autoOrOff(is.duration(S, 10 * 365 * 24 * H)),
     'auto',
-    'Age at which the leader rotates key shares, off, or auto for 30d in a hardened cluster with ' +
+    'Age at which the leader rotates key shares, off, or auto for 30d if it has ' +
       'a recovery list and otherwise off. If a holder is offline, the leader retries after a ' +
       'quarter of this interval',
     { live: true, shared: true },
