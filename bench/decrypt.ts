@@ -130,7 +130,7 @@ async function compareLatencies(node: TestNode, port: number): Promise<void> {
           key: 'ed25519',
           message: randomBytes(32).toString('hex'),
         })),
-      threshold: () => callDaemon('/v1/decrypt', () => ({ ciphertext })),
+      threshold: () => callDaemon('/v1/decrypt', () => ({ key: 'tdh2', ciphertext })),
     },
   ];
 

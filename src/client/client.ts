@@ -14,17 +14,12 @@ import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './d
 import { fromBase64, toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import { allKeys } from './key-pages.ts';
-import {
-  checkDecryptedBy,
-  decryptInput,
-  encryptInput,
-  keyPath,
-  verifyInput,
-} from './key-requests.ts';
+import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
 import { rejectUnknown } from './options.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
+import { forEitherRelease } from './previous-release.ts';
 import { Records, type RunCall } from './records.ts';
 import { type QueryValues, queryText, readJson } from './responses.ts';
 import { type CallKind, isUnavailable } from './retry-policy.ts';
@@ -204,10 +199,7 @@ export class Client implements Connector {
     ciphertext: Uint8Array | string,
     options: EncryptionOptions = {},
   ): Promise<Uint8Array> {
-    const headers = { [KEY_NAME_HEADER]: encodeURIComponent(keyPath(key).name) };
-    const input = decryptInput(ciphertext, options);
-    const result = await this.send('POST /v1/decrypt', input, undefined, headers);
-    checkDecryptedBy(key, result);
+    const result = await this.call('POST /v1/decrypt', decryptInput(key, ciphertext, options));
     return fromBase64(result.plaintext);
   }
 
@@ -314,7 +306,10 @@ export class Client implements Connector {
   }
 
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
-    return this.send(route, input);
+    const cluster = { unchecked: this.send.bind(this) };
+    return forEitherRelease(cluster, route, input ?? {}, (request) =>
+      this.send(route, request as RouteInput<R>),
+    );
   }
 
   /** @param host sends the request to this host alone, without retries. */
@@ -322,10 +317,10 @@ export class Client implements Connector {
     route: R,
     input?: RouteInput<R>,
     host?: Host,
-    headers?: Readonly<Record<string, string>>,
   ): Promise<Routes[R]['result']> {
     const given: CallOptions & HostChoice & Partial<Record<'path' | 'query' | 'body', unknown>> =
       input ?? {};
+    const headers: Readonly<Record<string, string>> | undefined = Object(input).headers;
     const [method = 'GET', pattern = ''] = route.split(' ');
     const parts = (given.path ?? {}) as Readonly<Record<string, string>>;
     const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name) =>

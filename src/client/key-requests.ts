@@ -53,26 +53,17 @@ export function encryptInput(
 }
 
 export function decryptInput(
+  key: string,
   data: Data,
   options: EncryptionOptions,
 ): RouteInput<'POST /v1/decrypt'> {
   const { signal, timeoutMs } = options;
   const ciphertext = typeof data === 'string' ? data.trim() : base64(bytesOf('ciphertext', data));
   const body = {
+    key: keyPath(key).name,
     ciphertext,
     ...contextOf(options),
     ...(timeoutMs !== undefined && { timeoutMs: Math.ceil(timeoutMs) }),
   };
   return { body, signal, timeoutMs: timeoutMs && timeoutMs + GRACE_MS };
-}
-
-export const wrongKey = (key: string): BzzzError =>
-  new BzzzError('NOT_DECRYPTABLE', `the ciphertext was not encrypted to key ${key}`);
-
-/** The ciphertext selects the key, so one customer could submit the data of another. */
-export function checkDecryptedBy(
-  key: string,
-  result: { readonly key: string; readonly keyId: string },
-): void {
-  if (key !== result.key && key !== result.keyId) throw wrongKey(key);
 }

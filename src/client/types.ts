@@ -102,7 +102,7 @@ export type CreateKeyOptions = CallOptions & {
   readonly suite?: Suite | undefined;
   /**
    * Whether every holder verifies a user's signature on each request, and how many other users must
-   * approve it. @default true in a hardened cluster
+   * approve it. @default true if the cluster has users
    */
   readonly guard?: boolean | { readonly approvals: number } | undefined;
 };

@@ -6,7 +6,6 @@ import { z } from 'zod';
 import { text } from '../base/api-schemas.ts';
 import { PAGE } from '../ca/service/messages.ts';
 import { CA_LIMITS, ROUTINE_REASONS } from '../ca/types.ts';
-import { CONSTRAINT_ENCODINGS } from '../ca/x509/name-constraints.ts';
 import { createKeyRequest, meta, signRequest } from '../mpc/api/requests.ts';
 
 const values = z.array(z.string().max(256)).max(64).optional();
@@ -25,10 +24,11 @@ export const createCaRequest = createKeyRequest
     subject: text(1_024).optional(),
     url: text(256).optional(),
     nameConstraints: z.boolean().optional().meta({
-      description: 'Confines an X.509 root to the domains in the rules and the URL, permanently',
+      description:
+        'Confines an X.509 root to the domains in the rules and the URL, permanently (default: true)',
     }),
-    constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
-      description: 'The newest encoding that the client accepts. A login defaults to `legacy`.',
+    constraintEncoding: z.literal('standard').optional().meta({
+      description: 'The encoding of the name constraints. Only hosts that run 0.7 need it.',
     }),
   });
 

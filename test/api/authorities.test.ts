@@ -7,8 +7,11 @@ import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
+import { DAY_MS } from '../../src/ca/types.ts';
+import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { constraintsExtension } from '../../src/ca/x509/name-constraints.ts';
 import { commonName } from '../../src/ca/x509/names.ts';
+import { rootMessage, type X509Key } from '../../src/ca/x509/templates.ts';
 import { caProblemsOf } from '../../src/status/ca-facts.ts';
 import { readFormat } from '../../src/storage/format.ts';
 import { admin, firstList, user } from '../access/support.ts';
@@ -83,7 +86,6 @@ it('prints the URLs, and warns about an unused port and a manual rule beside ACM
   expect(stdout).toMatch(/http:\/\/ca.lab:1\/ca\/\w{64}\/crl/);
   expect(stderr).toContain(`has port 1, but this host listens on port ${world.target.port}`);
   expect(stderr).toContain('without validation');
-  expect(stderr).toContain('only a new CA can have --name-constraints');
   expect(stderr).toContain('wildcard certificate will be refused');
   expect(stderr).toContain('match no host with a certificate for *.lab');
   expect(stderr).toContain('browsers reject the certificates of an Ed25519 CA');
@@ -96,9 +98,9 @@ it('prints the URLs, and warns about an unused port and a manual rule beside ACM
 
 it('confines a root to its names, also after a change of the rules', async () => {
   const line = 'cert init fenced --suite ed25519 --names *.lab --out @fenced.crt';
-  const { stdout, stderr } = await cli(`${line} --name-constraints`);
+  const { stdout, stderr } = await cli(line);
   expect(stdout, stderr).toMatch(/^name constraints +lab$/m);
-  expect((await cli(line)).stderr).toContain('differs from the request in: ca');
+  expect((await cli(`${line} --no-name-constraints`)).stderr).toContain('the request in: ca');
   await vi.waitFor(
     async () => expect(await readFormat(`${world.honest.dir}/format`)).toBe(4),
     9_000,
@@ -115,13 +117,14 @@ it('confines a root to its names, also after a change of the rules', async () =>
 it('reports and corrects a root in the encoding of 0.5', async () => {
   const { node, dir } = world.target;
   const problems = () => caProblemsOf(node).filter(({ id }) => id === 'ca-constraints');
-  const { warnings } = await init({
-    name: 'mixed',
-    suite: 'ed25519',
-    names: ['a.lab', '10.0.0.5'],
-    nameConstraints: true,
-    constraintEncoding: 'legacy',
-  });
+  const options = { name: 'mixed', suite: 'ed25519', names: ['a.lab', '10.0.0.5'] };
+  const request = { name: 'mixed', threshold: 2, parties: 3, ...planCa(options) };
+  const { keyId } = await world.target.call<AuthorityView>('POST', '/v1/keys', request);
+  const authority = await node.authorities.get(keyId as KeyId);
+  const validity = validityFrom(Date.now(), 3_650 * DAY_MS);
+  const root = rootMessage(authority.state.key as X509Key, validity, undefined, 'legacy');
+  await authority.issue(root, { timeoutMs: 30_000 }, new AbortController().signal);
+  const { warnings } = await init(options);
   expect(warnings.join()).toContain('rustls reject this root');
   expect(problems()[0]?.remedy).toContain('--days 7305');
   writeFileSync(`${dir}/ip.csr`, testCsr([], undefined, commonName('10.0.0.5')));
@@ -175,21 +178,35 @@ it('shows a token or user only the CA that it may use', async () => {
   expect(await rob.status('GET /v1/ca/other/certificates')).toBe(403);
 });
 
-it('creates the root of 0.5 for a logged-in client of that release', async () => {
-  const { node, peerId, port } = world.target;
-  const { clusterId } = node.roster.view;
-  const pin = node.accessLists.ownAddress?.pin ?? '';
-  const ann = await logIn({ clusterId, peerId, port, pin }, 'ann');
-  const body = { name: 'old', suite: 'ed25519', names: ['10.0.0.5'], nameConstraints: true };
-  expect((await ann.call('POST /v1/ca', body)).text).toContain('rustls reject this root');
+it('guards every new key once the cluster has users, unless told otherwise', async () => {
+  const { node, call } = world.target;
+  const shape = { suite: 'ed25519', threshold: 2, parties: 3 };
+  const privateKey = '07'.repeat(32);
+  await call('POST', '/v1/keys', { name: 'made', ...shape });
+  await call('POST', '/v1/keys/import-private', { name: 'brought', ...shape, privateKey });
+  await init({ ...STAFF, name: 'crew' });
+  await call('POST', '/v1/keys', { name: 'open', ...shape, guard: null });
+  expect((await cli('key create loose --no-guard')).code).toBe(0);
+  const guarded = node.party.keys().flatMap(({ name, guard }) => (guard ? name : []));
+  expect(guarded).toEqual(['brought', 'crew', 'made']);
+  await expect(init(STAFF)).rejects.toThrow('differs from the request in: guard');
+});
+
+it('constrains a new root in the standard encoding, unless told otherwise', async () => {
+  const body = { name: 'plain', suite: 'ed25519', names: ['10.0.0.5'] };
+  const extension = toHex(constraintsExtension(body.names).value);
+  const rootOf = async (request: object) =>
+    toHex(new X509Certificate((await init(request)).chain?.pem ?? '').raw);
+  expect(await rootOf(body)).toContain(extension);
+  expect(await rootOf({ ...body, name: 'wide', nameConstraints: false })).not.toContain(extension);
+  const raw = { name: 'raw', threshold: 2, ...planCa({ ...body, nameConstraints: false }) };
+  await expect(world.target.call('POST', '/v1/keys', raw)).rejects.toThrow('no name constraints');
 
   const link = parseLink((await cli('access link')).stdout.trim());
-  const line = 'cert init new --suite ed25519 --names 10.0.0.5 --name-constraints --out -';
+  const line = 'cert init new --suite ed25519 --names 10.0.0.5 --out -';
   const { code, stdout, stderr } = await cli(line, world.target, {
     BZZZ_TOKEN: loginText(link, 'ann'),
   });
   expect(code, stderr).toBe(0);
-  expect(toHex(new X509Certificate(stdout).raw)).toContain(
-    toHex(constraintsExtension(body.names).value),
-  );
+  expect(toHex(new X509Certificate(stdout).raw)).toContain(extension);
 });

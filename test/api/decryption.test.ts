@@ -56,9 +56,9 @@ async function setUp() {
   return { party, call, audited, ciphertext };
 }
 
-it('requires decrypt:KEY for the key that the ciphertext selects', async () => {
+it('requires decrypt:KEY for the named key', async () => {
   const { call, ciphertext } = await setUp();
-  const decrypt = (may: string) => call(may, 'POST /v1/decrypt', { ciphertext, label });
+  const decrypt = (may: string) => call(may, 'POST /v1/decrypt', { key, ciphertext, label });
   expect(await decrypt('decrypt:release')).toMatchObject({ plaintext, key });
   expect(await decrypt('decrypt:*')).toMatchObject({ plaintext, key });
   for (const may of ['read,sign,write,approve,operate', 'sign,sign:release,decrypt:files']) {
@@ -72,6 +72,23 @@ it('requires decrypt:KEY for the key that the ciphertext selects', async () => {
   await expect(signing).rejects.toMatchObject(unauthorized);
 });
 
+it('decrypts only with the named key', async () => {
+  const { party, call, ciphertext } = await setUp();
+  const participants = party.key(key).parties.map(({ peerId }) => peerId);
+  await party.createKey({ name: 'other', suite: 'tdh2', threshold: 2, participants }, forever());
+  const decrypt = (named: object) =>
+    call('decrypt:*', 'POST /v1/decrypt', { ...named, ciphertext, label });
+  for (const [named, code] of [
+    [{}, 'BAD_REQUEST'],
+    [{ key: '' }, 'BAD_REQUEST'],
+    [{ key: 'missing' }, 'NOT_FOUND'],
+  ] as const)
+    await expect(decrypt(named)).rejects.toMatchObject({ code });
+  const error = await decrypt({ key: 'other' }).catch((thrown) => thrown);
+  expect(error.message).toBe('the ciphertext was not encrypted to key other');
+  expect(await decrypt({ key: party.key(key).keyId })).toMatchObject({ plaintext });
+});
+
 it('requires read or decrypt:KEY to encrypt, and limits the plaintext to 64 KiB', async () => {
   const { call } = await setUp();
   const encrypt = (may: string, bytes = 1) =>
@@ -80,7 +97,7 @@ it('requires read or decrypt:KEY to encrypt, and limits the plaintext to 64 KiB'
     await expect(encrypt(may)).rejects.toMatchObject(unauthorized);
   await expect(encrypt('read,decrypt:files', 65_537)).rejects.toMatchObject({ code: 'TOO_LARGE' });
   const { ciphertext } = await encrypt('decrypt:release', 65_536);
-  const decrypted = await call('decrypt:release', 'POST /v1/decrypt', { ciphertext });
+  const decrypted = await call('decrypt:release', 'POST /v1/decrypt', { key, ciphertext });
   expect(decrypted.plaintext).toBe(base64(new Uint8Array(65_536)));
 });
 
@@ -96,6 +113,7 @@ it('unwraps an age file key only with decrypt:KEY for the identity', async () =>
     call(may, 'POST /v1/decrypt/age', { identity: ageIdentity(recipient), stanzas, ...change });
   expect(await unwrap('decrypt:files')).toMatchObject({ fileKey: base64(file.fileKey) });
   expect(await unwrap('decrypt:files', { stanzas: [] })).toEqual({ fileKey: null });
+  await expect(unwrap('decrypt:*', { key })).rejects.toMatchObject({ code: 'NOT_DECRYPTABLE' });
   await expect(unwrap('decrypt:release')).rejects.toMatchObject(unauthorized);
   await expect(unwrap('decrypt:files', { identity: 'age1' })).rejects.toMatchObject({
     code: 'BAD_REQUEST',
@@ -105,8 +123,14 @@ it('unwraps an age file key only with decrypt:KEY for the identity', async () =>
 it('audits the token, the key and the label, but not the plaintext', async () => {
   const { party, call, audited, ciphertext } = await setUp();
   const { keyId } = party.key(key);
-  const { requestId } = await call('decrypt:release', 'POST /v1/decrypt', { ciphertext, label });
-  await expect(call('decrypt:files', 'POST /v1/decrypt', { ciphertext, label })).rejects.toThrow();
+  const { requestId } = await call('decrypt:release', 'POST /v1/decrypt', {
+    key,
+    ciphertext,
+    label,
+  });
+  await expect(
+    call('decrypt:files', 'POST /v1/decrypt', { key, ciphertext, label }),
+  ).rejects.toThrow();
   const event = { actor: 'token app', action: 'key.decrypt' };
   expect(audited).toMatchObject([
     { ...event, key, outcome: 'ok', details: { keyId, requestId, label } },
@@ -129,7 +153,7 @@ it('audits the key and the operation ID of a caller who may not decrypt at all',
   };
   const evidence = base64(signStatement('request', request, loginKeyOf('ada', 0)));
   for (const [route, body] of [
-    ['POST /v1/decrypt', { ciphertext, label }],
+    ['POST /v1/decrypt', { key, ciphertext, label }],
     ['POST /v1/decrypt/age', { identity, evidence }],
     ['POST /v1/decrypt', { ciphertext: 7 }],
   ] as const)

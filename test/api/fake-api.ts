@@ -64,7 +64,7 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
     shutdown: fake.shutdown,
     settings: { set: fake.changeSetting },
     node: {
-      accessLists: {},
+      accessLists: { replica: { reports: new Map() } },
       pendingRequests: { isWaiting: () => false },
       // A test may replace `party` by a real one.
       party: fake.party === fake ? { ...fake, keysHeldBy: () => ['release'] } : fake.party,

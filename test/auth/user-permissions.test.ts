@@ -246,7 +246,7 @@ describe('a key permission', () => {
         plaintext: 'AQ==',
         label,
       });
-      return client.call('POST /v1/decrypt', { ciphertext: json.ciphertext, label });
+      return client.call('POST /v1/decrypt', { key: 'vault', ciphertext: json.ciphertext, label });
     };
     expect((await roundTrip('db')).json).toMatchObject({ plaintext: 'AQ==' });
     const { error } = (await roundTrip('mail')).json;

@@ -247,7 +247,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   // One in twenty is signed. The others name keys that do not exist.
   'POST /v1/sign': body((n) => ({ key: n % 20 === 0 ? 'release' : `key-${n}`, message: hex(n) })),
   'POST /v1/keys/:name/encrypt': body((n) => ({ plaintext: hex(n), label: `label-${n}` })),
-  'POST /v1/decrypt': body((n) => ({ ciphertext: hex(n), label: `label-${n}` })),
+  'POST /v1/decrypt': body((n) => ({ key: 'release', ciphertext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt/age': body((n) => ({ identity: hex(n), stanzas: [] })),
   'GET /v1/snapshot': plain,
   'POST /v1/snapshot/kept': body((n) => ({ digest: hex(n) })),

@@ -25,6 +25,7 @@ async function setUp() {
   const view = {
     ...planCa({ name: 'staff', principals: ['deploy'] }),
     ...{ name: 'staff', keyId: ca.key.keyId, publicKey: toHex(ca.groupKey), list: null },
+    guard: { approvals: 0 },
     ...{ threshold: 2, imported: false, configNumber: 0, ...heldBy(a, b, c) },
   };
   const env = { HOME: home, BZZZ_TOKEN: loginText(link) };

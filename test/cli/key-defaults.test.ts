@@ -19,12 +19,12 @@ interface Request {
   readonly nameConstraints?: boolean;
 }
 
-async function setUp({ size = 3, inLink = {} } = {}) {
+async function setUp({ size = 3 } = {}) {
   const { a, b, c, home, link } = await fakeCluster();
   const more = Array.from({ length: size - 3 }, (_, i) => FakeHost.start(`h${i}`));
   const hosts = [a, b, c, ...(await Promise.all(more))];
   mesh(...hosts);
-  const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, hosts: a.view, ...inLink }) };
+  const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, hosts: a.view }) };
   let sent: Request | undefined;
   function keyOf({ participants, parties, threshold, guard }: Request) {
     const holders = participants ?? idsOf(hosts).slice(0, parties);
@@ -35,12 +35,12 @@ async function setUp({ size = 3, inLink = {} } = {}) {
       parties: holders.map((peerId) => ({ peerId, role: 'persistent' })),
     };
   }
-  function report(some: readonly FakeHost[], { hardened = false, ids = idsOf(hosts) } = {}) {
+  function report(some: readonly FakeHost[], { ids = idsOf(hosts) } = {}) {
     const members = ids.map((peerId) => ({ peerId, role: 'persistent' }));
     for (const host of some) {
       host.serve = ({ path, fields, body }) => {
         if (path === '/v1/roster')
-          return { hardened, members: [...members, { peerId: 'z', role: 'temporary' }] };
+          return { members: [...members, { peerId: 'z', role: 'temporary' }] };
         if (body.length > 0) sent = fields as unknown as Request;
         if (path === '/v1/ca' && body.length === 0) return [];
         if (sent && path.startsWith('/v1/keys')) return keyOf(sent);
@@ -101,49 +101,31 @@ describe.each([
 ])('the guard of `%s`', (line) => {
   const GUARD = { approvals: 0 };
 
-  it('follows a hardened link, whatever the hosts say', async () => {
-    const { bzzz } = await setUp({ inLink: { hardened: true } });
+  it('is stated in the request, because a login implies users', async () => {
+    const { bzzz } = await setUp();
     expect((await bzzz(line)).sent?.guard).toEqual(GUARD);
     expect((await bzzz(`${line} --approvals 2`)).sent?.guard).toEqual({ approvals: 2 });
-    expect((await bzzz(`${line} --no-guard`)).sent).not.toHaveProperty('guard');
+    expect((await bzzz(`${line} --no-guard`)).sent?.guard).toBeNull();
     expect((await bzzz(`${line} --no-guard --approvals 1`)).code).toBe(2);
   });
-
-  it.each([true, false])('otherwise follows two hosts (hardened: %s)', async (hardened) => {
-    const { a, b, c, report, bzzz } = await setUp();
-    report([a], { hardened: !hardened });
-    report([b, c], { hardened });
-    const { sent } = await bzzz(line);
-    expect([sent !== undefined, sent?.guard]).toEqual([true, hardened ? GUARD : undefined]);
-    c.mode = 'down';
-    const contested = await bzzz(line);
-    expect(contested.stderr).toContain('different responses');
-    b.mode = 'down';
-    expect([contested.sent, (await bzzz(line)).sent]).toEqual([undefined, undefined]);
-  });
 });
 
-it('constrains a new root by default only in a hardened cluster', async () => {
-  const { a, hosts, report, bzzz } = await setUp();
-  const asked = async (option = '') => {
-    const { sent } = await bzzz(`cert init k --names *.lab --guard --out -${option}`);
-    return sent && sent.nameConstraints === true;
-  };
-  report([a], { hardened: true });
-  expect([await asked(), await asked(' --name-constraints')]).toEqual([false, true]);
-  report(hosts, { hardened: true });
-  report([a]);
-  expect([await asked(), await asked(' --no-name-constraints')]).toEqual([true, false]);
+it('refuses a key whose guard the serving host has dropped', async () => {
+  const { hosts, bzzz } = await setUp();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      serve({ ...request, fields: { ...request.fields, guard: undefined } }, response);
+  }
+  expect((await bzzz('key create k')).stderr).toContain('differs from the request in: guard');
 });
 
-it('warns about an unguarded key unless it was asked for, and keeps the released output', async () => {
+it('states the name constraints of a new root, which a host with 0.7 would omit', async () => {
   const { bzzz } = await setUp();
-  const line = 'key create k --threshold 2 --parties 3';
-  const { stdout, stderr } = await bzzz(line);
-  expect(stderr).toContain('warning: key k is unguarded');
-  expect(stdout).not.toContain('next:');
-  for (const option of ['--guard', '--no-guard'])
-    expect(await bzzz(`${line} ${option}`)).toMatchObject({ code: 0, stderr: '' });
+  const line = 'cert init k --names *.lab --out -';
+  const standard = { nameConstraints: true, constraintEncoding: 'standard' };
+  expect((await bzzz(line)).sent).toMatchObject(standard);
+  expect((await bzzz(`${line} --no-name-constraints`)).sent?.nameConstraints).toBe(false);
 });
 
 it('passes on that a link is hardened', async () => {
@@ -152,18 +134,4 @@ it('passes on that a link is hardened', async () => {
     const parsed = parseLink(formatLink(one));
     expect(trustedLink({ linkedHosts: parsed.hosts, link: parsed })).toEqual(one);
   }
-});
-
-it('omits the encoding of name constraints for a host with 0.5', async () => {
-  const { hosts, bzzz } = await setUp();
-  for (const host of hosts) {
-    const { serve } = host;
-    host.serve = (request, response) => {
-      if ('constraintEncoding' in request.fields)
-        throw new BzzzError('BAD_REQUEST', 'invalid body: unknown field constraintEncoding');
-      return serve(request, response);
-    };
-  }
-  const { sent } = await bzzz('cert init k --names 10.0.0.5 --name-constraints --out -');
-  expect(sent).toMatchObject({ nameConstraints: true });
 });

@@ -8,6 +8,7 @@ import type { HostClient } from '../../src/client/host-client.ts';
 import { pageOf } from '../../src/client/key-pages.ts';
 import { type ConnectOptions, connect, type Key } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
+import { forEitherRelease } from '../../src/client/previous-release.ts';
 import { keyHintOf } from '../../src/threshold/decrypt/tdh2.ts';
 import { KEY } from '../api/fake-node.ts';
 import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
@@ -47,7 +48,7 @@ it('connect() refuses tokens that are not an array', () => {
 
 it('decrypt() sends no ciphertext of another key', async () => {
   const { bzzz, hosts, serve } = await setUp();
-  serve(({ path }) => (path === '/v1/decrypt' ? { ...KEY, plaintext: btoa('text') } : KEY));
+  serve(({ path }) => (path === '/v1/decrypt' ? { key: KEY.name, plaintext: btoa('text') } : KEY));
   const decrypt = (publicKey: string) => {
     const hint = keyHintOf(Buffer.from(publicKey, 'hex'));
     return bzzz.decrypt(KEY.name, Uint8Array.of(1, ...hint, ...new Uint8Array(200)));
@@ -107,14 +108,15 @@ describe('keys()', () => {
   });
 });
 
-describe('a new key', () => {
-  async function creating(hardened: boolean) {
+describe('a new key on hosts that run 0.7', () => {
+  async function creating() {
     const cluster = await setUp();
     const members = cluster.link.hosts.map(({ peerId }) => ({ peerId, role: 'persistent' }));
     const requesters = members.map(({ peerId }) => peerId).sort();
     let key: object | undefined;
     cluster.serve(({ path, fields: { name, suite, threshold, guard } }) => {
-      if (path === '/v1/roster') return { members, hardened };
+      if (path === '/v1/roster') return { members };
+      validate('body', z.object({ guard: z.object({}).optional() }), { guard });
       if (path === '/v1/keys')
         key = {
           ...KEY,
@@ -127,29 +129,43 @@ describe('a new key', () => {
           purpose: '',
           limits: {},
         };
-      if (key === undefined) throw new BzzzError('NOT_FOUND', 'no such key');
+      if (key === undefined || !['/v1/keys', `/v1/keys/${Object(key).name}`].includes(path))
+        throw new BzzzError('NOT_FOUND', 'no such key');
       return key;
     });
     return cluster;
   }
 
-  it('is guarded by default in a hardened cluster, also with a host down', async () => {
-    const { a, bzzz, warnings } = await creating(true);
+  it('is guarded by default, also with a host down', async () => {
+    const { a, bzzz, warnings } = await creating();
     a.mode = 'down';
     expect(await bzzz.createKey('k')).toMatchObject({ threshold: 2, guard: { approvals: 0 } });
     expect((await bzzz.createKey('open', { guard: false })).guard).toBeUndefined();
     expect(warnings).toEqual([]);
   });
 
-  it.each([true, false])(
-    'from call() is unguarded, with a warning if hardened: %s',
-    async (hardened) => {
-      const { bzzz, warnings } = await creating(hardened);
-      const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
-      expect((await bzzz.call('POST /v1/keys', { body })).guard).toBeUndefined();
-      expect(warnings).toEqual(hardened ? [expect.stringContaining('key k is unguarded')] : []);
-    },
-  );
+  it('from call() is guarded too, unless the guard is null', async () => {
+    const { bzzz } = await creating();
+    const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    expect((await bzzz.call('POST /v1/keys', { body })).guard).toEqual({ approvals: 0 });
+    const open = { ...body, name: 'open', guard: null };
+    expect((await bzzz.call('POST /v1/keys', { body: open })).guard).toBeUndefined();
+  });
+
+  it.each([
+    ['AQ==', { approvals: 0 }],
+    [null, undefined],
+  ])('of a token follows the access list %s', async (list, guard) => {
+    const unchecked = async () => ({ user: null, list });
+    const cluster = { unchecked } as unknown as HostClient;
+    const sent = await forEitherRelease(
+      cluster,
+      'POST /v1/keys/import',
+      { body: {} },
+      async (one) => one,
+    );
+    expect(sent.body).toEqual({ guard });
+  });
 });
 
 it("createKey() keeps an agent's refusal of an existing key", async () => {

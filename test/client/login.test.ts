@@ -116,7 +116,7 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     ['POST /v1/records/unseal', {}, refuse('NOT_A_READER')],
     ['POST /v1/jobs', {}, refuse('UNAUTHORISED')],
     ['POST /v1/jobs', {}, refuse('BUSY', { access: 'forked' })],
-    ['POST /v1/decrypt', {}, hangUp],
+    ['POST /v1/decrypt/age', {}, hangUp],
     ['POST /v1/records/post', { request: 'ab'.repeat(16) }, hangUp],
     ['POST /v1/invitations', {}, refuse('NOT_A_VOTER')],
     ['DELETE /v1/invitations/ab', undefined, refuse('NOT_FOUND')],

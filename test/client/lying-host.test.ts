@@ -195,7 +195,13 @@ const CASES: Readonly<Record<Exclude<CheckedRoute, (typeof RESULT_ROUTES)[number
   },
   'POST /v1/ca': {
     isChange: true,
-    body: { name: 'k', names: ['*.lab'], subject: 'CN=Lab CA', guard: GUARDED.guard },
+    body: {
+      name: 'k',
+      names: ['*.lab'],
+      subject: 'CN=Lab CA',
+      guard: GUARDED.guard,
+      nameConstraints: false,
+    },
     key: { ...CA_KEY, guard: GUARDED.guard, chain: CHAIN },
     truth: { publicKey: CA_KEY.publicKey, chain: CHAIN },
     lies: { ...NEW_KEY_LIES, 'returns its own root': { response: { chain: chainOf(liarsCa) } } },
@@ -425,7 +431,7 @@ it('warns about a key that exists although its creation failed', async () => {
 it('refuses temporary holders that the user did not ask for', async () => {
   const { hosts, key, library } = await setUp();
   const parties = key.parties.map((one) => ({ ...one, role: 'temporary' }));
-  for (const host of hosts) host.serve = () => ({ ...key, parties });
+  for (const host of hosts) host.serve = () => ({ ...key, parties, guard: { approvals: 0 } });
   const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
   await expect(library().call('POST /v1/keys', { body })).rejects.toThrow('in: composition');
 });

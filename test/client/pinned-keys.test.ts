@@ -86,8 +86,8 @@ describe('every route that takes a key', () => {
 
   const BODIES: Readonly<Record<string, object>> = {
     'POST /v1/sign': { key: 'k', message: '00' },
-    'POST /v1/decrypt': { ciphertext: CIPHERTEXT },
-    'POST /v1/decrypt/age': { identity: ageIdentity(PUBLIC_KEY), stanzas: [] },
+    'POST /v1/decrypt': { key: 'k', ciphertext: CIPHERTEXT },
+    'POST /v1/decrypt/age': { key: 'k', identity: ageIdentity(PUBLIC_KEY), stanzas: [] },
     'POST /v1/keys/:name/encrypt': { plaintext: '' },
   };
   const params = { name: 'k', key: 'k' };
@@ -108,7 +108,7 @@ describe('every route that takes a key', () => {
       cli: (route: string): Promise<unknown> =>
         command.invoke(
           route as 'POST /v1/keys/:name/repair',
-          { params, json: BODIES[route], headers: { 'x-bzzz-key': 'k' } } as never,
+          { params, json: BODIES[route] } as never,
         ),
     };
   }

@@ -91,7 +91,9 @@ it('audits the user on every holder, and merges one row per operation', async ()
     label: 'db',
   });
   for (let i = 0; i < 2; i++)
-    await ada.call('POST /v1/decrypt', { body: { ciphertext: body.ciphertext, label: 'db' } });
+    await ada.call('POST /v1/decrypt', {
+      body: { key: 'secrets', ciphertext: body.ciphertext, label: 'db' },
+    });
   for (const node of cluster.nodes) {
     await until(`${node.name} has audited both signatures`, async () => {
       return (await node.get<AuditPage>('/v1/audit?actor=ada&action=key.signed')).rows.length === 2;
@@ -129,6 +131,7 @@ it('has one row for a request that fails over, with a login and with tokens', as
     threshold: 2,
     parties: 3,
     requesters,
+    guard: null,
   });
   const { file } = await users.add('ben', '--may', 'sign:narrow');
   const issued = await Promise.all(
@@ -306,6 +309,7 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
         threshold: 3,
         parties: 3,
         ephemeral: true,
+        guard: null,
       });
       const request = async () =>
         expect((await n1.cli(['roster', 'remove', 'n3'])).stderr).toContain('APPROVAL_REQUIRED');

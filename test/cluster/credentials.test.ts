@@ -27,7 +27,9 @@ afterAll(() => cluster?.stop());
 
 const file = (name: string): string => join(cluster.founder.home, name);
 const read = (name: string): string => readFileSync(file(name), 'utf8');
-const type = (lines: string): Promise<string> => typeOn(cluster.founder, lines);
+/** The owner uses every key, also after one test has added users. */
+const type = (lines: string): Promise<string> =>
+  typeOn(cluster.founder, lines.replaceAll('bzzz key create', '$& --no-guard'));
 const refusal = (reason: string): RegExp => new RegExp(`-> 7\n.*${reason}`, 's');
 
 const CSR =

@@ -55,7 +55,7 @@ async function createKey(name: string, suite: string, rules: object): Promise<Ke
 async function encrypted(key: string) {
   const request = { plaintext: base64(MARKER), label };
   const { ciphertext } = await a.post<{ ciphertext: string }>(`/v1/keys/${key}/encrypt`, request);
-  return { ciphertext, label, timeoutMs: 120_000 };
+  return { key, ciphertext, label, timeoutMs: 120_000 };
 }
 
 const createToken = async (name: string, may: string): Promise<string> =>

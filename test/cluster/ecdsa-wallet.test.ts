@@ -236,7 +236,10 @@ it('the guide finds the nonce of a stolen login, cancels it and moves the funds'
 });
 
 it('pasted hex is signed as a transaction, and a near miss names its option', async () => {
-  const created = await type(a, steps('wallet:tokens', { CONTRACT, RECIPIENT }));
+  const created = await type(
+    a,
+    steps('wallet:tokens', { CONTRACT, RECIPIENT, '--suite': '--no-guard --suite' }),
+  );
   expect(created).not.toContain('warning: rule');
   await hasStatus([a, b, c], 'payroll', 0);
   const tx = tokenPayment(tokenCall(RECIPIENT, 250_000_000n));

@@ -83,7 +83,7 @@ async function logIn({ peerId }: TestNode) {
     decrypt: ({ ciphertext, label, associatedData }: Awaited<ReturnType<typeof encrypt>>) =>
       use(
         'POST /v1/decrypt',
-        { ciphertext: toBase64(ciphertext) },
+        { key: 'vault', ciphertext: toBase64(ciphertext) },
         { action: 'decrypt', label, point: parseCiphertext(ciphertext, associatedData)!.header.U },
       ),
   };

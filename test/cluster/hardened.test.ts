@@ -236,10 +236,22 @@ describe('an ordinary cluster', () => {
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     const recoveryKeys = await protect(cluster);
     await Users.init(cluster);
-    await a.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
+    await a.post('/v1/keys', {
+      name: 'release',
+      suite: 'ed25519',
+      threshold: 2,
+      parties: 3,
+      guard: null,
+    });
     const mole = await cluster.add();
     const participants = [a.peerId, b.peerId, mole.peerId];
-    await a.post('/v1/keys', { name: 'planted', suite: 'ed25519', threshold: 2, participants });
+    await a.post('/v1/keys', {
+      name: 'planted',
+      suite: 'ed25519',
+      threshold: 2,
+      participants,
+      guard: null,
+    });
     await a.json(['roster', 'remove', mole.name, '--yes', mole.name]);
     await mole.kill();
     await c.kill('SIGTERM');

@@ -45,7 +45,9 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   expect(printed).toMatch(
     /policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz backup/,
   );
-  expect(await cellar.post('/v1/decrypt', { ciphertext })).toMatchObject({ plaintext });
+  expect(await cellar.post('/v1/decrypt', { key: 'release', ciphertext })).toMatchObject({
+    plaintext,
+  });
 
   const { epoch } = await keyOn(attic);
   const all = steps('recovery:all-keys', { 'attic,cellar,office': names['attic,cellar'] });

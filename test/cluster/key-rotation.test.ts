@@ -103,7 +103,11 @@ it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async 
 it.skipIf(lacks('age') || lacks('sops'))('SOPS with the transit API', async () => {
   const { sh } = shellOf('sops', ada);
   const { sh: onHost } = shellOf('sops');
-  await sh(steps('sops:key'), steps('sops:configure'), steps('sops:encrypt'));
+  await sh(
+    steps('sops:key', { '--suite': '--no-guard --suite' }),
+    steps('sops:configure'),
+    steps('sops:encrypt'),
+  );
   await onHost(
     'cp db.yaml earlier.yaml',
     steps('transit:token'),
@@ -157,10 +161,10 @@ it.skipIf(lacks('tofu'))('OpenTofu with a remote backend', async () => {
   );
   await sh(steps('tofu:new-key'));
 
-  // The guide's warning: a new key name alone does not rewrite the state.
+  // A new key name alone cannot read the state.
   const before = state;
   configure(steps('tofu:configuration').replace('= "state"', '= "state-2"'));
-  await sh(steps('tofu:rotate'));
+  await expect(sh(steps('tofu:rotate'))).rejects.toThrow('NOT_DECRYPTABLE');
   expect(state).toBe(before);
 
   const both = steps('tofu:both-keys');
@@ -194,7 +198,7 @@ it.skipIf(lacks('cosign'))('cosign', async () => {
 });
 
 it('a request counts as pending only while it waits for approval', async () => {
-  const shape = { threshold: 2, parties: 3, policy: 'approve' };
+  const shape = { threshold: 2, parties: 3, policy: 'approve', guard: null };
   await a.post('/v1/keys', { name: 'gate', suite: 'ed25519', ...shape });
   const report = (): Promise<string> => type(b, 'bzzz key retire gate --dry-run');
   const signed = a.post('/v1/sign', { key: 'gate', message: '00' });

@@ -45,7 +45,7 @@ describe.skipIf(lacks('ssh-keygen') || lacks('age'))('a person who has logged in
     cluster = await Cluster.start(3);
     users = await Users.init(cluster);
     const create = (line: string) =>
-      cluster.founder.json(`key create ${line} --threshold 2 --parties 3`.split(' '));
+      cluster.founder.json(`key create ${line} --no-guard --threshold 2 --parties 3`.split(' '));
     await create('release');
     await create('ssh --allow ssh-sig');
     await create('box --suite x25519');

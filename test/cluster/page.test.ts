@@ -225,7 +225,11 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
       message,
     );
     for (let i = 0; i < 2; i++) {
-      const decrypted = requester.post('/v1/decrypt', { ciphertext, label: message.label });
+      const decrypted = requester.post('/v1/decrypt', {
+        key: 'secrets',
+        ciphertext,
+        label: message.label,
+      });
       await page.getByText('requests a decryption with key secrets').waitFor();
       await page.getByText('decryption of a ciphertext labeled "prod/db"').waitFor();
       await page.getByRole('button', { name: /^Approve request/, disabled: false }).click();

@@ -29,7 +29,7 @@ beforeAll(async () => {
   cluster = await Cluster.start(3);
   users = await Users.init(cluster);
   tls = await api(cluster.founder).invoke('POST /v1/ca', {
-    json: { name: 'tls', names: ['*.lab'] },
+    json: { name: 'tls', names: ['*.lab'], guard: null },
   });
   writeFileSync(at('tls.crt'), tls.chain!.pem);
   for (const name of ['good', 'bad']) {

@@ -22,7 +22,8 @@ let [attic, cellar, office, shed] = [] as unknown as [TestNode, TestNode, TestNo
 let ciphertext: string;
 let goodEpoch: number;
 
-const decrypt = (node: TestNode) => node.post<{ plaintext: string }>('/v1/decrypt', { ciphertext });
+const decrypt = (node: TestNode) =>
+  node.post<{ plaintext: string }>('/v1/decrypt', { key: 'unseal', ciphertext });
 const rollBack = (node: TestNode): Promise<string> => {
   const filled = { attic: 'n1', cellar: 'n2', office: 'n3' };
   return type(node, `EPOCH=${goodEpoch}\n${steps('rollback:recover', filled)}`, 'lab\n');
@@ -84,7 +85,9 @@ it('the removed holders roll back the roster and decrypt again', async () => {
   await oneChain([attic, cellar]);
   const invitations = await attic.get<{ state: string }[]>('/v1/invitations');
   expect(invitations.map(({ state }) => state)).toEqual(['used', 'used', 'revoked']);
-  await expect(office.post('/v1/decrypt', { ciphertext, timeoutMs: 1_000 })).rejects.toThrow();
+  await expect(
+    office.post('/v1/decrypt', { key: 'unseal', ciphertext, timeoutMs: 1_000 }),
+  ).rejects.toThrow();
   expect(await rollBack(attic)).toMatch(/No roster entries will be undone[\s\S]*state +done/);
 }, 300_000);
 

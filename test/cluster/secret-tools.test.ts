@@ -23,6 +23,9 @@ import { type TestUser, Users } from '../support/users.ts';
 const WAIT_MS = 60_000;
 const NO_QUORUM = /INSUFFICIENT_PARTIES/;
 
+/** These keys are also used with host tokens. */
+const FOR_TOKENS = { '--suite': '--no-guard --suite' };
+
 let cluster: Cluster;
 let a: TestNode;
 let b: TestNode;
@@ -93,7 +96,7 @@ const sops: Tool = {
   programs: ['sops', 'age'],
   key: 'secrets',
   async setUp() {
-    await sh('sops', steps('sops:key'), steps('sops:configure'));
+    await sh('sops', steps('sops:key', FOR_TOKENS), steps('sops:configure'));
     await sh('sops', steps('sops:encrypt'));
     expect(readFileSync(file('sops', 'db.yaml'), 'utf8')).not.toContain('hunter2');
   },
@@ -115,7 +118,11 @@ const tofu: Tool = {
   async setUp() {
     writeFileSync(file('tofu', 'encryption.tf'), steps('tofu:configuration'));
     writeFileSync(file('tofu', 'main.tf'), 'output "password" { value = "hunter2" }\n');
-    await sh('tofu', steps('tofu:key'), 'bzzz agent --transit -- tofu apply -auto-approve');
+    await sh(
+      'tofu',
+      steps('tofu:key', FOR_TOKENS),
+      'bzzz agent --transit -- tofu apply -auto-approve',
+    );
     expect(readFileSync(file('tofu', 'terraform.tfstate'), 'utf8')).not.toContain('hunter2');
   },
   async use() {
@@ -139,7 +146,7 @@ const cosign: Tool = {
   programs: ['cosign'],
   key: 'artifacts',
   async setUp() {
-    await sh('cosign', steps('cosign:key'));
+    await sh('cosign', steps('cosign:key', FOR_TOKENS));
   },
   async use() {
     await signNewFile();
@@ -395,7 +402,7 @@ describe('the transit API', () => {
   beforeAll(async () => {
     const suites = { one: 'tdh2', two: 'tdh2', files: 'x25519', ed: 'ed25519', ec: 'ecdsa-p256' };
     for (const [name, suite] of Object.entries(suites)) {
-      await a.post('/v1/keys', { name, suite, threshold: 2, parties: 3 });
+      await a.post('/v1/keys', { name, suite, threshold: 2, parties: 3, guard: null });
     }
     const scopes = ['read', 'sign', 'sign:ed', 'decrypt:one', 'decrypt:two', 'decrypt:files'];
     for (const may of scopes) {

@@ -92,14 +92,33 @@ beforeAll(async () => {
   await setUpRecoveryKeys(machines);
   await Users.init({ home: laptop.home, founder: a, nodes: machines.hosts });
   const create = (name: string, ...options: string[]) =>
-    a.json(['key', 'create', name, '--threshold', '2', '--parties', '3', ...options]);
+    a.json([
+      'key',
+      'create',
+      name,
+      '--threshold',
+      '2',
+      '--parties',
+      '3',
+      ...(options.includes('--guard') ? [] : ['--no-guard']),
+      ...options,
+    ]);
   for (const suite of SUITES) await create(suite, '--suite', suite);
   await create('guarded', '--suite', 'x25519', '--guard');
   await create('approved', '--policy', 'approve');
   await create('old');
   await Promise.all([a, b].map((node) => node.json(['key', 'retire', 'old', '--yes', 'old'])));
-  await a.json(['key', 'create', 'all', '--threshold', '3', '--parties', '3']);
-  await a.json(['cert', 'init', 'tls', '--names', '*.lab', '--out', join(a.home, 'ca.pem')]);
+  await a.json(['key', 'create', 'all', '--threshold', '3', '--parties', '3', '--no-guard']);
+  await a.json([
+    'cert',
+    'init',
+    'tls',
+    '--names',
+    '*.lab',
+    '--no-guard',
+    '--out',
+    join(a.home, 'ca.pem'),
+  ]);
   for (const text of ['first', 'second']) await a.json(['put', 'docs/note', '-'], text);
   await a.json(['put', 'docs/large', '-'], randomBytes(3_000_000));
   await a.json(['put', 'docs/for-attic', '-', '--for', 'attic'], 'secret');

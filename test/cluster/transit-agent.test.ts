@@ -45,10 +45,9 @@ beforeAll(async () => {
   symlinkSync(NODE, file('package/bin/node'));
   users = await Users.init(cluster);
   const shape = { threshold: 2, parties: 3 };
-  const guarded = { ...shape, guard: { approvals: 0 } };
-  await cluster.founder.post('/v1/keys', { name: 'plain', suite: 'tdh2', ...shape });
-  await cluster.founder.post('/v1/keys', { name: 'secrets', suite: 'tdh2', ...guarded });
-  await cluster.founder.post('/v1/keys', { name: 'release', suite: 'ecdsa-p256', ...guarded });
+  await cluster.founder.post('/v1/keys', { name: 'plain', suite: 'tdh2', ...shape, guard: null });
+  await cluster.founder.post('/v1/keys', { name: 'secrets', suite: 'tdh2', ...shape });
+  await cluster.founder.post('/v1/keys', { name: 'release', suite: 'ecdsa-p256', ...shape });
   await users.add('ada', '--may', 'read,decrypt:secrets,decrypt:plain,sign:release');
   await users.add('bob', '--may', 'decrypt:secrets/db');
   const request = { name: 'agent', may: ['read', 'decrypt:plain'] };
@@ -67,9 +66,13 @@ afterAll(async () => {
 it('decrypts, rewraps and signs with guarded keys', async () => {
   const associated = { associated_data: 'cm93' };
   const { ciphertext } = await transit('db/encrypt/secrets', { plaintext, ...associated });
-  const rewrapped = await transit('db/rewrap/plain', { ciphertext, ...associated });
+  const rewrapped = await transit('db/rewrap/plain,secrets', { ciphertext, ...associated });
   const batch_input = [{ ciphertext }, { ciphertext: rewrapped.ciphertext }];
-  expect(await transit('db/decrypt/secrets', { batch_input, ...associated })).toMatchObject({
+  for (const path of ['decrypt/plain', 'rewrap/plain', 'decrypt/missing']) {
+    const refused = await askAgent(agent, `/v1/transit/db/${path}`, { ciphertext, ...associated });
+    expect(refused.status, path).toBe(400);
+  }
+  expect(await transit('db/decrypt/plain,secrets', { batch_input, ...associated })).toMatchObject({
     batch_results: [{ plaintext }, { plaintext }],
   });
   const digest = { input: Buffer.alloc(32, 7).toString('base64'), prehashed: true };
@@ -160,6 +163,7 @@ it('reports an unapproved request, and does not get it approved by failing over'
     threshold: 2,
     parties: 3,
     policy: 'approve',
+    guard: null,
   });
   await users.add('cy', '--may', 'decrypt:gate');
   const hurried = await startAgent(`${SERVE} --timeout 3s`, envOf('cy'), cluster.home);

@@ -235,12 +235,32 @@ describe('key versions', () => {
   it('rewrap moves a ciphertext to the new key and its version', async () => {
     const { transitVersion } = await host.get<{ transitVersion: number }>('/v1/keys/other');
     const body = { ciphertext: BOUND, associated_data: TEXT };
-    const { ciphertext = '' } = (await write('rewrap/other', body)).json.data;
+    const { ciphertext = '' } = (await write('rewrap/other,data', body)).json.data;
     expect(ciphertext).toMatch(new RegExp(`^vault:v${transitVersion}:`));
-    const native = { ciphertext: ciphertext.split(':')[2], associatedData: TEXT };
+    const native = { key: 'other', ciphertext: ciphertext.split(':')[2], associatedData: TEXT };
     expect(await host.post('/v1/decrypt', native)).toMatchObject({ key: 'other', plaintext: TEXT });
-    const back = { line: 'PUT transit/rewrap/data', body: { ...body, ciphertext } };
+    const back = { line: 'PUT transit/rewrap/data,other', body: { ...body, ciphertext } };
     expect((await send(bzzz, { ...back, as: 'decrypter' })).status).toBe(403);
+  });
+
+  it('a path decrypts only with the keys that it lists', async () => {
+    const body = { ciphertext: BOUND, associated_data: TEXT };
+    for (const path of [
+      'decrypt/other',
+      'decrypt/missing',
+      'decrypt/data,missing',
+      'rewrap/other',
+    ]) {
+      expect((await write(path, body)).status, path).toBe(400);
+      const { json } = await write(path, { batch_input: [body] });
+      expect(json.data, path).toMatchObject({ batch_results: [{ error: expect.any(String) }] });
+    }
+    for (const path of ['decrypt/other,data', 'decrypt/other%2Cdata'])
+      expect((await write(path, body)).json.data, path).toEqual({ plaintext: TEXT });
+    const encrypted = (await write('encrypt/other,data', { plaintext: TEXT })).json.data;
+    expect((await write('decrypt/other', encrypted)).json.data).toEqual({ plaintext: TEXT });
+    for (const path of ['sign/ed,ec', 'decrypt/data,'])
+      expect((await write(path, body)).status, path).toBe(404);
   });
 
   it('a key with its own version also answers to version 1', async () => {

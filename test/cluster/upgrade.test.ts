@@ -71,8 +71,12 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
   const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId).sort();
   const stateOf = (name: string) => keys.get(name)!;
 
-  const post = <T>(node: TestNode, path: string, body: object) =>
-    node.post<T>(path, { ...body, timeoutMs: TIMEOUT_MS }, 2 * TIMEOUT_MS);
+  /** Sends a request as the new command does. The owner uses the keys, so they are unguarded. */
+  function post<T>(node: TestNode, path: string, body: object): Promise<T> {
+    const json = { ...(path === '/v1/keys' && { guard: null }), ...body, timeoutMs: TIMEOUT_MS };
+    const route = `POST ${path}` as 'POST /v1/keys';
+    return node.control(2 * TIMEOUT_MS).invoke(route, { json } as never) as Promise<T>;
+  }
 
   /** Waits until every running host reports the expected state of every key. */
   async function converged(): Promise<void> {
@@ -202,7 +206,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
         true,
       );
       for (const [name, ciphertext] of ciphertexts) {
-        const decrypted = await post(node, '/v1/decrypt', { ciphertext });
+        const decrypted = await post(node, '/v1/decrypt', { key: name, ciphertext });
         expect(decrypted, `${name} on ${node.name}`).toMatchObject({ plaintext: btoa(name) });
       }
       const address = `ucxl://shared:notes@lab:handbook/${messages}.md`;
@@ -429,7 +433,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
       });
       for (const [path, request, result] of [
         ['/v1/sign', newRequest('asks', 9), { signature: expect.any(String) }],
-        ['/v1/decrypt', { ciphertext }, { plaintext }],
+        ['/v1/decrypt', { key: 'vault', ciphertext }, { plaintext }],
       ] as const) {
         const response = post(node, path, request);
         for (const holder of cluster.nodes.filter((one) => one !== node)) {

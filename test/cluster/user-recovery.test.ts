@@ -78,7 +78,13 @@ it('gives the list to an invited host, and advises one whose invitation is older
   });
   expect((await office.cli(['doctor'])).stdout).toMatch(/this host has no access list.*--from/s);
   await office.post('/v1/access/init', listBody(head()));
-  await attic.post('/v1/keys', { name: 'ca', suite: 'ed25519', threshold: 2, parties: 3 });
+  await attic.post('/v1/keys', {
+    name: 'ca',
+    suite: 'ed25519',
+    threshold: 2,
+    parties: 3,
+    guard: null,
+  });
   link = await until('all addresses', async () => {
     const { hosts } = await accessOf(attic);
     return hosts.length === 3 && hosts;

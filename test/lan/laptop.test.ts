@@ -124,7 +124,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
       ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && cp ~/.ssh/id_ed25519.pub laptop.pub`);
     const added = await sh(admin.shell(steps('laptop:user')));
     await sh(steps('laptop:cluster', { LINK: /bzzz login (\S+)/.exec(added)?.[1] ?? '' }));
-    await type(attic, 'bzzz key create ben --threshold 2 --parties 3 --allow ssh');
+    await type(attic, 'bzzz key create ben --no-guard --threshold 2 --parties 3 --allow ssh');
     for (const [name, node] of Object.entries({ attic, cellar })) {
       await type(node, 'bzzz token create --name ada --may read,sign:ada --out ada.token');
       copyFileSync(join(node.home, 'ada.token'), file(`${name}.token`));
@@ -194,7 +194,13 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
   });
 
   it.skipIf(lacks('age'))('includes the age plugin, which decrypts with a token', async () => {
-    await attic.post('/v1/keys', { name: 'files', suite: 'x25519', threshold: 2, parties: 3 });
+    await attic.post('/v1/keys', {
+      name: 'files',
+      suite: 'x25519',
+      threshold: 2,
+      parties: 3,
+      guard: null,
+    });
     const { token } = await attic.post<{ token: string }>('/v1/tokens', { may: ['decrypt:files'] });
     writeFileSync(file('age.token'), token, { mode: 0o600 });
     const printed =
@@ -304,7 +310,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
 
   it('gets a release approved by two people, from the webhook to the audit log', async () => {
     // This LAN has no fourth host for the guide's spare holder.
-    const filled = { attic: attic.name, '--parties 4': '--parties 3' };
+    const filled = { attic: attic.name, '--parties 4': '--parties 3 --no-guard' };
     const [key = '', ...tokens] = steps('team:tokens', filled).trim().split('\n');
     await type(attic, key);
     for (const [i, name] of ['ci', 'alice', 'bob'].entries()) {

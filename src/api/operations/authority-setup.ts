@@ -4,7 +4,6 @@
  * @module
  */
 import { z } from 'zod';
-import { loginNameOf } from '../../access/types.ts';
 import { decodeField } from '../../base/api-input.ts';
 import { text, type ViewOf } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -19,7 +18,6 @@ import { sshWarnings } from '../../ca/ssh/compatibility.ts';
 import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
-import type { ConstraintEncoding } from '../../ca/x509/name-constraints.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import {
   isX509Key,
@@ -40,7 +38,7 @@ import { createCaRequest } from '../../schemas/ca-requests.ts';
 import { memberParty, type NodeContext } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { authorityOf, authorityView, calledAuthority } from './authorities.ts';
-import { resolvePeers } from './keys.ts';
+import { newKeyRequest } from './keys.ts';
 
 const ROOT_LIFETIME_MS = 3_650 * DAY_MS;
 const SIGN_TIMEOUT_MS = 30_000;
@@ -85,6 +83,7 @@ function checkRepeat({ roster }: Node, key: KeyView, request: KeyRequest): void 
       ...wanted,
       participants: wanted.participants?.toSorted(),
       requesters: wanted.requesters?.toSorted(),
+      guard: wanted.guard ?? null,
       creator: roster.self,
       retired: false,
     },
@@ -104,15 +103,13 @@ function checkRepeat({ roster }: Node, key: KeyView, request: KeyRequest): void 
 async function signFirstMessages(
   { clock }: NodeContext,
   authority: Authority,
-  encoding: ConstraintEncoding,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<void> {
   const { key, chain, lists } = authority.state;
   if (isX509Key(key) && chain === undefined) {
     const validity = validityFrom(clock.wallMs(), ROOT_LIFETIME_MS);
-    const root = rootMessage(key, validity, undefined, encoding);
-    await authority.issue(root, { timeoutMs }, signal);
+    await authority.issue(rootMessage(key, validity), { timeoutMs }, signal);
   }
   // The other holders propose a list too, and an attempt that loses to theirs ends without one.
   for (let attempt = 0; lists.state.newest === undefined; attempt++) {
@@ -216,8 +213,7 @@ const init = operation({
   summary: 'Create a managed CA, with its key, root certificate and first revocation list',
   description:
     'Takes the options of `bzzz cert init`, returns the root in `chain.pem`, and can be ' +
-    'repeated on the same host. A logged-in user must send `"constraintEncoding": ' +
-    '"standard"`, or a name constraint for an IPv4 address is invalid.',
+    'repeated on the same host.',
   scope: 'operate',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
@@ -226,26 +222,17 @@ const init = operation({
   body: createCaRequest,
   response: setupResponse,
   isExpensive: true,
-  async run(context, { body, caller, signal }) {
+  async run(context, { body, signal }) {
     const { node } = context;
     const party = memberParty(node);
     const { names, principals, max, acme, challenges, wildcards, subject, url, ...rest } = body;
-    const { nameConstraints, constraintEncoding: accepted, ...fields } = rest;
-    const request = resolvePeers(node, { ...fields, ...planCa(body) });
+    const { nameConstraints, constraintEncoding, ...fields } = rest;
+    const request = newKeyRequest(node, { ...fields, ...planCa(body) });
     const existing = party.keys().find(({ name, shadowed }) => name === body.name && !shadowed);
     if (existing !== undefined) checkRepeat(node, existing, request);
     const { keyId } = existing ?? (await party.createKey(withHolders(node, request), signal));
     const authority = await authorityOf(node, keyId);
-    // A logged-in client of 0.5 verifies the root, and would reject the CA that it just created.
-    const isOldClient = accepted ? accepted === 'legacy' : loginNameOf(caller) !== undefined;
-    const encoding = isOldClient ? 'legacy' : 'standard';
-    await signFirstMessages(
-      context,
-      authority,
-      encoding,
-      body.timeoutMs ?? SIGN_TIMEOUT_MS,
-      signal,
-    );
+    await signFirstMessages(context, authority, body.timeoutMs ?? SIGN_TIMEOUT_MS, signal);
     return setupResult(node, authority);
   },
 });

@@ -2,21 +2,22 @@
  * Operations that encrypt to a `tdh2` key, decrypt its ciphertexts, and unwrap the file keys of age
  * files with an `x25519` key. Binary values are in base64.
  *
- * A decryption names no key, because the ciphertext or the age identity selects it. The caller's
- * token is therefore checked against the keys that match.
+ * A decryption uses only a key that the caller named, by its name, ID or age identity. Otherwise a
+ * service with a key for each customer would open one customer's ciphertext for another.
  * @module
  */
 
 import { z } from 'zod';
 import { coveredKeys } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
-import { hex, text } from '../../base/api-schemas.ts';
+import { hex, reference, text } from '../../base/api-schemas.ts';
 import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { wrongKey } from '../../client/key-selection.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { base64, context, data, encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
 import { type DecisionView, decisions } from '../../mpc/api/responses.ts';
@@ -33,21 +34,25 @@ const identityField = text(256);
 const timeoutMs = z.int().min(1).max(LIMITS.signRequestMs).optional();
 
 const fromBase64 = (name: string, value: string): Uint8Array => decodeField(name, value, 'base64');
-const clientOf = ({
-  grant,
-  caller,
-  users,
-  operationId,
-  signal,
-  body,
-}: Call<unknown, Pick<Caller, 'timeoutMs'> & { readonly label?: string }>): Caller => ({
-  permit: (candidates) => coveredKeys(grant, candidates, body.label),
-  requestedBy: caller,
-  operationId,
-  users,
-  timeoutMs: body.timeoutMs,
-  signal,
-});
+
+/**
+ * @param names the keys that may be used. Without them, any key that matches the input may.
+ * @throws NOT_FOUND or CONFLICT for a name.
+ */
+function clientOf(
+  { node }: NodeContext,
+  call: Call<unknown, Pick<Caller, 'timeoutMs'> & { readonly label?: string }>,
+  names: readonly string[] | undefined,
+): Caller {
+  const { grant, caller, users, operationId, signal, body } = call;
+  const keyIds = names?.map((name) => node.party.findKey(name).keyId);
+  const permit: Caller['permit'] = (candidates) => {
+    const named = candidates.filter(({ keyId }) => keyIds?.includes(keyId) ?? true);
+    if (named.length === 0) throw wrongKey(names?.join(' or ') ?? '');
+    return coveredKeys(grant, named, body.label);
+  };
+  return { permit, requestedBy: caller, operationId, users, timeoutMs: body.timeoutMs, signal };
+}
 
 const sourceOf = ({ key, requestId, decisions: reported }: Decrypted) => ({
   key: key.name,
@@ -133,12 +138,43 @@ export const encrypt = operation({
   },
 });
 
+const keyField = reference.meta({
+  description: 'Name or ID of the key. The header `X-Bzzz-Key` can take its place.',
+});
+const decryptBody = z.strictObject({
+  key: keyField,
+  ciphertext: data,
+  ...context,
+  timeoutMs,
+  evidence: evidenceField,
+});
+export type DecryptCall = Call<unknown, z.output<typeof decryptBody>>;
+
+/** Decrypts with the one of the named keys that the ciphertext was encrypted to. */
+export async function decryptWith(
+  names: readonly string[],
+  daemon: NodeContext,
+  call: DecryptCall,
+) {
+  const { node } = daemon;
+  const { body } = call;
+  const request = {
+    label: body.label,
+    ciphertext: fromBase64('ciphertext', body.ciphertext),
+    associatedData: fromBase64('associatedData', body.associatedData),
+  };
+  const decrypted = await useEvidence(node, body.evidence, (guarded) =>
+    memberParty(node).decrypt(request, { ...clientOf(daemon, call, names), ...guarded }),
+  );
+  return { plaintext: toBase64(decrypted.plaintext), ...sourceOf(decrypted) };
+}
+
 export const decrypt = operation({
-  summary: 'Decrypt a tdh2 ciphertext with the key that it was encrypted to',
+  summary: 'Decrypt a tdh2 ciphertext with the named key',
   description:
-    'Binary values are in base64. A modified ciphertext, label or associated data fails with ' +
-    '`NOT_DECRYPTABLE`. If the key requires approval, the response lists the approvers in ' +
-    '`decisions`.',
+    'Binary values are in base64. Another key, or a modified ciphertext, label or associated ' +
+    'data, fails with `NOT_DECRYPTABLE`. If the key requires approval, the response lists the ' +
+    'approvers in `decisions`.',
   scope: 'decrypt',
   budget: API_BUDGETS.work,
   retry: 'joined',
@@ -149,7 +185,7 @@ export const decrypt = operation({
     describe: (call, result) => describe(call?.body.label, result),
     errorDetails: ERROR_DETAILS,
   },
-  body: z.strictObject({ ciphertext: data, ...context, timeoutMs, evidence: evidenceField }),
+  body: decryptBody,
   response: z.strictObject({
     plaintext: base64,
     key: z.string(),
@@ -159,18 +195,7 @@ export const decrypt = operation({
   }),
   isExpensive: true,
   isSecret: true,
-  run: async ({ node }, call) => {
-    const { body } = call;
-    const request = {
-      label: body.label,
-      ciphertext: fromBase64('ciphertext', body.ciphertext),
-      associatedData: fromBase64('associatedData', body.associatedData),
-    };
-    const decrypted = await useEvidence(node, body.evidence, (guarded) =>
-      memberParty(node).decrypt(request, { ...clientOf(call), ...guarded }),
-    );
-    return { plaintext: toBase64(decrypted.plaintext), ...sourceOf(decrypted) };
-  },
+  run: (daemon, call) => decryptWith([call.body.key], daemon, call),
 });
 
 /** @throws BAD_REQUEST. The error omits the text, which may be a private age key. */
@@ -205,6 +230,7 @@ const decryptAge = operation({
   },
   body: z.strictObject({
     identity: identityField,
+    key: keyField.optional(),
     stanzas: z.array(stanza).max(LIMITS.ageStanzas),
     timeoutMs,
     evidence: evidenceField,
@@ -218,14 +244,20 @@ const decryptAge = operation({
   }),
   isExpensive: true,
   isSecret: true,
-  run: async ({ node }, call) => {
+  run: async (daemon, call) => {
+    const { node } = daemon;
     const recipient = recipientOf(call.body.identity);
+    const client = clientOf(
+      daemon,
+      call,
+      call.body.key === undefined ? undefined : [call.body.key],
+    );
     const stanzas = call.body.stanzas.map(({ share, body }) => ({
       share: fromBase64('stanza share', share),
       body: fromBase64('stanza body', body),
     }));
     const unwrapped = await useEvidence(node, call.body.evidence, (guarded) =>
-      memberParty(node).unwrapFileKey(recipient, stanzas, { ...clientOf(call), ...guarded }),
+      memberParty(node).unwrapFileKey(recipient, stanzas, { ...client, ...guarded }),
     );
     if (unwrapped === undefined) return { fileKey: null };
     return { fileKey: toBase64(unwrapped.plaintext), ...sourceOf(unwrapped) };

@@ -96,21 +96,39 @@ function describeSignature(
   return { details: { messageHash, ...options, ...outcome } };
 }
 
+/** A host that lacks the cluster's access list then refuses the key, instead of leaving it unguarded. */
+function hasUsers({ accessLists: { replica } }: Node): boolean {
+  const { current, suspension, reports } = replica;
+  if (current !== undefined || suspension?.cause === 'invitation') return true;
+  return [...reports.values()].some(({ head }) => head !== null);
+}
+
 /**
- * Replaces member names by peer ids. Unknown names are left as they are, and are rejected later
- * when the key is created or imported.
+ * Completes the request for a new key, whether it is generated, imported or a CA's. It applies the
+ * default guard, and replaces member names by peer ids. Unknown names are rejected later.
  */
-export function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' | 'requesters'>>(
+export function newKeyRequest<
+  R extends Pick<r.NewKeyBody, 'participants' | 'requesters' | 'guard'>,
+>(
   node: Node,
-  request: R,
-): R {
+  { guard = hasUsers(node) ? { approvals: 0 } : null, ...request }: R,
+): Omit<R, 'guard'> & Pick<r.CreateKeyRequest, 'guard'> {
   const { participants, requesters } = request;
   const resolve = (name: string): string => resolvePeerIfKnown(node, name);
   return {
     ...request,
     ...(participants && { participants: participants.map(resolve) }),
     ...(requesters && { requesters: requesters.map(resolve) }),
+    ...(guard && { guard }),
   };
+}
+
+/** Name constraints cannot be added later, and only `POST /v1/ca` derives them from the rules. */
+function checkConstrained({ ca }: Pick<r.NewKeyBody, 'ca'>): void {
+  if (ca?.kind !== 'x509' || (ca.nameConstraints ?? ca.root) !== undefined) return;
+  throw new BzzzError('BAD_REQUEST', 'the field "ca" has no name constraints', {
+    hint: 'create the CA with POST /v1/ca, which also accepts "nameConstraints": false',
+  });
 }
 
 const createKey = operation({
@@ -123,8 +141,10 @@ const createKey = operation({
   body: r.createKeyRequest,
   response: s.key,
   isExpensive: true,
-  run: ({ node }, { body, signal }) =>
-    memberParty(node).createKey(resolvePeers(node, body), signal),
+  run: ({ node }, { body, signal }) => {
+    checkConstrained(body);
+    return memberParty(node).createKey(newKeyRequest(node, body), signal);
+  },
 });
 
 const createOwnedKey = operation({
@@ -298,7 +318,7 @@ const importKey = operation({
   body: r.importKeyRequest,
   response: s.imported,
   run: ({ node }, { body, signal }) => {
-    const request = resolvePeers(node, body);
+    const request = newKeyRequest(node, body);
     return memberParty(node).importKey(request, signal);
   },
 });
@@ -313,7 +333,8 @@ const importPrivateKey = operation({
   body: r.importPrivateKeyRequest,
   response: s.key,
   run: ({ node }, { body: { privateKey, ...fields }, signal }) => {
-    const [party, request] = [memberParty(node), resolvePeers(node, fields)];
+    checkConstrained(fields);
+    const [party, request] = [memberParty(node), newKeyRequest(node, fields)];
     return party.importPrivateKey(request, new Secret(Buffer.from(privateKey, 'hex')), signal);
   },
 });

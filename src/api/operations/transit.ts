@@ -20,7 +20,7 @@ import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import type { NodeContext } from '../core/context.ts';
 import { type Call, type Operation, operation } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
-import { decrypt, encrypt } from './decryption.ts';
+import { type DecryptCall, decrypt, decryptWith, encrypt } from './decryption.ts';
 import { getKey, sign, verify } from './keys.ts';
 
 /** Vault's clients give up after this time by default. */
@@ -39,11 +39,11 @@ export const transitTimeoutMs = (sessionTimeoutMs: number): number =>
 type TransitCall = Call<unknown, object>;
 
 /** @param receivedAt when the request arrived. Time in queues counts against its timeout. */
-function withTimeout(
+function withTimeout<C extends TransitCall>(
   { clock, settings }: NodeContext,
-  call: TransitCall,
+  call: C,
   receivedAt: number,
-): Call {
+): C {
   const end = receivedAt + transitTimeoutMs(settings.effective.config.sessionTimeout);
   const timeoutMs = Math.max(1, Math.floor(end - clock.now()));
   return { ...call, body: { ...call.body, timeoutMs } };
@@ -77,43 +77,24 @@ export const signInTime = (receivedAt: number): typeof sign => ({
 type Decrypted = Awaited<ReturnType<typeof decrypt.run>>;
 type Encrypted = Awaited<ReturnType<typeof encrypt.run>>;
 
-/**
- * Detects a client that has switched to a key with the same version as its old one. Vault's seal
- * then sees no reason to re-encrypt its root key, and still depends on the old key.
- */
-function hiddenSwitch({ node, log }: NodeContext, call: Call, used: Decrypted): string | undefined {
-  const { name } = call.params;
-  if (name === used.key || name === used.keyId) return undefined;
-  const keys = node.party
-    .candidateKeys((key) => key.name === name || key.keyId === name || key.keyId === used.keyId)
-    .filter((key) => !(key.shadowed && key.name === name));
-  const [one, other] = keys;
-  if (other === undefined || one?.transitVersion !== other.transitVersion) return undefined;
-  const hint = `keep key ${used.key} until the client has re-encrypted its data; Vault's seal needs a newly created key for that`;
-  log.warn(
-    { caller: call.caller, name: used.key, configured: name, hint },
-    'a transit client still depends on its previous key, and cannot tell the two keys apart',
-  );
-  return `the ciphertext belongs to key ${used.key}, which has the same version as key ${name}; ${hint}`;
-}
+/** The key in the path, followed by the predecessors that the path lists. */
+const listedKeys = ({ params: { name = '', predecessors } }: Call): readonly string[] => [
+  name,
+  ...(predecessors?.split(',') ?? []),
+];
 
-/** The ciphertext selects the key, so that a client with a new key can still read its old data. */
-export const decryptInTime = (
-  receivedAt: number,
-): Operation<Decrypted & { readonly warning: string | undefined }> => ({
+export const decryptInTime = (receivedAt: number): Operation<Decrypted> => ({
   ...decrypt,
-  async run(context: NodeContext, call: TransitCall) {
-    const decrypted = await decrypt.run(context, withTimeout(context, call, receivedAt));
-    return { ...decrypted, warning: hiddenSwitch(context, call, decrypted) };
-  },
+  run: (context: NodeContext, call: DecryptCall) =>
+    decryptWith(listedKeys(call), context, withTimeout(context, call, receivedAt)),
 });
 
-/** Decrypts with the ciphertext's key and encrypts to the named key. It is audited as a decryption. */
+/** Decrypts with a listed key, and encrypts to the first. It is audited as a decryption. */
 export const rewrap = (
   receivedAt: number,
 ): Operation<Omit<Decrypted, 'plaintext'> & { readonly encrypted: Encrypted }> => ({
   ...decrypt,
-  async run(context: NodeContext, call: TransitCall) {
+  async run(context: NodeContext, call: DecryptCall) {
     const { grant, body } = call;
     const { key, name } = namedKey(context, call);
     const target = { key, name, scope: 'decrypt' } as const;
@@ -123,7 +104,8 @@ export const rewrap = (
       encrypt.run(context, { ...call, target, body: { ...body, plaintext } });
     // If the new key is unusable, fail before any holder is asked.
     await encryptAgain('');
-    const { plaintext, ...source } = await decrypt.run(
+    const { plaintext, ...source } = await decryptWith(
+      listedKeys(call),
       context,
       withTimeout(context, call, receivedAt),
     );

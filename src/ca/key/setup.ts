@@ -186,6 +186,7 @@ export interface NewCa extends Issuance {
   readonly suite?: string | undefined;
   readonly subject?: string | undefined;
   readonly url?: string | undefined;
+  /** @default true for an X.509 CA */
   readonly nameConstraints?: boolean | undefined;
 }
 
@@ -218,7 +219,7 @@ export function planCa(options: NewCa): CaPlan {
   const ca = {
     subject: toHex(encoded),
     ...(origin !== undefined && { url: origin }),
-    ...(nameConstraints && { nameConstraints: constraintsFor(allow, origin) }),
+    ...(nameConstraints !== false && { nameConstraints: constraintsFor(allow, origin) }),
   };
   // Browsers do not accept Ed25519.
   return { suite: suite ?? 'ecdsa-p256', allow, ca: { kind: 'x509', ...ca } };

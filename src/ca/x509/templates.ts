@@ -145,7 +145,7 @@ export function storedEncoding(
 }
 
 export const legacyRootWarning = ({ name }: Pick<X509Key, 'name'>): string =>
-  `Firefox and rustls reject this root, whose name constraints list an IPv4 address as a DNS name, as bzzz 0.5 requires; once every client is upgraded, run \`bzzz cert ca ${name} --days 7305\` and distribute the new root`;
+  `Firefox and rustls reject this root, whose name constraints list an IPv4 address as a DNS name; run \`bzzz cert ca ${name} --days 7305\` and distribute the new root`;
 
 /** The CA's own certificate signing request. */
 export const requestMessage = (key: X509Key): Uint8Array =>

@@ -13,7 +13,6 @@ import { removePrivateFile, writePrivateFile } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { defaultGuard, warnIfUnguarded } from '../terminal/default-guard.ts';
 import type { Command } from '../terminal/examples.ts';
 import { oneOf, readInput } from '../terminal/input.ts';
 import { addNewKeyOptions, keyConfigFields, THRESHOLD } from '../terminal/key-options.ts';
@@ -250,11 +249,7 @@ async function importShare(
   };
   secret.fill(0);
   const client = await context.client({ waitForStart: true });
-  const call = {
-    json: { ...json, ...(await defaultGuard(client, options)) },
-    timeoutMs: times.client,
-  };
-  const done = await client.invoke('POST /v1/keys/import', call);
+  const done = await client.invoke('POST /v1/keys/import', { json, timeoutMs: times.client });
   const names = await memberNames(context, client);
   context.result(
     done,
@@ -264,7 +259,6 @@ async function importShare(
         : keyText(context, key, names),
     ({ key }) => (key === null ? [] : [key.keyId]),
   );
-  if (done.key !== null) await warnIfUnguarded(context, client, done.key, options);
 }
 
 /** Adds the subcommands to the `key` command. */

@@ -16,7 +16,6 @@ import { isTemporary } from '../local-cluster/folder.ts';
 import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
-import { defaultGuard, warnIfUnguarded } from '../terminal/default-guard.ts';
 import {
   confirmRules,
   type NewKeyOptions,
@@ -84,7 +83,6 @@ export async function importPrivateKey(
     name,
     suite,
     ...fields,
-    ...(await defaultGuard(client, options)),
     privateKey: toHex(reveal(secret)),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
@@ -107,7 +105,6 @@ export async function importPrivateKey(
     () => [key.keyId],
   );
   context.warn(warnings);
-  await warnIfUnguarded(context, client, key, options);
 }
 
 /** Any other daemon would refuse the request, but only after it had received the key. */

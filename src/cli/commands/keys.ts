@@ -10,7 +10,6 @@ import { DEFAULT_SUITE, isDecryptionSuite, SUITES } from '../../threshold/suite-
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { defaultGuard, warnIfUnguarded } from '../terminal/default-guard.ts';
 import { whileEnrolling } from '../terminal/enrollment.ts';
 import type { Command } from '../terminal/examples.ts';
 import { groupCommands } from '../terminal/help-groups.ts';
@@ -65,44 +64,38 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
   const { defaultSize } = await import('../../client/checks/key-defaults.ts');
-  const { alwaysGuarded, isOwnedName } = await import('../../client/checks/owned-key.ts');
+  const { isOwnedName } = await import('../../client/checks/owned-key.ts');
   // The holders of an owned key apply its defaults.
   const isOwned = await isOwnedName(client, name);
-  if (isOwned && options.guard === false) throw alwaysGuarded(name);
   const size =
     threshold === undefined && !isOwned ? await defaultSize(client, fields) : { threshold };
-  const guard = isOwned ? {} : await defaultGuard(client, options);
   const json = {
     name,
     suite: options.suite,
     ...fields,
     ...size,
-    ...guard,
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
   const names = await memberNames(context, client);
   context.inform(`generating key ${name} with the other holders...`);
   const route = isOwned ? 'POST /v1/owned-keys' : 'POST /v1/keys';
-  const request = client.invoke(route, { json, timeoutMs: times.client });
+  // The check of an owned key refuses the null of --no-guard.
+  const request = client.invoke(route, {
+    json: json as Omit<typeof json, 'guard'>,
+    timeoutMs: times.client,
+  });
   const made = isOwned ? request : whileEnrolling(context, client, name, request);
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
-  // A daemon of 0.4 omits the round for holders that run 0.3.
-  if (key.commitmentRound === false && !context.json) {
-    context.io.err.write(
-      `warning: key ${name} was generated without a commitment round, because a holder runs bzzz 0.3\ntry: upgrade all holders, then create a new key\n`,
-    );
-  }
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
   context.result(
     key,
     (k) => (context.isBrief ? newKeyText(k) : keyText(context, k, names)),
     ({ keyId }) => [keyId],
   );
-  await warnIfUnguarded(context, client, key, options);
   // Scripts read the output of the forms that earlier releases accept.
-  if (threshold === undefined || guard.guard !== undefined) await printFirstUse(context, key);
+  if (threshold === undefined || key.guard !== undefined) await printFirstUse(context, key);
 }
 
 async function listKeys(context: Context): Promise<void> {
@@ -214,8 +207,8 @@ export function addKeys(program: Command, act: Act): void {
       'after',
       '\nBy default, three to five persistent hosts hold the key, and a majority of them must sign.\n' +
         'Without --participants, the host that serves the request normally becomes a holder.\n' +
-        'One compromised requester can use an unguarded key with policy auto. In a cluster with\n' +
-        'users, prevent that with --guard, which is the default in a hardened cluster.\n' +
+        'If the cluster has users, the key is guarded, so that only they can use it. Any one\n' +
+        'requester can use an unguarded key with policy auto.\n' +
         'With --approvals, other users must also run `bzzz approve` for each request.\n' +
         'The suites secp256k1, p256 and ristretto255 create RFC 9591 Schnorr signatures, which\n' +
         'only `bzzz verify` and other implementations of that RFC can verify.\n' +

@@ -26,6 +26,7 @@ import type { Connection } from '../../client/node/dial.ts';
 import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
 import { STEP_BYTES, sendBody } from '../../client/node/send-body.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
+import { forEitherRelease } from '../../client/previous-release.ts';
 import {
   decodeError,
   isErrorStatus,
@@ -232,11 +233,13 @@ export class ControlClient implements HostClient {
       const { runCheck } = await import('../../client/checks/checks.ts');
       return (await runCheck(this, route, request as never, false)) as RouteResult<Name>;
     };
-    if (this.login === undefined || keyFieldOf(route) === undefined) return send(input);
-    const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
-    const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
-    const lookup = isChecked(route) ? {} : { mayFallBack: true, isIdEnough: true, timeoutMs };
-    return withPinnedKey(this, route, input, send, lookup);
+    return forEitherRelease(this, route, input, async (request) => {
+      if (this.login === undefined || keyFieldOf(route) === undefined) return send(request);
+      const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
+      const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
+      const lookup = isChecked(route) ? {} : { mayFallBack: true, isIdEnough: true, timeoutMs };
+      return withPinnedKey(this, route, request, send, lookup);
+    });
   }
 
   /** Returns the serving host's view of a key. Of several keys with the name, it is the pinned one. */

@@ -134,7 +134,7 @@ export function keyConfigFields({
     ...(requester === undefined ? {} : { requesters: requester }),
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
-    ...(guard ? { guard: { approvals: guard.approvals ?? 0 } } : {}),
+    ...(guard !== undefined && { guard: guard && { approvals: guard.approvals ?? 0 } }),
   };
 }
 
@@ -164,7 +164,7 @@ export function addNewKeyOptions(command: Command): Command {
     )
     .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList)
     .option(...GUARD)
-    .option('--no-guard', 'Leave the key unguarded, even in a hardened cluster')
+    .option('--no-guard', 'Leave the key unguarded, even if the cluster has users')
     .option(...APPROVALS)
     .option('--allow <rule>', ALLOW, ruleList)
     .option('--purpose <text>', 'Purpose of the key')

@@ -22,32 +22,17 @@ import { confirmNewKey, create, trustedHosts, withPeerIds } from './new-key.ts';
 /** The daemon's default. */
 const REVOKE_MS = 60_000;
 
-/** Asks for standard name constraints. A host with 0.5 rejects that field before it does anything. */
-async function requestCa(
-  client: HostClient,
-  input: RouteInput<'POST /v1/ca'>,
-): Promise<Routes['POST /v1/ca']['result']> {
-  if (input.body.nameConstraints) {
-    try {
-      const body = { constraintEncoding: 'standard' as const, ...input.body };
-      return await client.unchecked('POST /v1/ca', { ...input, body });
-    } catch (thrown) {
-      const isRejected = thrown instanceof BzzzError && thrown.code === 'BAD_REQUEST';
-      if (!isRejected || !thrown.message.includes('constraintEncoding')) throw thrown;
-    }
-  }
-  return client.unchecked('POST /v1/ca', input);
-}
-
 export async function createCa(
   client: HostClient,
   input: RouteInput<'POST /v1/ca'>,
 ): Promise<Routes['POST /v1/ca']['result']> {
   const trusted = await trustedHosts(client);
-  if (trusted === undefined) return requestCa(client, input);
+  if (trusted === undefined) return client.unchecked('POST /v1/ca', input);
   const body = withPeerIds(input.body, trusted);
   const plan = planCa(body);
-  const created = await create(client, body.name, () => requestCa(client, { ...input, body }));
+  const created = await create(client, body.name, () =>
+    client.unchecked('POST /v1/ca', { ...input, body }),
+  );
   // The request may repeat an interrupted one with fewer options, so omitted ones are not compared.
   const { name, guard, policy, limits, purpose } = body;
   const { keyId, publicKey, chain } = created;

@@ -11,22 +11,20 @@ import { resolveMember } from '../../roster/reference.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
+import { hasUsers, isUser } from '../previous-release.ts';
 import { GRACE_MS } from '../signatures.ts';
 import type { CreateKeyOptions, Key, RouteInput, Routes } from '../types.ts';
-import { defaultGuard, defaultSize } from './key-defaults.ts';
+import { defaultSize } from './key-defaults.ts';
 import { expectedConfig, holderMismatch } from './new-key.ts';
-import { alwaysGuarded, createOwnedKey, isOwnedName } from './owned-key.ts';
+import { createOwnedKey, isOwnedName } from './owned-key.ts';
 
 type Request = Routes['POST /v1/keys']['body'];
 /** Without the default size, which changes as the cluster grows. */
 type Wanted = Omit<Request, 'threshold'> & { readonly threshold?: number };
 
+const GUARD = { approvals: 0 } as const;
 /** How long to wait for a key that an earlier or concurrent request is still generating. */
 const GENERATION = { ms: 10_000, pollMs: 200 } as const;
-
-/** The token of `bzzz agent --api` also acts as a user. */
-const isUser = async (client: HostClient): Promise<boolean> =>
-  client.login !== undefined || (await client.unchecked('GET /v1/whoami')).user !== null;
 
 async function completedKey(
   client: HostClient,
@@ -75,13 +73,11 @@ export async function createWithDefaults(
   { signal, guard, suite = DEFAULT_SUITE, ...fields }: CreateKeyOptions,
 ): Promise<Key> {
   const isOwned = await isOwnedName(client, name);
-  if (isOwned && guard === false) throw alwaysGuarded(name);
-  const chosen = guard ?? (isOwned || (await defaultGuard(client))) ?? false;
   const wanted = {
     ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)),
     name,
     suite,
-    ...(chosen !== false && { guard: chosen === true ? { approvals: 0 } : chosen }),
+    ...(guard !== undefined && { guard: guard === true ? GUARD : guard || null }),
   } as Wanted;
   const limits = { signal, timeoutMs: wanted.timeoutMs && wanted.timeoutMs + GRACE_MS };
   try {
@@ -95,7 +91,8 @@ export async function createWithDefaults(
     if (toBzzzError(thrown).code !== 'CONFLICT' || (await isUser(client))) throw thrown;
     const key = await completedKey(client, wanted);
     if (key === undefined) throw thrown;
-    const field = mismatchOf(key, await withMemberIds(client, wanted));
+    const expected = guard === undefined && (await hasUsers(client)) ? { guard: GUARD } : {};
+    const field = mismatchOf(key, await withMemberIds(client, { ...wanted, ...expected }));
     if (field === undefined) return key;
     throw new BzzzError(
       'CONFLICT',

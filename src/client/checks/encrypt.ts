@@ -12,15 +12,15 @@ import { encryptTo, keyHintOf, parseCiphertext } from '../../threshold/decrypt/t
 import { checkEncryptable, confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostRandom } from '../host-clock.ts';
-import { wrongKey } from '../key-requests.ts';
+import { wrongKey } from '../key-selection.ts';
 import type { PinnedKey } from '../known-names.ts';
 import type { RouteInput, Routes } from '../types.ts';
 
 type Route = 'POST /v1/keys/{name}/encrypt';
 
 /**
- * The ciphertext or the age identity selects the key of a decryption, and only the holders of a
- * guarded key compare it with the one that the user named. The host explains a malformed request.
+ * Compares a decryption with the confirmed key, so that no host sees a ciphertext for another one.
+ * The host explains a malformed request.
  * @param body the unvalidated body of a request to decrypt.
  * @throws NOT_DECRYPTABLE if it selects another key.
  */

@@ -1,7 +1,6 @@
 /**
- * The facts about a cluster from which commands and the library derive the defaults of a new key or CA. The client
- * applies the defaults itself, so that it can confirm the result (new-key.ts). With a login,
- * the facts come from its link or from two witnesses.
+ * The default holders and threshold of a new key. The client chooses them, so that it can confirm the
+ * result (new-key.ts). With a login, the members come from two witnesses.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -9,16 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { MAX_HOLDERS, MIN_HOLDERS } from '../../mpc/composition.ts';
 import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
-import type { Key } from '../types.ts';
 import { trustedHosts } from './new-key.ts';
-
-/** @throws the errors of {@link quorumRead}. A guess could leave a key unguarded. */
-export async function isHardened(client: HostClient): Promise<boolean> {
-  if (client.login?.link.hardened === true) return true;
-  const read = async (host: HostClient) =>
-    (await host.unchecked('GET /v1/roster')).hardened === true;
-  return quorumRead(client, read, (hardened) => hardened);
-}
 
 /**
  * Chooses up to five persistent hosts. A login leaves out those that are not in its link, because
@@ -69,18 +59,4 @@ export async function defaultSize(
   if (given !== undefined) return { threshold: majority(given) };
   const holders = await defaultHolders(client);
   return { ...holders, threshold: majority(holders.parties) };
-}
-
-export const defaultGuard = async (client: HostClient): Promise<Key['guard']> =>
-  (await isHardened(client)) ? { approvals: 0 } : undefined;
-
-/** For a key that was created without the defaults. It exists, so this never throws. */
-export async function warnOfMissingGuard(client: HostClient, { name, guard }: Key): Promise<void> {
-  if (guard !== undefined) return;
-  // If the hosts cannot tell, the warning says so.
-  const hardened = await isHardened(client).catch(() => undefined);
-  if (hardened === false) return;
-  client.warn(
-    `key ${name} is unguarded although the cluster ${hardened ? 'is' : 'may be'} hardened, so one compromised requester can use it; guard it with \`bzzz key rules ${name} --guard\`, and create keys with createKey() or with "guard": {"approvals": 0}`,
-  );
 }

@@ -16,6 +16,9 @@ import { falseResult, keyAfterChange } from './key-change.ts';
 import { expectedConfig, trustedHosts, withPeerIds } from './new-key.ts';
 
 type Input = RouteInput<'POST /v1/owned-keys'>;
+type AnyGuard = Omit<Input, 'body'> & {
+  readonly body: Omit<Input['body'], 'guard'> & Pick<RouteInput<'POST /v1/keys'>['body'], 'guard'>;
+};
 
 /** Asks the witnesses about the logged-in user. Unless two agree, one positive response suffices. */
 async function userSatisfies(
@@ -38,7 +41,7 @@ export async function isOwnedName(client: HostClient, name: string): Promise<boo
   );
 }
 
-export const alwaysGuarded = (name: string): BzzzError =>
+const alwaysGuarded = (name: string): BzzzError =>
   new BzzzError('BAD_REQUEST', `key ${name} cannot be unguarded`, {
     why: 'a key that is created with the permission keys:PREFIX is always guarded',
     hint: 'omit the option for the guard',
@@ -70,9 +73,14 @@ const exists = ({ name }: Key, why: string): BzzzError =>
   });
 
 /** @throws CONFLICT if the name belongs to a different key; the errors of the route. */
-export async function createOwnedKey(client: HostClient, input: Input): Promise<Key> {
+export async function createOwnedKey(client: HostClient, input: AnyGuard): Promise<Key> {
+  const { guard, ...fields } = input.body;
+  if (guard === null) throw alwaysGuarded(fields.name);
   const trusted = await trustedHosts(client);
-  const body = withPeerIds(input.body, trusted ?? client.login?.selectableHosts ?? []);
+  const body = withPeerIds(
+    { ...fields, ...(guard && { guard }) },
+    trusted ?? client.login?.selectableHosts ?? [],
+  );
   const { name } = body;
   const factOf = (key: Key): unknown => [stateOf(key), key.configNumber === 0];
   const isComplete = ({ status }: Key): boolean => status !== 'pending';

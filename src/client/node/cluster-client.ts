@@ -13,10 +13,10 @@ import { isChecked, keyFieldOf, routeOf } from '../declarations.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
-import { decryptInput, encryptInput, keyPath, verifyInput } from '../key-requests.ts';
-import { KEY_NAME_HEADER } from '../key-selection.ts';
+import { encryptInput, keyPath, verifyInput } from '../key-requests.ts';
 import type { PinnedKey } from '../known-names.ts';
 import { oncePerText } from '../options.ts';
+import { forEitherRelease } from '../previous-release.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import type {
   CallOptions,
@@ -98,22 +98,6 @@ export class ClusterClient extends Client {
     return (await encrypt(this.#clientOf(undefined, options.signal), input)).ciphertext;
   }
 
-  override async decrypt(
-    key: string,
-    ciphertext: Uint8Array | string,
-    options: EncryptionOptions = {},
-  ): Promise<Uint8Array> {
-    const { body } = decryptInput(ciphertext, options);
-    const { signal } = options;
-    return withPinnedKey(
-      this.#clientOf(undefined, signal),
-      'POST /v1/decrypt',
-      { body, headers: { [KEY_NAME_HEADER]: key }, signal },
-      (_, pinned) => super.decrypt(pinned?.reference ?? key, ciphertext, options),
-      { mayFallBack: true },
-    );
-  }
-
   override async leader(options: CallOptions = {}): Promise<Leader> {
     const { currentLeader } = await import('../checks/leader.ts');
     return currentLeader(this.#clientOf(undefined, options.signal), options);
@@ -123,12 +107,7 @@ export class ClusterClient extends Client {
     route: R,
     input?: RouteInput<R>,
   ): Promise<Routes[R]['result']> {
-    const result = await this.#checked(route, input);
-    if (route === 'POST /v1/keys') {
-      const { warnOfMissingGuard } = await import('../checks/key-defaults.ts');
-      await warnOfMissingGuard(this.#clientOf(undefined, input?.signal), result as Key);
-    }
-    return result;
+    return this.#checked(route, input);
   }
 
   /** Unlike `call`, it never relies on one host, which could then choose the key. */
@@ -174,9 +153,9 @@ export class ClusterClient extends Client {
     // Released programs sign through one reachable host, even with `requireQuorum`.
     const isExport = declared === 'GET /v1/keys/{name}/export';
     const mayFallBack = !(isExport || (requireQuorum && isChecked(declared)));
-    return withPinnedKey(client, declared, values, send, { mayFallBack }) as Promise<
-      Routes[R]['result']
-    >;
+    return forEitherRelease(client, declared, values, (request) =>
+      withPinnedKey(client, declared, request, send, { mayFallBack }),
+    ) as Promise<Routes[R]['result']>;
   }
 
   /** With a login, it verifies the response, and tries each host in turn after a false one. */

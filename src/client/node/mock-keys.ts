@@ -95,7 +95,7 @@ function newKey(body: unknown): Entry {
     requesters: [...new Set(requesters)].sort(),
     policy,
     limits: withDefaultLimits(suite.name, { ...limits, ...(namedTokens && { namedTokens }) }),
-    guard,
+    guard: guard ?? undefined,
     ca,
     allow: allow && parseRules(allow).map((rule) => ruleText(rule)),
     imported: false,
@@ -141,6 +141,8 @@ export class MockKeys implements KeyBackend {
     switch (routeOf(method, path)) {
       case 'GET /v1/whoami':
         return { caller: 'mock', user: null, host: PEER };
+      case 'GET /v1/access':
+        return { list: null };
       case 'GET /v1/roster':
         return { cluster: 'mock', epoch: 0, term: 1, members: MEMBERS };
       case 'POST /v1/keys':

@@ -14,7 +14,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
-      guard?: { approvals: number };
+      guard?: { approvals: number } | null;
       allow?: string[];
       ca?:
         | { kind: 'ssh' }
@@ -73,7 +73,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
-      guard?: { approvals: number };
+      guard?: { approvals: number } | null;
       timeoutMs?: number;
     };
     result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key | null };
@@ -90,7 +90,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
-      guard?: { approvals: number };
+      guard?: { approvals: number } | null;
       allow?: string[];
       ca?:
         | { kind: 'ssh' }

@@ -337,7 +337,7 @@ export interface NodeRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
-      guard?: { approvals: number };
+      guard?: { approvals: number } | null;
       allow?: string[];
       ephemeral?: boolean;
       meta?: string;
@@ -351,7 +351,7 @@ export interface NodeRoutes {
       subject?: string;
       url?: string;
       nameConstraints?: boolean;
-      constraintEncoding?: 'standard' | 'legacy';
+      constraintEncoding?: 'standard';
     };
     result: {
       name: string;
@@ -584,6 +584,7 @@ export interface NodeRoutes {
   };
   'POST /v1/decrypt': {
     body: {
+      key: string;
       ciphertext: string;
       label?: string;
       associatedData?: string;
@@ -601,6 +602,7 @@ export interface NodeRoutes {
   'POST /v1/decrypt/age': {
     body: {
       identity: string;
+      key?: string;
       stanzas: { share: string; body: string }[];
       timeoutMs?: number;
       evidence?: string;

@@ -7,11 +7,12 @@ import type { z } from 'zod';
 import { validate } from '../../base/api-input.ts';
 import { encrypt } from '../../client/checks/encrypt.ts';
 import { type CheckedRoute, isChecked } from '../../client/declarations.ts';
-import { checkDecryptedBy } from '../../client/key-requests.ts';
 import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
-import type { CreateKeyOptions, Routes } from '../../client/types.ts';
+import { forEitherRelease } from '../../client/previous-release.ts';
+import type { CreateKeyOptions } from '../../client/types.ts';
 import { createKeyRequest, ownedKeyRequest } from '../../mpc/api/requests.ts';
 import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
+import { withHeaderKey } from '../http/key-header.ts';
 import { hostTimeoutOf, relayJson, timeoutOf, type Upstream, withKeyId } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 import { relaySignature } from './sign.ts';
@@ -41,8 +42,11 @@ async function callChecked(
   const schema = BODIES[route];
   if (schema !== undefined) validate('body', schema, body);
   // A host requires the threshold, so the defaults change no request that it accepts.
-  if (route === 'POST /v1/keys' && body?.threshold === undefined)
-    return upstream.client.createKey(String(body?.name), { ...(body as CreateKeyOptions), signal });
+  if (route === 'POST /v1/keys' && body?.threshold === undefined) {
+    const { name, guard, ...options } = body ?? {};
+    const chosen = { ...options, guard: guard === null ? false : guard } as CreateKeyOptions;
+    return upstream.client.createKey(String(name), { ...chosen, signal });
+  }
   const timeoutMs = hostTimeoutOf(request)
     ? timeoutOf(upstream, request, 'other')
     : upstream.timeoutMs;
@@ -53,10 +57,12 @@ async function callChecked(
     : upstream.client.call(route, input);
 }
 
-async function decryptWithKey(upstream: Upstream, request: AgentRequest): Promise<unknown> {
-  const result = await relayJson<Routes['POST /v1/decrypt']['result']>(upstream, request);
-  checkDecryptedBy(request.headers[KEY_NAME_HEADER] ?? '', result);
-  return result;
+async function decrypt(upstream: Upstream, request: AgentRequest): Promise<unknown> {
+  const { route, headers, signal } = request;
+  const body = withHeaderKey(route, request.body, headers[KEY_NAME_HEADER]);
+  return forEitherRelease(upstream.client.hostClient(signal), route, { ...request, body }, (one) =>
+    withKeyId(upstream, one, (pinned) => relayJson(upstream, pinned)),
+  );
 }
 
 /** Returns the result without an envelope, or undefined if the request has no check. */
@@ -65,12 +71,11 @@ export function checkedResult(
   request: AgentRequest,
 ): Promise<unknown> | undefined {
   const { client, timeoutMs } = upstream;
-  const { route, headers, signal } = request;
+  const { route, signal } = request;
   if (isChecked(route)) return callChecked(upstream, route, request);
   if (route === 'POST /v1/sign' && client.login !== undefined)
     return relaySignature(upstream, request);
-  if (route === 'POST /v1/decrypt' && headers[KEY_NAME_HEADER] !== undefined)
-    return withKeyId(upstream, request, (pinned) => decryptWithKey(upstream, pinned));
+  if (route.startsWith('POST /v1/decrypt')) return decrypt(upstream, request);
   if (route === 'GET /v1/leader') return client.leader({ signal, timeoutMs });
   return undefined;
 }

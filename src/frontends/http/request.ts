@@ -13,9 +13,11 @@ import type { Grant } from '../../auth/scope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
+import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
 import { contentBody, messageBody, readBody } from './body.ts';
+import { withHeaderKey } from './key-header.ts';
 
 export interface HttpEnv {
   Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
@@ -44,7 +46,10 @@ export function apiRequest(
     query: c.req.query(),
     idempotencyKey: c.req.header(IDEMPOTENCY_HEADER),
     signal: abortSignal(c),
-    readBody: () => parseBody(operation, incoming),
+    async readBody() {
+      const body = await parseBody(operation, incoming);
+      return { ...body, value: withHeaderKey(name, body.value, c.req.header(KEY_NAME_HEADER)) };
+    },
     peekBody: () => peekBody(operation, incoming, clock),
     // Bodies may be streamed, so their size is known only when the response ends.
     onTransferred(listener) {

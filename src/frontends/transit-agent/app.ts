@@ -47,10 +47,10 @@ function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: 
       const bytes = await readBody(c.env.incoming, limit.bytes);
       return bytes.length === 0 ? null : parseJson(bytes, limit);
     },
-    async invoke({ name, key = '', ...call }, respond) {
+    async invoke({ name, key = '', predecessors = [], ...call }, respond) {
       call.checkSyntax?.();
       const body = (await call.readBody?.()) ?? {};
-      return respond(await calls[name]({ ...request, key, body }));
+      return respond(await calls[name]({ ...request, key, predecessors, body }));
     },
   };
 }

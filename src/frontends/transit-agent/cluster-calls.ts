@@ -12,6 +12,7 @@ import type { CallName, Results } from '../transit/backend.ts';
 interface Input {
   /** The key in the request's path. */
   readonly key: string;
+  readonly predecessors: readonly string[];
   readonly body: object;
   /** On the monotonic clock. */
   readonly receivedAt: number;
@@ -58,10 +59,16 @@ export function clusterCalls(
       body: input.body as Routes['POST /v1/keys/{name}/encrypt']['body'],
     });
 
+  /** Tries the listed keys in turn. No holder is asked about a key that the ciphertext is not for. */
   const decrypt: ClusterCalls['decrypt'] = async (input) => {
-    const body = timed(input) as Routes['POST /v1/decrypt']['body'];
-    const { plaintext } = await connector.call('POST /v1/decrypt', { ...within(input), body });
-    return { plaintext };
+    const body = { ...timed(input), key: input.key } as Routes['POST /v1/decrypt']['body'];
+    try {
+      return await connector.call('POST /v1/decrypt', { ...within(input), body });
+    } catch (thrown) {
+      const [key, ...predecessors] = input.predecessors;
+      if (key === undefined || toBzzzError(thrown).code !== 'NOT_DECRYPTABLE') throw thrown;
+      return decrypt({ ...input, key, predecessors });
+    }
   };
 
   let probe: Promise<boolean> | undefined;
@@ -85,7 +92,11 @@ export function clusterCalls(
     encrypt,
     decrypt,
     async rewrap(input) {
-      const { ciphertext: _, ...binding } = input.body as Routes['POST /v1/decrypt']['body'];
+      const {
+        key: _key,
+        ciphertext: _,
+        ...binding
+      } = input.body as Routes['POST /v1/decrypt']['body'];
       const encryptAgain = (plaintext: string) =>
         encrypt({ ...input, body: { ...binding, plaintext } });
       // If the new key is unusable, fail before any holder is asked.

@@ -11,7 +11,7 @@ import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
 /** The result of each call. Bodies and results have the fields of the native HTTP API. */
 export interface Results {
   readonly encrypt: { readonly ciphertext: string; readonly transitVersion?: number | undefined };
-  readonly decrypt: { readonly plaintext: string; readonly warning?: string | undefined };
+  readonly decrypt: { readonly plaintext: string };
   readonly rewrap: { readonly encrypted: Results['encrypt'] };
   readonly sign: Pick<SignResponse, 'suite' | 'signature'>;
   readonly verify: { readonly valid: boolean };
@@ -41,6 +41,8 @@ export interface BackendCall<Name extends CallName> {
   readonly name: Name;
   /** The key in the request's path. */
   readonly key?: string;
+  /** The further keys in the path, which only decrypt. */
+  readonly predecessors?: readonly string[];
   /** Set for every item of a batch but the first, which stands for the HTTP request. */
   readonly isLaterItem?: boolean;
   /** A backend calls these two in order, once it has authorized the client. */

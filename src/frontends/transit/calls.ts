@@ -15,6 +15,7 @@ import { BODIES, type Fields, fromBase64, fromPrefixed, parseFields } from './fi
 
 /** What is known about a request before its body is read. */
 interface CallContext extends Pick<Backend, 'couldRead'> {
+  readonly key: string;
   readonly label: string;
 }
 
@@ -29,7 +30,6 @@ export interface Verb<Name extends CallName = CallName> {
   readonly call: Name;
   /** @throws BAD_REQUEST. */
   translate(fields: Fields, context: CallContext): Translation<Results[Name]>;
-  warning?(result: Results[Name]): string | undefined;
   /** Present if the verb accepts `batch_input`. */
   readonly batch?: {
     /** Whether a failed item changes the status of the response. */
@@ -70,8 +70,9 @@ const bindingOf = (body: { readonly associated_data: string }, { label }: CallCo
   associatedData: checkedBase64('associated_data', body.associated_data),
 });
 
-/** The version in a ciphertext's prefix is ignored, because the ciphertext identifies its key. */
+/** The version in a ciphertext's prefix is ignored, because a key has only one version. */
 const decryptionOf = (body: z.output<typeof BODIES.decrypt>, context: CallContext) => ({
+  key: context.key,
   ciphertext: toBase64(fromPrefixed('ciphertext', body.ciphertext).bytes),
   ...bindingOf(body, context),
 });
@@ -118,7 +119,6 @@ export const DECRYPT = verb({
     body: decryptionOf(parseFields(BODIES.decrypt, fields), context),
     toData: ({ plaintext }) => ({ plaintext }),
   }),
-  warning: ({ warning }) => warning,
 });
 
 export const REWRAP = verb({

@@ -80,7 +80,10 @@ export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint 
           ...request,
           ...(onTransferred && !call.isLaterItem && { onTransferred }),
           label,
-          params: call.key === undefined ? {} : { name: call.key },
+          params: {
+            ...(call.key !== undefined && { name: call.key }),
+            ...(call.predecessors?.length && { predecessors: call.predecessors.join() }),
+          },
           query: {},
           checkSyntax: () => call.checkSyntax?.(),
           readBody: async () => ({ value: await call.readBody?.() }),

@@ -4,7 +4,7 @@
  */
 import type { Context } from 'hono';
 import { NO_QUERY, validate } from '../../base/api-input.ts';
-import { type BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Backend, BackendCall, CallName, Results } from './backend.ts';
 import type { Verb } from './calls.ts';
 import { type Fields, type Items, itemsOf } from './fields.ts';
@@ -13,20 +13,26 @@ import { envelope, refuseWrapping, transitError, transitStatus } from './protoco
 interface EngineRoute {
   readonly verb: Verb;
   readonly key: string;
+  readonly predecessors: readonly string[];
   readonly label: string;
 }
 
-type Outcome =
-  | { readonly data: object; readonly warning: string | undefined }
-  | { readonly error: BzzzError };
+type Outcome = { readonly data: object } | { readonly error: BzzzError };
+
+/** As in Vault, a decryption with an unknown key has the same status as one with the wrong key. */
+function errorOf({ call }: Verb, thrown: unknown): BzzzError {
+  const error = toBzzzError(thrown);
+  if (error.code !== 'NOT_FOUND' || (call !== 'decrypt' && call !== 'rewrap')) return error;
+  return new BzzzError('NOT_DECRYPTABLE', error.message, { hint: error.hint, cause: error });
+}
 
 /** @throws the error of a single request, or of a batch that failed as a whole. */
 export async function serveEngine(
   backend: Backend,
-  { verb, key, label }: EngineRoute,
+  { verb, key, predecessors, label }: EngineRoute,
   c: Context,
 ): Promise<Response> {
-  const context = { label, couldRead: backend.couldRead };
+  const context = { key, label, couldRead: backend.couldRead };
 
   function invoke(
     read: () => Promise<Fields>,
@@ -39,11 +45,10 @@ export async function serveEngine(
     }
     const respond = (result: Results[CallName]): Outcome => ({
       data: (translation ?? verb.translate({}, context)).toData(result),
-      warning: verb.warning?.(result),
     });
     return backend
-      .invoke({ name: verb.call, key, readBody, ...more }, respond)
-      .catch((thrown) => ({ error: toBzzzError(thrown) }));
+      .invoke({ name: verb.call, key, predecessors, readBody, ...more }, respond)
+      .catch((thrown) => ({ error: errorOf(verb, thrown) }));
   }
 
   // The body may be read only after the scope check, so the first item's call reads it and starts
@@ -65,11 +70,8 @@ export async function serveEngine(
   if (batch !== undefined)
     return sendBatch(backend, c, verb, batch, [first, ...(await Promise.all(others))]);
   if ('error' in first) throw first.error;
-  return c.json(envelope(c, 'transit', first.data, warningsOf([first])));
+  return c.json(envelope(c, 'transit', first.data));
 }
-
-const warningsOf = (outcomes: readonly Outcome[]): readonly string[] =>
-  outcomes.flatMap((outcome) => ('data' in outcome ? (outcome.warning ?? []) : []));
 
 function sendBatch(
   { errorHeaders }: Backend,
@@ -89,7 +91,7 @@ function sendBatch(
       : { ...verb.batch?.failed, error: transitError(outcome.error) }),
     reference: references[i],
   }));
-  const body = envelope(c, 'transit', { batch_results: results }, warningsOf(outcomes));
+  const body = envelope(c, 'transit', { batch_results: results });
   if (error === undefined || !verb.batch?.setsStatus) return c.json(body);
   if (hasSuccess && partialStatus !== undefined) return c.json(body, partialStatus as 200);
   // Errors of the client take precedence, because a retry cannot resolve them.

@@ -24,14 +24,9 @@ export function refuseWrapping(c: Context): void {
 /** Vault's community edition ignores these too. */
 const IGNORED_HEADERS = ['X-Vault-Namespace', 'X-Vault-MFA'];
 
-export function envelope(
-  c: Context,
-  mount: 'transit' | 'token',
-  data: object,
-  warnings: readonly string[] = [],
-): object {
+export function envelope(c: Context, mount: 'transit' | 'token', data: object): object {
   const ignored = IGNORED_HEADERS.filter((name) => c.req.header(name));
-  const all = [...new Set(warnings), ...ignored.map((name) => `the header ${name} was ignored`)];
+  const all = ignored.map((name) => `the header ${name} was ignored`);
   return {
     request_id: randomUUID(),
     lease_id: '',

@@ -3,6 +3,7 @@
  *
  * A path of the transit engine has the form `/v1/transit[/LABEL]/VERB/KEY`. Tools call the part
  * before the verb the mount path, so users choose a ciphertext's label by configuring that.
+ * `KEY` can be a list, as in `new,old`: the first key encrypts, and all of them decrypt.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -25,6 +26,8 @@ const ENGINE_PATH = '/v1/transit/';
 
 /** Requests below these paths get Vault's format, even if their route is unknown. */
 export const VAULT_PATHS = [ENGINE_PATH, '/v1/auth/', '/v1/sys/'];
+
+const MAX_PREDECESSORS = 7;
 
 const KEY = '/([^/]+)';
 const KEY_AND_HASH = `${KEY}(?:/sha2-256)?`;
@@ -51,9 +54,11 @@ const ENGINE_ROUTES = [
 /** @returns undefined if the route is not supported. */
 export function transitRoute(method: string, path: string): TransitRoute | undefined {
   for (const { methods, pattern, verb } of ENGINE_ROUTES) {
-    const [, label = '', key] = (methods.includes(method) && pattern.exec(path)) || [];
-    if (key === undefined) continue;
-    const found = { verb: verb(key), key, label: label.slice(0, -1) };
+    const [, label = '', keys] = (methods.includes(method) && pattern.exec(path)) || [];
+    const [key, ...predecessors] = keys?.split(/,|%2C/i) ?? [];
+    if (!key || predecessors.includes('') || predecessors.length > MAX_PREDECESSORS) continue;
+    const found = { verb: verb(key), key, predecessors, label: label.slice(0, -1) };
+    if (predecessors.length > 0 && ['sign', 'verify'].includes(found.verb.call)) continue;
     return {
       call: found.verb.call,
       isPublic: false,
@@ -66,6 +71,6 @@ export function transitRoute(method: string, path: string): TransitRoute | undef
 
 export const unknownTransitRoute = (method: string, path: string): BzzzError =>
   new BzzzError('NOT_FOUND', `unknown transit route ${method} ${path}`, {
-    why: 'the transit engine supports GET keys/KEY, and PUT encrypt/KEY, datakey/plaintext/KEY, datakey/wrapped/KEY, decrypt/KEY, rewrap/KEY, sign/KEY and verify/KEY',
+    why: 'the transit engine supports GET keys/KEY, and PUT encrypt/KEY, datakey/plaintext/KEY, datakey/wrapped/KEY, decrypt/KEY, rewrap/KEY, sign/KEY and verify/KEY; for encryption, KEY can list up to eight keys, as in NEW,OLD',
     hint: 'check the path; to create a key, run `bzzz key create`',
   });

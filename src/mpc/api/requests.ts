@@ -31,6 +31,13 @@ export const meta = z
   .optional()
   .meta({ description: `Note for operators (a single line of at most ${LIMITS.metaBytes} bytes)` });
 
+const newGuard = guard.nullable().optional().meta({
+  description:
+    "Require users' signatures, or null for no guard. By default, the key is guarded if the cluster has users.",
+});
+/** The API has applied the default guard, so an absent one means none. */
+type Defaulted<R> = Omit<R, 'guard'> & { readonly guard?: ViewOf<typeof guard> | undefined };
+
 /**
  * The schema checks little more than types. The service validates the numbers and names, so that it
  * can report a bad combination with a specific error code.
@@ -46,19 +53,21 @@ export const createKeyRequest = z.strictObject({
   requesters: z.array(reference).max(LIMITS.requesters).optional(),
   policy: z.enum(POLICIES).optional(),
   limits: limits.optional(),
-  guard: guard.optional(),
+  guard: newGuard,
   allow: rules.optional(),
   ca: ca.optional(),
   ephemeral: z.boolean().optional(),
   meta,
   timeoutMs: timeoutMs.optional(),
 });
-export type CreateKeyRequest = ViewOf<typeof createKeyRequest>;
+export type NewKeyBody = ViewOf<typeof createKeyRequest>;
+export type CreateKeyRequest = Defaulted<NewKeyBody>;
 
 /** Every holder applies the defaults itself (protocols/dkg/ownership.ts). */
 export const ownedKeyRequest = createKeyRequest
   .omit({ composition: true, ephemeral: true, ca: true })
-  .partial({ suite: true, threshold: true });
+  .partial({ suite: true, threshold: true })
+  .extend({ guard: guard.optional() });
 export type OwnedKeyRequest = ViewOf<typeof ownedKeyRequest>;
 
 /** Imports a private key. The other fields are those of a new key. */
@@ -127,10 +136,10 @@ export const importKeyRequest = z.strictObject({
   requesters: z.array(reference).max(LIMITS.requesters).optional(),
   policy: z.enum(POLICIES).optional(),
   limits: limits.optional(),
-  guard: guard.optional(),
+  guard: newGuard,
   timeoutMs: timeoutMs.optional(),
 });
-export type ImportKeyRequest = ViewOf<typeof importKeyRequest>;
+export type ImportKeyRequest = Defaulted<ViewOf<typeof importKeyRequest>>;
 
 /** `peer` is the host that lost its share. */
 export const repairRequest = z.strictObject({ peer: reference, timeoutMs: timeoutMs.optional() });

@@ -273,6 +273,10 @@ it.each([
       : json({ key: 'theirs', keyId: 'id-theirs', plaintext: 'c2VjcmV0' }),
   );
   expect((await ask('POST /v1/decrypt', '{}', { 'x-bzzz-key': key })).text).toContain(expected);
+  const body = JSON.stringify({ key });
+  expect((await ask('POST /v1/decrypt', body)).text).toContain(expected);
+  expect((await ask('POST /v1/decrypt', body, { 'x-bzzz-key': 'k' })).text).toContain('differ');
+  expect((await ask('POST /v1/decrypt', '{}')).text).toContain('no key specified');
 });
 
 it("sends a key's confirmed ID in place of its name", async () => {

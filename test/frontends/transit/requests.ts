@@ -142,6 +142,9 @@ export const SAME: readonly Request[] = [
   ),
   put('decrypt/data', { ...batch(ciphertext, { ciphertext: 'x' }), ...partial }),
   put('decrypt/data', batch({ ciphertext: BOUND, associated_data: TEXT }, { ciphertext: BOUND })),
+  ...['decrypt/other', 'decrypt/missing', 'rewrap/other', 'rewrap/missing'].map((path) =>
+    put(path, ciphertext),
+  ),
   ...each('rewrap/data', ciphertext, { key_version: 1 }, { key_version: 2 }, { context: '' }),
   ...each('rewrap/data', {}, {}, { ciphertext: 'x' }, { ciphertext: BOUND }),
 
@@ -221,7 +224,6 @@ export const DIFFERENCES: readonly Difference[] = [
     put('sign/missing', input),
     put('verify/missing', signed),
     put('datakey/plaintext/missing', {}),
-    put('rewrap/missing', ciphertext),
     put('sign/missing', batch(input)),
   ),
   differ('Unknown key', '403, 404', put('encrypt/missing', plaintext)),
@@ -244,13 +246,6 @@ export const DIFFERENCES: readonly Difference[] = [
     put('sign/ec/sha2-512', input),
   ),
   differ('Other routes', '400, 404', put('datakey/other/data', {})),
-  differ(
-    'Key in a `decrypt` path',
-    '400, 200',
-    put('decrypt/other', ciphertext),
-    put('decrypt/missing', ciphertext),
-    put('rewrap/other', ciphertext),
-  ),
   differ(
     'Versions',
     'data.key_version',

@@ -102,6 +102,7 @@ export class Services {
         { plaintext },
       );
       const opened = await host.call<{ plaintext: string }>('POST', '/v1/decrypt', {
+        key: 'secrets',
         ciphertext,
         ...TIMEOUT,
       });
@@ -204,7 +205,7 @@ export class Services {
 
   #create(host: Host, holders: readonly Host[]): Promise<unknown> {
     const key = { name: `key-${this.#count++}`, suite: 'ed25519', ...heldBy(holders) };
-    return host.call('POST', '/v1/keys', { ...key, ...TIMEOUT });
+    return host.call('POST', '/v1/keys', { ...key, guard: null, ...TIMEOUT });
   }
 
   async #sign(host: Host, key: string): Promise<void> {

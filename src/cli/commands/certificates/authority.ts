@@ -12,15 +12,9 @@ import {
   subjectText,
   timeText,
 } from '../../../ca/x509/fields.ts';
-import { hasInvalidSubtree } from '../../../ca/x509/name-constraints.ts';
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
-import {
-  legacyRootWarning,
-  requestMessage,
-  rootFields,
-  storedEncoding,
-} from '../../../ca/x509/templates.ts';
+import { requestMessage, rootFields, storedEncoding } from '../../../ca/x509/templates.ts';
 import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../formats/x509-key.ts';
@@ -72,21 +66,16 @@ async function managedRoot(ca: ManagedCa, days: number) {
     if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return [];
     throw thrown;
   });
-  // A host with 0.5 omits the field. A false answer is harmless, because it causes a warning.
-  const { constraintEncoding = 'legacy' } = await ca.client.unchecked('GET /v1/ca/{key}', {
-    path: { key: key.keyId },
-  });
   const stored = old && { certificates: [old.encoded] };
-  const root = rootFields(key, validFor(days), stored, constraintEncoding);
+  const root = rootFields(key, validFor(days), stored);
   const warnings: string[] = [];
   const isKept = old !== undefined && old.until > root.until;
   if (isKept) warnings.push(`the hosts keep their root, which lasts until ${timeText(old.until)}`);
-  if (key.ca.nameConstraints && hasInvalidSubtree(root)) warnings.push(legacyRootWarning(key));
-  else if (storedEncoding(key, stored) === 'legacy')
+  if (storedEncoding(key, stored) === 'legacy')
     warnings.push(
       isKept
         ? `do not distribute this root, because the hosts still issue certificates for the invalid name constraints of theirs; run \`bzzz cert ca ${key.name} --days 7305\` to replace it`
-        : 'this root has corrected name constraints, which commands of bzzz 0.5 reject; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
+        : 'this root has corrected name constraints; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
     );
   return { root, warnings };
 }

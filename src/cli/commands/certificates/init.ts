@@ -7,7 +7,6 @@ import { type NewCa, planCa } from '../../../ca/key/setup.ts';
 import { decodeCertificates } from '../../../ca/x509/pem.ts';
 import { trustedHosts } from '../../../client/checks/new-key.ts';
 import type { Context } from '../../terminal/context.ts';
-import { defaultGuard, isHardened, warnIfUnguarded } from '../../terminal/default-guard.ts';
 import { whileEnrolling } from '../../terminal/enrollment.ts';
 import { nameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
@@ -24,25 +23,21 @@ export async function init(context: Context, name: string, options: InitOptions)
   const times = context.sessionTimeouts();
   const json = {
     ...{ name, names, principals, max, acme, challenges, wildcards, subject, url, suite },
+    nameConstraints: options.nameConstraints,
     ...optionalKeyFields(options),
     threshold:
       options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold),
     timeoutMs: times.server,
   };
-  const plan = planCa({ ...json, nameConstraints: options.nameConstraints });
+  const plan = planCa(json);
   const isSsh = plan.ca.kind === 'ssh';
   const out = options.out ?? `${name}.${isSsh ? 'pub' : 'crt'}`;
   const client = await context.client({ waitForStart: true });
-  const guard = await defaultGuard(client, options);
-  const isConstrained = options.nameConstraints ?? (!isSsh && (await isHardened(client)));
   const existing = (await client.invoke('GET /v1/ca')).find((one) => one.name === name);
   let write = await openCaOutput(context, out, plan.ca.kind, existing);
 
   context.inform(`creating CA ${name} with the other holders...`);
-  const request = client.invoke('POST /v1/ca', {
-    json: { ...json, ...guard, ...(isConstrained && { nameConstraints: true }) },
-    timeoutMs: times.client,
-  });
+  const request = client.invoke('POST /v1/ca', { json, timeoutMs: times.client });
   const created = await whileEnrolling(context, client, name, request);
   const { keyId, publicKey } = created;
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: keyId } });
@@ -59,12 +54,6 @@ export async function init(context: Context, name: string, options: InitOptions)
   const warnings = [...fromHost, ...roots.flatMap((root) => clockWarnings(client, root))];
   await write(text, { ...summary, holders, threshold: key.threshold, warnings });
   await noteIfUnconfirmed(context, client);
-  await warnIfUnguarded(context, client, key, options);
-  if (!isSsh && !isConstrained && options.nameConstraints === undefined) {
-    context.warn([
-      `clients that trust CA ${name} accept its certificates for any name; only a new CA can have --name-constraints, and --no-name-constraints hides this warning`,
-    ]);
-  }
   if (out === '-') return;
   const file = shellQuote(out);
   await printNextStep(context, '', async ({ bzzz }) => {

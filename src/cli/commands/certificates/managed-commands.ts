@@ -51,7 +51,7 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .description('Create a CA that records its certificates and renews its revocation list')
     .examples(
       "bzzz cert init tls --names '*.lab' --url https://ca.lab:4750 --acme 7d",
-      "bzzz cert init db --names '*.db.lab' --name-constraints --guard",
+      "bzzz cert init db --names '*.db.lab' --approvals 1",
       "bzzz cert init internal --names '*.lab,10.0.0.5' --max 90d",
       'bzzz cert init staff --principals deploy --max 8h',
     )
@@ -61,15 +61,15 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .option('--suite <suite>', 'ecdsa-p256 (default for X.509) or ed25519 (default for SSH)')
     .option(
       '--name-constraints',
-      'Confine the root to the domains of --names and --url, permanently',
+      'Confine the root to the domains of --names and --url, permanently (default)',
     )
-    .option('--no-name-constraints', 'Let the root certify any name, even in a hardened cluster')
+    .option('--no-name-constraints', 'Let the root certify any name, permanently')
     .option(...THRESHOLD);
   addNewKeyOptions(init)
     .addHelpText(
       'after',
       '\nBy default, up to five persistent members hold the key, and a majority of them must sign.\n' +
-        'In a hardened cluster, --guard and --name-constraints are the default.\n' +
+        'If the cluster has users, --guard is the default.\n' +
         'With --acme, `bzzz cert issue` works only if you also specify --max.\n' +
         'If the command is interrupted, run it again on the same host.',
     )

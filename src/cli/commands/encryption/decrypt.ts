@@ -7,7 +7,6 @@ import type { Subject } from '../../../access/statements.ts';
 import { toBase64 } from '../../../base/base64.ts';
 import { counted } from '../../../base/counted.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { KEY_NAME_HEADER } from '../../../client/key-selection.ts';
 import { ageIdentity } from '../../../formats/age-key.ts';
 import { APPROVAL_MS } from '../../../frontends/age-plugin/plugin.ts';
 import type { DecisionView, KeyView } from '../../../mpc/api/responses.ts';
@@ -75,7 +74,6 @@ function remoteKey(
   client: ControlClient,
   nameOrId: string,
 ): DecryptionKey {
-  const headers = { [KEY_NAME_HEADER]: encodeURIComponent(nameOrId) };
   const publicKey = Buffer.from(key.publicKey, 'hex');
   return {
     name: key.name,
@@ -93,8 +91,7 @@ function remoteKey(
         }));
         const { fileKey } = await askHolders(context, key, client, shares, (serverMs, timeoutMs) =>
           client.invoke('POST /v1/decrypt/age', {
-            json: { identity, stanzas, timeoutMs: serverMs },
-            headers,
+            json: { key: nameOrId, identity, stanzas, timeoutMs: serverMs },
             timeoutMs,
           }),
         );
@@ -106,8 +103,7 @@ function remoteKey(
       const json = { ciphertext: toBase64(bytes), label, associatedData: toBase64(associatedData) };
       const { plaintext } = await askHolders(context, key, client, [U], (serverMs, timeoutMs) =>
         client.invoke('POST /v1/decrypt', {
-          json: { ...json, timeoutMs: serverMs },
-          headers,
+          json: { key: nameOrId, ...json, timeoutMs: serverMs },
           timeoutMs,
         }),
       );
