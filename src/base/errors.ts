@@ -240,7 +240,7 @@ export const ERRORS = {
     'to accept the new voters, run `bzzz roster recover --voters HOST,...` on this host',
   ]),
   APPROVAL_REQUIRED: kind(7, 403, [
-    'in a hardened cluster, two hosts must approve each change of the members',
+    'two hosts must approve each change of the members',
     'run `bzzz roster` to see which hosts can approve it, and with which command',
   ]),
   INVITATION_EXPIRED: kind(7, 403, [

@@ -145,8 +145,9 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'Other hosts ran `bzzz roster recover`, and this host has not applied that recovery. A host that was still waiting for admission must join again, with an empty data directory.',
   'roster-recovery-waiting': 'A roster recovery waits for the consent of other hosts.',
   'member-change': "A change of the members waits for a second host's approval.",
-  'sole-endorser':
-    'After a roster recovery, one host can change the members of a hardened cluster alone.',
+  'not-hardened':
+    'An earlier release created the cluster without hardening it, or a roster rollback has undone the hardening. Its keys and files work, but its members cannot change.',
+  'sole-endorser': 'After a roster recovery, one host can change the members alone.',
   'key-holder-removed': 'A key has a holder that is no longer a member.',
   'key-refresh-due': 'The automatic refresh has missed a key.',
   'leader-refresh':
@@ -181,7 +182,6 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'audit-unwritable': 'Audit log entries are waiting in memory because of disk errors.',
   'user-without-owner':
     "No claim of a workload names its owner, so other people's jobs can match it. See docs/how-to/single-sign-on.md.",
-  'not-hardened': 'The cluster is not hardened, or a roster rollback has undone the hardening.',
   'no-access-list': 'The cluster has no users. See docs/how-to/manage-people.md.',
   'single-admin': 'Only one administrator can sign changes. See docs/reference/access-list.md.',
   'key-unverified':

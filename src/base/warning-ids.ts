@@ -145,6 +145,7 @@ const TABLE = {
   'roster-recovery-refused': { severity: 'warning', notify: 'each', joiner: '; ' },
   'roster-recovery-waiting': { severity: 'warning', clusterWide: true },
   'member-change': { severity: 'warning' },
+  'not-hardened': { severity: 'warning', clusterWide: true, ignorable: true },
   'sole-endorser': { severity: 'warning', clusterWide: true, notify: 'each' },
 
   // The history of keys
@@ -174,7 +175,6 @@ const TABLE = {
 
   // The production checklist
   'user-without-owner': { severity: 'note', clusterWide: true },
-  'not-hardened': { severity: 'note', clusterWide: true },
   'key-unverified': { severity: 'note', clusterWide: true },
   'no-access-list': { severity: 'note', clusterWide: true },
   'single-admin': { severity: 'note', clusterWide: true },

@@ -1,6 +1,6 @@
 /**
- * Applies the options `--admin` and `--recovery` of `bzzz init` and `bzzz join`. Each step is
- * idempotent, and leaves the pending setup only once it is durable, so a restart completes it.
+ * Hardens a new cluster, and applies the options `--admin` and `--recovery` of `bzzz init` and
+ * `bzzz join`. Each step is idempotent, and leaves the pending setup only once it is durable, so a restart completes it.
  *
  * A line of the recovery list takes effect when its host joins, which can be much later. The API
  * therefore also reads and changes the list through this class.
@@ -19,12 +19,12 @@ import {
   type RecoveryLine,
 } from '../mpc/protection/recovery-list.ts';
 import type { RecoveryListView } from '../schemas/recovery-schemas.ts';
-import { type DataDirPaths, dataDirPaths } from '../storage/datadir.ts';
+import { type DataDirPaths, dataDirPaths, removePrivateFile } from '../storage/datadir.ts';
 import {
   type Administrator,
   firstAccessList,
   loadPendingSetup,
-  type PendingSetup,
+  NO_SETUP,
   savePendingSetup,
   setupAfterAdmission,
 } from '../storage/pending-setup.ts';
@@ -44,8 +44,6 @@ interface Host extends ListOwner, Pick<NodeComponents, 'accessLists' | 'endorsem
   installAccessList(list: SignedList): Promise<void>;
 }
 
-const NO_SETUP: PendingSetup = { digest: '', admins: [], recovery: [] };
-
 export class InitialSetup {
   /** Names the lines of the recovery list that are not in use yet. */
   #warnings: readonly string[] = [];
@@ -53,6 +51,7 @@ export class InitialSetup {
   /** Serializes all changes of the recovery list. */
   readonly #queue = new SerialQueue();
   readonly #started = Promise.withResolvers<void>();
+  #isStarted = false;
   #unsubscribe: Cancel | undefined;
 
   constructor(node: Host) {
@@ -63,9 +62,13 @@ export class InitialSetup {
     return dataDirPaths(this.#node.deps.effective.config.dataDir);
   }
 
-  /** Resolves once a new cluster has its administrators and is hardened, if `init` asked for that. */
+  /** Resolves once a new cluster is hardened, and has the administrators from `init`. */
   get started(): Promise<void> {
     return this.#started.promise;
+  }
+
+  get isStarted(): boolean {
+    return this.#isStarted;
   }
 
   /** @throws if the cluster cannot be set up as requested. The node must not run then. */
@@ -74,10 +77,14 @@ export class InitialSetup {
     await this.bindWaitingLines();
     await this.#queue.run(async () => {
       const pending = await loadPendingSetup(this.#paths);
-      if (pending === undefined || pending.admins.length === 0) return;
-      await this.#found(pending.admins);
-      await savePendingSetup(this.#paths, { ...pending, admins: [] });
+      const { isFounding, ...rest } = pending ?? NO_SETUP;
+      if (!isFounding && rest.admins.length === 0) return;
+      await this.#found(rest.admins);
+      if (rest.digest === '' && rest.recovery.length === 0)
+        await removePrivateFile(this.#paths.setup);
+      else await savePendingSetup(this.#paths, { ...rest, admins: [] });
     });
+    this.#isStarted = true;
     this.#started.resolve();
   }
 
@@ -158,7 +165,7 @@ export class InitialSetup {
 
   async #found(admins: readonly Administrator[]): Promise<void> {
     const node = this.#node;
-    if (node.accessLists.current === undefined)
+    if (admins.length > 0 && node.accessLists.current === undefined)
       await node.installAccessList(firstAccessList(admins, node.roster.view.clusterId));
     if (node.roster.view.hardenedAt === undefined)
       await node.endorsements.approve({ kind: 'harden' });

@@ -81,7 +81,7 @@ const NO_EFFECT = {
   remove: 'The host is not a current holder of any key.',
   promote: 'No key changes.',
   demote: 'No key changes. The host keeps its shares.',
-  harden: 'No existing key changes. New keys and CAs will be guarded.',
+  harden: 'No key changes. Hosts can join and be removed again, with two approvals.',
 } as const;
 
 export function keyLines({

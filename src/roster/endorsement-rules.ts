@@ -4,7 +4,7 @@
  *
  * | change          | a host endorses it if                                                       |
  * | --------------- | --------------------------------------------------------------------------- |
- * | harden          | its operator has approved it, and every member can read the entry           |
+ * | harden          | its operator has approved it                                                |
  * | admit           | the peer signed the request, and the host invited it or its operator agreed |
  * | remove          | its operator has approved it, or its own rollback excludes the peer         |
  * | promote, demote | its operator has approved it, or it would plan that change as the leader    |
@@ -108,8 +108,6 @@ export interface EndorserFacts {
   readonly tokenStatus?: TokenStatus | undefined;
   /** Whether this host would promote or demote that peer if it were the leader. */
   readonly wouldPlan: (change: Change) => boolean;
-  /** Whether every member is online. */
-  readonly canHarden: () => boolean;
   /** Whether the access list with this hash is this host's, or a predecessor of it. */
   readonly hasAccessList: (hash: string) => boolean;
 }
@@ -190,7 +188,7 @@ export function mayEndorse(proposal: Proposal, facts: EndorserFacts): boolean {
   );
   switch (change.kind) {
     case 'harden':
-      return isApproved && facts.canHarden();
+      return isApproved;
     case 'admit': {
       // Unlimited placeholders would let a leader void all other endorsements by changing the head.
       if (isPlaceholder(proposal))

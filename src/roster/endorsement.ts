@@ -1,16 +1,17 @@
 /**
- * Endorsements, as pure functions. In a hardened cluster, an entry of the roster needs more than the
- * voters' signatures: two *endorsers* must have signed its change. Voters sign whatever a leader
+ * Endorsements, as pure functions. An entry of the roster needs more than the voters' signatures:
+ * two *endorsers* must have signed its change. Voters sign whatever a leader
  * proposes, so that a proposal never blocks the roster. An endorser signs only what it has its own
  * reason to want (endorsement-rules.ts), so one host cannot change the members (invariant M1).
  *
  * | entry                              | must be endorsed by                        |
  * | ---------------------------------- | ------------------------------------------ |
  * | a recovery                         | nobody; each host's owner consents locally |
- * | any other, in an ordinary cluster  | nobody                                     |
+ * | any other before `harden`          | nobody                                     |
  * | `harden`, and any later entry      | two endorsers, or the only one             |
  * | the removal of a host that leaves  | that host alone                            |
  *
+ * `harden` is the first entry of every new cluster. Older rosters have it later, or not yet.
  * An endorsement covers the hash of the previous entry, so it cannot be replayed.
  * @module
  */
@@ -37,6 +38,25 @@ type Roster = Pick<Membership, 'members' | 'hardenedAt'>;
 
 export const needsEndorsements = ({ hardenedAt }: Roster, { kind }: Change): boolean =>
   kind === 'harden' || (hardenedAt !== undefined && kind !== 'recover');
+
+export const NOT_HARDENED = {
+  text: 'the cluster admits and removes no hosts until it is hardened',
+  remedy:
+    'upgrade all hosts, and run `sudo bzzz harden` on two persistent hosts, or on the only one',
+} as const;
+
+/**
+ * Stops this host from starting a change of the members that no second host would have to endorse.
+ * Voters still sign such an entry, because refusing one would block the roster, including `harden`.
+ * @throws REFUSED_BY_POLICY.
+ */
+export function requireHardened({ hardenedAt }: Pick<Roster, 'hardenedAt'>): void {
+  if (hardenedAt !== undefined) return;
+  throw new BzzzError('REFUSED_BY_POLICY', NOT_HARDENED.text, {
+    why: 'two hosts must approve each change of the members, and its roster does not enforce that yet',
+    hint: NOT_HARDENED.remedy,
+  });
+}
 
 /** The persistent members, except those that the last recovery left out. */
 export const endorsersOf = ({ members }: Pick<Roster, 'members'>): readonly PeerId[] =>

@@ -1,5 +1,5 @@
 /**
- * Collects and gives the endorsements of a hardened cluster (endorsement.ts), and stores the
+ * Collects and gives endorsements (endorsement.ts), and stores the
  * approvals of this host's operator.
  *
  * The host that proposes a change asks the endorsers first. It then tells all members what it has
@@ -24,6 +24,7 @@ import {
   openEndorsement,
   type Proposal,
   quorumFor,
+  requireHardened,
   signEndorsement,
 } from './endorsement.ts';
 import {
@@ -176,6 +177,7 @@ export class Endorsements {
       while (await wait((await this.#proposeApproved(signal)) ? PROPOSE_MS : undefined));
     });
     deps.roster.useCollector((proposal, evidence) => this.#collect(proposal, evidence));
+    deps.roster.guardJoinRequests(requireHardened);
     endorseRpc.handle(deps.direct, async (from, request) => ({
       v: 1 as const,
       endorsement: (await this.#serve(from, request)) ?? null,
@@ -219,13 +221,6 @@ export class Endorsements {
     );
   }
 
-  /** The other members that are not connected. Hardening waits for them, so that none misses it. */
-  offlineMembers(): readonly PeerId[] {
-    const { roster, direct } = this.#deps;
-    const online = new Set([roster.self, ...direct.connected()]);
-    return [...roster.view.members.keys()].filter((peer) => !online.has(peer));
-  }
-
   /**
    * Records the operator's approval and proposes the change, except for an admission, which the
    * joining host requests. The approval lasts for a day.
@@ -237,12 +232,8 @@ export class Endorsements {
     const { roster, clock } = this.#deps;
     const { membership, genesis, view } = roster.chain;
     const change = changeOf(subject);
+    if (subject.kind !== 'harden') requireHardened(view);
     checkChange(membership, genesis.policy, change, undefined);
-    if (!needsEndorsements(view, change)) {
-      throw new BzzzError('CONFLICT', 'the cluster is not hardened, so changes need no approval', {
-        hint: 'run `bzzz roster` to list the members, or `bzzz harden` to require approvals',
-      });
-    }
     const { endorsers } = quorumFor(membership, change);
     if (!endorsers.includes(roster.self)) {
       throw new BzzzError('REFUSED_BY_POLICY', 'this host cannot approve changes of the members', {
@@ -407,7 +398,6 @@ export class Endorsements {
     const nowMs = clock.wallMs();
     if (request.change.kind !== 'admit' || isRequested(request, { chain, join, nowMs }))
       this.#note(from, request, join);
-    const canHarden = (): boolean => this.offlineMembers().length === 0;
     const facts = {
       self,
       chain,
@@ -416,7 +406,6 @@ export class Endorsements {
       join,
       tokenStatus,
       wouldPlan,
-      canHarden,
       hasAccessList,
     };
     const isEndorser = quorumFor(membership, request.change).endorsers.includes(self);

@@ -1,5 +1,5 @@
 /**
- * Describes a change of the roster that waits for an operator's approval in a hardened cluster. Pure.
+ * Describes a change of the roster that waits for an operator's approval. Pure.
  * @module
  */
 
@@ -132,7 +132,7 @@ export function pendingText(
 export function approvalRequired(pending: PendingChange, self: PeerId): BzzzError {
   const { text, remedy } = pendingText(pending, self);
   return new BzzzError('APPROVAL_REQUIRED', text, {
-    why: 'in a hardened cluster, two hosts must approve each change of the members within a day',
+    why: 'two hosts must approve each change of the members within a day',
     hint: remedy,
     details: { waitingFor: pending.waitingFor },
   });

@@ -15,7 +15,6 @@ import { equalBytes } from '../base/bytes.ts';
 import { assert, BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import { pause } from '../base/pause.ts';
 import type { Env, KeyValue, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import {
@@ -87,7 +86,7 @@ export interface Certifier {
   ): Promise<Epoch>;
 }
 
-/** What the peer that a change concerns has supplied. It matters only in a hardened cluster. */
+/** What the peer that a change concerns has supplied. */
 export interface Evidence {
   /** The encoded request of a host that wants to join. */
   readonly request?: Uint8Array | undefined;
@@ -103,8 +102,6 @@ export type Collector = (proposal: Proposal, evidence: Evidence) => Promise<read
 
 /** Endorsements are void once another entry comes first. Each host of an invitation can cause that. */
 const ENDORSEMENT_ROUNDS = 8;
-const REMOVAL_WAIT_MS = 5_000;
-const REMOVAL_POLL_MS = 100;
 /** How long a refused recovery is reported. Its hosts offer it again at least once a minute. */
 const REFUSAL_MS = 120_000;
 
@@ -118,6 +115,7 @@ export class RosterService {
   #consent: Consent | undefined;
   #certifier: Certifier | undefined;
   #collect: Collector = async () => [];
+  #checkJoinRequest: ((view: RosterView) => void) | undefined;
   #admissionGuard: ((chain: Chain) => Promise<void>) | undefined;
   #refusal: (() => BzzzError) | undefined;
   readonly #writes = new SerialQueue();
@@ -196,6 +194,11 @@ export class RosterService {
 
   useCollector(collect: Collector): void {
     this.#collect = collect;
+  }
+
+  /** Lets `check` refuse, by throwing, to propose the admission that a host has requested. */
+  guardJoinRequests(check: (view: RosterView) => void): void {
+    this.#checkJoinRequest = check;
   }
 
   /**
@@ -391,6 +394,7 @@ export class RosterService {
     evidence: Evidence = {},
   ): Promise<Entry> {
     this.#assertNoRollback();
+    if (evidence.request !== undefined) this.#checkJoinRequest?.(this.view);
     if (needsEndorsements(this.view, change))
       return this.#proposeEndorsed(change, invitationId, evidence);
     const { voters } = this.view;
@@ -473,21 +477,6 @@ export class RosterService {
   /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
   remove(peer: PeerId): Promise<Entry> {
     return this.propose({ kind: 'remove', peer, reason: 'removed' });
-  }
-
-  /**
-   * Removes a host unless it is removed already. A non-voter cannot, but waits briefly in case a
-   * voter's operator has run the same command.
-   * @throws the errors of {@link remove}.
-   */
-  async ensureRemoved(peer: PeerId): Promise<void> {
-    const { clock } = this.#deps;
-    const deadline = clock.now() + REMOVAL_WAIT_MS;
-    while (this.view.members.has(peer)) {
-      const mayWait = !this.view.voters.includes(this.self) && clock.now() < deadline;
-      if (!mayWait) return void (await this.remove(peer));
-      await pause(clock, REMOVAL_POLL_MS);
-    }
   }
 
   /** @throws the errors of {@link propose}. */

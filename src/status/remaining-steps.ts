@@ -19,6 +19,7 @@ import {
   replaceCommand,
   replaceCommandWithIds,
 } from '../mpc/replacement/underway.ts';
+import { ENDORSEMENTS_NEEDED } from '../roster/entry.ts';
 import { isPeerId } from '../roster/reference.ts';
 
 interface StepHost {
@@ -35,7 +36,6 @@ export interface StepFacts {
   readonly self: PeerId;
   /** Returns a host's name in a form that commands accept. */
   readonly nameOf: (peer: string) => string;
-  readonly isHardened: boolean;
   readonly hasUsers: boolean;
   readonly hasRecoveryList: boolean;
   readonly isSnapshotAutomatic: boolean;
@@ -208,30 +208,23 @@ function resumeSteps(facts: StepFacts): readonly Step[] {
   ];
 }
 
-function votingSteps({ self, abstention, nameOf, isHardened }: StepFacts): readonly Step[] {
+function votingSteps({ self, abstention, nameOf }: StepFacts): readonly Step[] {
   const name = nameOf(self);
   const why = `${name} was salvaged or restored from a backup and does not vote in elections`;
   const restart = step([name], `restart the daemon, because ${why}`);
   if (abstention === 'demoted') return [restart];
   const demote = `demote ${name}, which has forgotten its votes`;
-  return [
-    step(
-      [isHardened ? 'two other hosts' : 'another voter'],
-      demote,
-      `sudo bzzz roster demote ${name}`,
-    ),
-    restart,
-  ];
+  return [step(['two other hosts'], demote, `sudo bzzz roster demote ${name}`), restart];
 }
 
-/** The hosts whose owners approve the replacement of `old`. A hardened cluster needs two. */
+/** The hosts whose owners approve the replacement of `old`. Its removal needs two. */
 function ownersFor(old: readonly string[], facts: StepFacts): readonly PeerId[] {
   const remaining = facts.hosts.filter(
     ({ peerId, isLost }) => !isLost && !old.includes(peerId) && !facts.newcomers.includes(peerId),
   );
   const holders = remaining.filter(({ isHolder }) => isHolder);
   const voters = remaining.filter(({ isHolder, isVoter }) => isVoter && !isHolder);
-  const count = Math.max(holders.length, facts.isHardened ? 2 : 1);
+  const count = Math.max(holders.length, ENDORSEMENTS_NEEDED);
   return [...holders, ...voters].slice(0, count).map(({ peerId }) => peerId);
 }
 
@@ -241,7 +234,7 @@ function newHostSteps(lost: readonly PeerId[], facts: StepFacts): readonly Step[
   const old = namesOf(lost, facts);
   const newHost = lost.length === 1 ? NEW_HOST : 'each new host';
   const voter = hosts.find(({ isVoter, isOnline, isLost }) => isVoter && isOnline && !isLost);
-  const hasAdmins = facts.isHardened && facts.hasUsers;
+  const hasAdmins = facts.hasUsers;
   const keygen = step(
     TRUSTED,
     `create a recovery key for ${newHost}${hasAdmins ? " (which can take a lost host's name only after that host's removal)" : ''}, in a new file KEY, and append its line to your own recovery list, which must have the other hosts' lines. Never take the list from a host; each recovery key file has its line in a comment`,

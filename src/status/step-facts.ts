@@ -94,7 +94,6 @@ function stepFacts(node: Node, risks: RiskFacts, declared: readonly PeerId[]): S
       online.has(peer as PeerId)
         ? network.names.reference(peer as PeerId)
         : shortNameOf(names, peer),
-    isHardened: view.hardenedAt !== undefined,
     hasUsers: node.accessLists.current !== undefined,
     hasRecoveryList: risks.hasRecoveryList === true,
     isSnapshotAutomatic: risks.isSnapshotAutomatic === true,

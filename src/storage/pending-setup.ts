@@ -1,7 +1,7 @@
 /**
- * The options `--admin` and `--recovery` of `bzzz init` and `bzzz join`. The commands store them
- * before the identity, so a host never exists without them, and the daemon applies them
- * (src/node/initial-setup.ts). A digest remains, to tell a repeated command from a different one.
+ * What `bzzz init` and `bzzz join` leave to the daemon: the options `--admin` and `--recovery`, and the
+ * first entry of a new roster. The commands store them before the identity, so a host never exists
+ * without them, and the daemon applies them * (src/node/initial-setup.ts). A digest remains, to tell a repeated command from a different one.
  * @module
  */
 
@@ -23,7 +23,7 @@ export interface Administrator {
 }
 
 export interface SetupChoices {
-  /** With administrators, the founder creates a hardened cluster, and a joining host requires one. */
+  /** The founder installs these administrators, and a joining host requires them. */
   readonly admins?: readonly Administrator[] | undefined;
   readonly recovery?: readonly RecoveryLine[] | undefined;
 }
@@ -36,12 +36,17 @@ export interface ExpectedCluster {
 
 /** The choices that the daemon has not applied yet. */
 export interface PendingSetup {
+  /** Empty if no option was given. */
   readonly digest: string;
+  /** Set until the founder has hardened its new cluster. An empty roster could also be a lost one. */
+  readonly isFounding?: true;
   readonly admins: readonly Administrator[];
   /** What the cluster must match for this host to join. Deleted on admission. */
   readonly expected?: ExpectedCluster;
   readonly recovery: readonly RecoveryLine[];
 }
+
+export const NO_SETUP: PendingSetup = { digest: '', admins: [], recovery: [] };
 
 /** More than the largest access list and recovery list together. */
 const MAX_BYTES = 262_144;
@@ -52,6 +57,7 @@ const fileSchema = z.strictObject({
   /** Covers the other fields. Release 0.5 ignores it, and omits it when it writes the file. */
   checksum: z.string().optional(),
   digest: z.string(),
+  isFounding: z.literal(true).exactOptional(),
   admins: adminsSchema.default([]),
   expected: z.object({ admins: adminsSchema, hosts: z.array(z.string()) }).exactOptional(),
   recovery: z.array(z.object({ host: z.string(), recipient: z.string(), passKey: z.string() })),
@@ -179,7 +185,7 @@ export async function checkRepeated(paths: DataDirPaths, setup: PendingSetup): P
   throw new BzzzError('ALREADY_INITIALISED', 'this host was already set up with other options', {
     why: `${isInit ? '--admin and --recovery apply' : '--recovery applies'} only to a new host, so nothing was changed`,
     hint: isInit
-      ? 'use `bzzz access init` or `bzzz user add` for administrators, `bzzz harden`, and `bzzz recovery set FILE`'
+      ? 'use `bzzz access init` or `bzzz user add` for administrators, and `bzzz recovery set FILE`'
       : 'omit --recovery, and run `bzzz recovery add hosts.txt` on this host',
   });
 }

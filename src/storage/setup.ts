@@ -17,6 +17,7 @@ import { loadPeerId } from './identity.ts';
 import {
   checkRepeated,
   forJoining,
+  NO_SETUP,
   type PendingSetup,
   planSetup,
   type SetupChoices,
@@ -47,12 +48,6 @@ export async function initNode(
   readonly dataDir: string;
   readonly created: boolean;
 }> {
-  if (choices.recovery !== undefined && choices.admins === undefined) {
-    throw new BzzzError('BAD_USAGE', '--recovery requires --admin', {
-      why: 'the list names hosts before they join, and only a hardened cluster vouches for their names',
-      hint: 'add --admin NAME=FILE, or run `bzzz recovery set FILE` once all hosts have joined',
-    });
-  }
   const hosts = choices.recovery?.map(({ host }) => host) ?? [];
   const repeated = hosts.find((host, i) => hosts.indexOf(host) < i);
   if (repeated !== undefined) {
@@ -66,7 +61,8 @@ export async function initNode(
     paths,
     async (founder) => {
       const made = await createCluster(paths, { cluster, founder, founderName: nodeName });
-      if (setup) await (made.created ? savePendingSetup : checkRepeated)(paths, setup);
+      if (made.created) await savePendingSetup(paths, { ...(setup ?? NO_SETUP), isFounding: true });
+      else if (setup) await checkRepeated(paths, setup);
       return made;
     },
     passphraseFile,

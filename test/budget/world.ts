@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Api } from '../../src/api/api.ts';
 import { createNodeContext } from '../../src/api/core/context.ts';
+import { tryApprove } from '../../src/api/operations/roster-approvals.ts';
 import { Recorder } from '../../src/audit/recorder.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { authenticate } from '../../src/auth/authenticate.ts';
@@ -24,6 +25,7 @@ import { createAgent } from '../../src/frontends/ssh-agent/agent.ts';
 import { DirectService } from '../../src/net/direct/direct.ts';
 import { ConfigReloader } from '../../src/node/config-reload.ts';
 import { Node } from '../../src/node/node.ts';
+import type { Subject } from '../../src/roster/endorsement-rules.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { createLogger } from '../../src/system/log/log.ts';
@@ -74,6 +76,15 @@ export const http = (options: RequestOptions, body?: unknown): Promise<Reply> =>
     });
     sent.on('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
   });
+
+/** Records an owner's approval of a change. It may still need that of a second host. */
+export async function approve(
+  { node }: Host,
+  kind: Exclude<Subject['kind'], 'harden'>,
+  peer: string,
+): Promise<void> {
+  await tryApprove(node, { kind, peer: peer as PeerId }, 'owner');
+}
 
 export async function startHost(
   dir: string,
@@ -240,7 +251,8 @@ export class World {
       '/v1/invitations',
       { noVoter: true },
     );
-    await joinNode(join(this.#root, name), invitation);
+    const { peerId } = await joinNode(join(this.#root, name), invitation);
+    if (this.honest !== undefined) await approve(this.honest, 'admit', peerId);
     const host = await startHost(join(this.#root, name), name, this.clock);
     await until(`${name} is ready`, () => host.node.unready().length === 0);
     return host;

@@ -245,7 +245,7 @@ describe('a faulty observer', () => {
       },
       60_000,
     );
-    await removeMember(target(), observer, 120_000);
+    await removeMember(cluster.nodes, observer, 120_000);
     expect((await status()).term).toBeLessThan(term + 100);
   });
 });

@@ -34,7 +34,9 @@ describe.skipIf(whyNoDisk() !== undefined)('a member with a full disk', () => {
     mountDisk(node.dataDir, 'size=96m,mode=0700');
     full = node;
     await node.json(['join', invitation]);
-    await node.start();
+    node.spawn();
+    await cluster.approve(node);
+    await node.ready();
     await cluster.meshed();
     await put(node, 'before');
 

@@ -42,7 +42,7 @@ it.skipIf(!canFreeze())('a leader with a frozen disk steps aside, and returns', 
   run('mount', '-o', 'loop', image, disk);
   rmdirSync(join(disk, 'lost+found'));
   chmodSync(disk, 0o700);
-  await node.json(['join', invitation]);
+  const { peerId: peer } = await node.json<{ peerId: string }>(['join', invitation]);
   // The log is on the same disk, so that a blocking write of a line would freeze the whole daemon.
   const log = openSync(join(disk, 'daemon.log'), 'a', 0o600);
   const env = { ...process.env, ...node.env };
@@ -53,6 +53,7 @@ it.skipIf(!canFreeze())('a leader with a frozen disk steps aside, and returns', 
     daemon.kill('SIGKILL');
     await exit;
   };
+  await cluster.node(1).post('/v1/roster/approve', { change: 'admit', peer });
   const { peerId } = await until('it is ready', async () => {
     const now = await status(node);
     return now.ready && now;

@@ -14,7 +14,7 @@ import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/r
 import { testCsr } from '../ca/support.ts';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, run, runInProcess, type TestNode, until } from '../support/cluster.ts';
-import { haveVoters, sameRoster } from '../support/election.ts';
+import { haveVoters } from '../support/election.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 import { Users } from '../support/users.ts';
@@ -307,8 +307,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
       await haveVoters(cluster.nodes, i + 2);
     }
     users = await Users.init(cluster);
-    for (const node of [a, b]) await node.json(['harden', '--yes', 'lab']);
-    await sameRoster(cluster.nodes, ({ hardened }) => hardened === true);
+    await cluster.harden();
 
     // 2-of-3, with a history that ends in a rule change. It signs while any host is down.
     await create('two', [a, b]);

@@ -3,7 +3,7 @@
  * default ports, default data directories and real multicast.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
+import { approveAll, Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
 import { lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
 
@@ -28,6 +28,7 @@ describe.skipIf(missing !== undefined)('the LAN steps of the README', () => {
       lastStart = performance.now();
     }
     const five = hosts.first(5);
+    await approveAll(five);
     const meshed = await meshMs(five, lastStart);
     console.log(
       JSON.stringify({ bench: 'lan-mdns-mesh', ms_after_last_start: Math.round(meshed) }),

@@ -15,6 +15,7 @@ it('a host joins by invitation, and on removal is disconnected and learns the re
   try {
     await cluster.meshed();
     expect((await rosterOf(cluster.founder)).members).toHaveLength(7);
+    await cluster.second(cluster.node(2), 'remove', guest);
     await cluster.node(2).json(['roster', 'remove', guest.peerId]);
     await until('it knows', async () => /REMOVED_FROM_ROSTER|removed/.test(await guest.log()));
     for (const node of cluster.nodes.slice(0, 6)) {
@@ -38,6 +39,7 @@ it('P2, E8: after the leader is killed, its successor certifies changes and the 
   const second = await agreedLeader(rest);
   expect(second.term).toBeGreaterThan(first.term);
   const [asked] = rest;
+  await cluster.second(asked!, 'demote', first.node);
   await asked?.json(['roster', 'demote', first.node.peerId]);
   await first.node.start();
   await oneChain(five);

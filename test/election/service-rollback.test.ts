@@ -19,7 +19,6 @@ import {
   dov,
   entryAfter,
   epoch,
-  eve,
   fay,
   promote,
   recoveryAfter,
@@ -179,15 +178,5 @@ describe('simultaneous requests', () => {
       const entries = await Promise.all(voters.map((node) => node.roster.propose(change)));
       expect(entries.map(({ body }) => body.epoch)).toEqual([next, next, next]);
     }
-  });
-
-  it('to replace a host succeed on a non-voter too, if a voter removes the host', async () => {
-    lab = new ElectionLab(3, 5);
-    const nodes = await lab.start(4);
-    await lab.leader();
-    const alone = nodes[3]!.roster.ensureRemoved(eve.peerId);
-    await expect(alone).rejects.toMatchObject({ code: 'NOT_A_VOTER' });
-    await Promise.all(nodes.map(({ roster }) => roster.ensureRemoved(eve.peerId)));
-    for (const { roster } of nodes) expect(roster.view.statusOf(eve.peerId)).toBe('removed');
   });
 });

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Cluster, until } from '../support/cluster.ts';
-import { Hosts, invitationBy, meshMs, type Peer } from '../support/lan-hosts.ts';
+import { approveAll, Hosts, invitationBy, meshMs, type Peer } from '../support/lan-hosts.ts';
 import { MdnsHost } from '../support/mdns-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
@@ -29,6 +29,7 @@ describe.skipIf(missing !== undefined)('mDNS discovery', () => {
     for (const [i, INVITATION] of invitations.entries()) {
       await hosts.at(i + 1).type(steps('lan:member'), { INVITATION });
     }
+    await approveAll(three);
     await meshMs(three, performance.now());
 
     // Change the addresses, which invalidates those that the hosts have saved.

@@ -106,8 +106,10 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     const { signature } = await asked.json<Signed>(['sign', 'pair', ...message]);
     const checked = await other.cli(['verify', 'pair', ...message, '--signature', signature]);
     expect(checked.code).toBe(0);
+    await other.cli(['roster', 'demote', other.peerId]);
     const frozen = await asked.cli(['roster', 'demote', other.peerId, '--json']);
     expect(frozen.code, frozen.stdout).toBe(5);
+    for (const node of few) await node.json(['roster', 'deny', other.peerId]);
 
     for (let i = 0; i < 10; i++) {
       await sleep(TIMEOUT_MS / 4);
@@ -156,6 +158,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     const old = await steadyLeader(cluster.nodes);
     const rest = without([old.node]);
     const [spared] = rest;
+    await cluster.second(old.node, 'demote', spared!);
     const watch = new HeadWatch(cluster);
     await old.node.kill('SIGSTOP');
     let late: Promise<unknown>;
@@ -176,6 +179,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
 
     // The request is forwarded to the next leader or refused, but never committed in the old term.
     const outcome = await late;
+    for (const node of cluster.nodes) await node.post('/v1/roster/deny', { peer: spared?.peerId });
     const lead = await agreedLeader(cluster.nodes);
     // A leader that is asked to demote itself transfers leadership first.
     if (outcome instanceof Error || next.node !== spared) expect(lead).toEqual(next);

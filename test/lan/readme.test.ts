@@ -3,7 +3,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { until } from '../support/cluster.ts';
-import { Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
+import { approveAll, Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
 import { lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
 
@@ -31,6 +31,7 @@ describe.skipIf(missing !== undefined)('the steps without multicast', () => {
       lastStart = performance.now();
     }
     const five = hosts.first(5);
+    await approveAll([...five, observer]);
     const meshed = await meshMs([...five, observer], lastStart);
     console.log(
       JSON.stringify({ bench: 'lan-bootstrap-mesh', ms_after_last_start: Math.round(meshed) }),
@@ -49,6 +50,7 @@ describe.skipIf(missing !== undefined)('the steps without multicast', () => {
 
     const another = invitationIn(await hosts.at(0).type('bzzz invite'));
     await hosts.at(4).type(steps('several:second'), { INVITATION: another });
+    await approveAll(five, 7);
     await until('a second one on the same machine', async () => {
       const peers = await hosts.at(0).json<{ name: string; ready: boolean }[]>('peers');
       return peers.some(({ name, ready }) => name === 'second' && ready);

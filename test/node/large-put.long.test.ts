@@ -10,7 +10,7 @@ import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { contentPushRpc } from '../../src/dht/blocks/wire.ts';
 import { internalsOf } from '../../src/dht/kad/kad-internals.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
-import { type Host, startHost } from '../budget/world.ts';
+import { approve, type Host, startHost } from '../budget/world.ts';
 import { reserveWith } from '../support/small-disk.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 
@@ -45,7 +45,8 @@ beforeAll(async () => {
     const { invitation } = await first.call<{ invitation: string }>('POST', '/v1/invitations', {
       noVoter: true,
     });
-    await joinNode(join(dir, name), invitation);
+    const { peerId } = await joinNode(join(dir, name), invitation);
+    if (hosts[1]) await approve(hosts[1], 'admit', peerId);
     const { node } = await start(name);
     await vi.waitUntil(() => node.roster.status === 'member', WAIT);
   }

@@ -1,9 +1,11 @@
 /** Two real nodes in this process, with the roster of twenty years of weekly changes. */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { extendChain } from '../../src/roster/chain.ts';
+import { signEndorsement } from '../../src/roster/endorsement.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
 import { nextTurn, systemClock } from '../../src/system/system.ts';
 import { startHost } from '../budget/world.ts';
@@ -23,11 +25,18 @@ it('admits a host and creates a key after a weekly replacement', { timeout: 400_
   await initNode(join(root, 'old'), 'lab', 'old');
   const old = await start('old');
   await vi.waitUntil(() => old.node.leadership.election.isLeader, WAIT_MS);
+  await old.node.initialSetup.started;
   let { chain } = old.node.roster;
   for (let week = 0; week < WEEKS; week++) {
     const host = await testSigner(`host ${week}`);
-    for (const change of [admit(host, { name: `host-${week}` }), remove(host)])
-      chain = extendChain(chain, [entryAfter(chain, change, { by: [old.signer] })]).chain;
+    for (const change of [admit(host, { name: `host-${week}` }), remove(host)]) {
+      const { clusterId, head: prev } = chain.view;
+      const endorsements = [old.signer, host].map((by) =>
+        signEndorsement(clusterId, by, { prev, change }),
+      );
+      const entry = entryAfter(chain, change, { by: [old.signer], body: { endorsements } });
+      chain = extendChain(chain, [entry]).chain;
+    }
     await nextTurn();
   }
   await old.node.roster.extend(bytesOf(chain));

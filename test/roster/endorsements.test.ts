@@ -434,13 +434,22 @@ describe('a host', () => {
     expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
   });
 
-  it('does not harden the cluster while a member is offline', async () => {
+  it('hardens a cluster that has lost a member, which it could not remove before', async () => {
     const { a, b, facts } = await setUp(ORDINARY);
+    facts.offline = [cyd.peerId];
     await waits(a.endorsements.approve(HARDEN));
-    facts.offline = [dov.peerId];
-    await waits(b.endorsements.approve(HARDEN));
-    facts.offline = [];
     expect(await b.endorsements.approve(HARDEN)).toBe(HARDENED.view.epoch);
+  });
+
+  it('starts no change of the members before the cluster is hardened', async () => {
+    const { a, joinOf } = await setUp(ORDINARY);
+    const refusal = { code: 'REFUSED_BY_POLICY', hint: expect.stringContaining('bzzz harden') };
+    await expect(a.roster.propose(...joinOf(ada, eve))).rejects.toMatchObject(refusal);
+    for (const kind of ['admit', 'remove', 'promote', 'demote'] as const)
+      await expect(a.endorsements.approve({ kind, peer: ben.peerId })).rejects.toMatchObject(
+        refusal,
+      );
+    expect(a.roster.view.epoch).toBe(ORDINARY.view.epoch);
   });
 
   it('forgets an approval of hardening when a host joins that its operator has not seen', async () => {
@@ -467,7 +476,6 @@ describe('a host', () => {
       nowMs: 0,
       approvals: [],
       wouldPlan: () => false,
-      canHarden: () => false,
       hasAccessList: () => false,
     };
     const endorses = (who: Signer) =>

@@ -25,7 +25,6 @@ const [attic, cellar, shed, loft] = ['attic', 'cellar', 'shed', 'loft'] as [
 const factsOf = (changes: Partial<StepFacts> = {}, ...lost: readonly PeerId[]): StepFacts => ({
   self: attic,
   nameOf: String,
-  isHardened: true,
   hasUsers: true,
   hasRecoveryList: true,
   isSnapshotAutomatic: true,
@@ -73,7 +72,7 @@ const REJOINING = factsOf({
   keys: { ...keys, participants: [], needsUnlock: true },
   abstention: 'voter',
 });
-const ORDINARY = factsOf({ isHardened: false, hasRecoveryList: false }, shed);
+const PLAIN = factsOf({ hasUsers: false, hasRecoveryList: false }, shed);
 
 it('lists nothing for a host that is merely offline', () => {
   expect(remainingSteps(factsOf())).toMatchObject({ steps: [], absent: [], risks: [] });
@@ -116,7 +115,7 @@ describe('a restore', () => {
   it('ends with a snapshot or backups, unless the hosts save snapshots themselves', () => {
     const manual = factsOf({ isSnapshotAutomatic: false }, shed);
     expect(commandsOf(manual).at(-1)).toBe('attic$ sudo bzzz snapshot save FILE');
-    expect(commandsOf(ORDINARY)).toEqual([
+    expect(commandsOf(PLAIN)).toEqual([
       'attic$ bzzz invite',
       'the new host$ sudo bzzz join INVITATION',
       'attic,cellar$ sudo bzzz roster replace shed PEER-ID --no-wait',
@@ -169,7 +168,7 @@ describe('a replacement', () => {
 });
 
 it('prints only valid commands, and repeats them in warnings', async () => {
-  const steps = [RESTORING, REJOINING, ORDINARY].flatMap((facts) => remainingSteps(facts).steps);
+  const steps = [RESTORING, REJOINING, PLAIN].flatMap((facts) => remainingSteps(facts).steps);
   for (const command of steps.flatMap((step) => step.command ?? [])) {
     if (command.startsWith('scp ')) continue;
     const words = command.replace(/^(?:ssh -t \S+ )?(?:sudo )?bzzz | [<>]+ \S+$/g, '').split(' ');

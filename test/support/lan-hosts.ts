@@ -76,9 +76,13 @@ export class Host {
   }
 
   /** Queries the control socket directly. Unix sockets work across network namespaces. */
-  peers(): Promise<Peer[]> {
+  get control(): ControlClient {
     const socketPath = join(this.home, '.local/share/bzzz/control.sock');
-    return new ControlClient({ socketPath, timeoutMs: 5_000 }).call('GET', '/v1/peers');
+    return new ControlClient({ socketPath, timeoutMs: 10_000 });
+  }
+
+  peers(): Promise<Peer[]> {
+    return this.control.call('GET', '/v1/peers');
   }
 
   /** Kills the shell's entire process group. */
@@ -121,6 +125,30 @@ export class Hosts {
     this.lan.remove();
     rmSync(this.#root, { recursive: true, force: true });
   }
+}
+
+/** Approves the waiting hosts as a second operator would, until the cluster has `members` hosts. */
+export async function approveAll(hosts: readonly Host[], members = hosts.length): Promise<void> {
+  const isComplete = async ({ control }: Host): Promise<boolean> => {
+    const { peerId } = await control.invoke('GET /v1/status');
+    const roster = await control.invoke('GET /v1/roster');
+    const waiting = roster.pending?.filter(({ waitingFor }) => waitingFor[0] === peerId) ?? [];
+    await Promise.all(
+      waiting.map(({ host }) =>
+        control.call('POST', '/v1/roster/approve', {
+          json: { change: 'admit', peer: host?.peerId },
+        }),
+      ),
+    );
+    return roster.members.length >= members;
+  };
+  await until(
+    `${members} members`,
+    async () =>
+      (await Promise.all(hosts.map((host) => isComplete(host).catch(() => false)))).includes(true),
+    240_000,
+    200,
+  );
 }
 
 /** Returns the time in ms until each of `members` sees all the others as connected and ready. */

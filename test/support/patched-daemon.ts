@@ -32,18 +32,20 @@ export async function addPatchedDaemon(
   return node;
 }
 
-/** Removes a member from the roster. Retries, because a busy cluster may briefly have no leader. */
+/** Has the first two of some hosts remove a member. Retries, because there may briefly be no leader. */
 export const removeMember = (
-  by: TestNode,
+  [by, second]: readonly TestNode[],
   { peerId }: TestNode,
   timeoutMs?: number,
 ): Promise<true> =>
   until(
     'it is off the roster',
     async () => {
-      const { members } = await by.get<{ members: { peerId: string }[] }>('/v1/roster');
+      const { members } = await by!.get<{ members: { peerId: string }[] }>('/v1/roster');
       if (!members.some((member) => member.peerId === peerId)) return true;
-      await by.post('/v1/roster/remove', { peer: peerId });
+      await Promise.all(
+        [by, second].map((node) => node?.post('/v1/roster/remove', { peer: peerId })),
+      );
       return false;
     },
     timeoutMs,

@@ -18,12 +18,12 @@ import type { HostPair } from '../../mpc/replacement/plan.ts';
 import { checkMember } from '../../mpc/selection.ts';
 import { additionsOf, applyAdditions } from '../../node/new-hosts.ts';
 import type { Node } from '../../node/node.ts';
-import { endorsersOf } from '../../roster/endorsement.ts';
+import { endorsersOf, requireHardened } from '../../roster/endorsement.ts';
 import { matchesMember, resolvePreferring } from '../../roster/reference.ts';
 import { force, loss } from '../../schemas/schemas.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
-import { cancelRemoval, tryApprove } from './roster-approvals.ts';
+import { tryApprove } from './roster-approvals.ts';
 import { explainingRoster } from './roster-errors.ts';
 
 const badHosts = (message: string, hint: string): BzzzError =>
@@ -87,8 +87,8 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
 }
 
 /**
- * Removes the old hosts after their handover. In a hardened cluster, that takes effect once a second
- * owner has approved the replacement.
+ * Removes the old hosts after their handover. That takes effect once a second owner has
+ * approved the replacement.
  * @returns the hosts that were still members.
  */
 async function removeOldHosts(
@@ -104,12 +104,11 @@ async function removeOldHosts(
   const { roster, network, departures } = node;
   const isConnected = (peer: PeerId): number => Number(network.direct.connected().includes(peer));
   const members = hosts.map(({ old }) => old).filter((peer) => roster.view.members.has(peer));
+  if (members.length > 0) requireHardened(roster.view);
   // A lost host must not wait for the handover of another.
   for (const peer of members.toSorted((a, b) => isConnected(a) - isConnected(b))) {
     await departures.depart(peer, { force, signal, onProgress }, async () => {
-      if (roster.view.hardenedAt === undefined) await roster.ensureRemoved(peer);
-      else if (roster.view.members.has(peer))
-        await tryApprove(node, { kind: 'remove', peer }, caller);
+      if (roster.view.members.has(peer)) await tryApprove(node, { kind: 'remove', peer }, caller);
     });
   }
   return members;
@@ -200,8 +199,7 @@ const approveReplacement = operation({
     if (additions.length > 0) checkScope('owner', grant, 'admitting or listing a new host');
     await applyAdditions(node, hosts, additions);
     const { view, self } = node.roster;
-    const endorses =
-      grant === 'owner' && view.hardenedAt !== undefined && endorsersOf(view).includes(self);
+    const endorses = grant === 'owner' && endorsersOf(view).includes(self);
     const removed = endorses ? await removeOldHosts(node, hosts, call) : [];
     const approved = await replacements.approve(hosts, changes, { by: caller, reason });
     return { ...approved, ...(await node.departures.lossAfter(removed)) };
@@ -217,15 +215,14 @@ const denyReplacement = operation({
   audit: { action: 'replacement.deny', describe },
   body: s.denyReplacementRequest,
   response: s.replacement,
-  run: async ({ node }, { params: { id = '' }, body: { reason }, caller, grant }) => {
+  run: async ({ node }, { params: { id = '' }, body: { reason }, caller }) => {
     const { replacements } = memberParty(node);
     const hosts = replacements.hostsOf(id);
-    for (const { old } of hosts) cancelRemoval(node, grant, old);
-    if (node.roster.view.hardenedAt !== undefined)
-      for (const { old, new: added } of hosts) {
-        await node.endorsements.withdraw(old);
-        if (!node.roster.view.members.has(added)) await node.endorsements.withdraw(added);
-      }
+    for (const { old, new: added } of hosts) {
+      node.departures.cancel(old);
+      await node.endorsements.withdraw(old);
+      if (!node.roster.view.members.has(added)) await node.endorsements.withdraw(added);
+    }
     return replacements.deny(hosts, { by: caller, reason });
   },
 });

@@ -14,6 +14,7 @@ import { pause } from '../../base/pause.ts';
 import { unverifiedKey } from '../../mpc/api/responses.ts';
 import type { Node } from '../../node/node.ts';
 import { epochOfChange } from '../../roster/chain.ts';
+import { requireHardened } from '../../roster/endorsement.ts';
 import { peerOf, type Subject } from '../../roster/endorsement-rules.ts';
 import { rosterField } from '../../roster/fields.ts';
 import { resolveCurrentOrFormer } from '../../roster/reference.ts';
@@ -28,8 +29,8 @@ import { checkConfirmed } from './roster-history.ts';
 const WAIT = { ms: 6_000, pollMs: 100 } as const;
 
 /**
- * A user is valid on every host, and could approve for all of them. In a hardened cluster, that is
- * allowed only for an administrator who could also change the access list alone.
+ * A user is valid on every host, and could approve for all of them. That is allowed
+ * only for an administrator who could also change the access list alone.
  */
 const approvesForAll = ({ accessLists }: Node, grant: Grant): boolean =>
   loginOf(grant)?.user.admin === true && accessLists.current?.list.quorum === 1;
@@ -43,12 +44,11 @@ export function viewerOf(node: Node, grant: Grant): Viewer {
   return approvesForAll(node, grant) ? 'administrator' : 'user';
 }
 
-/** @throws UNAUTHORISED for a user who may not change the members of a hardened cluster. */
+/** @throws UNAUTHORISED for a user who may not change the members. */
 export function checkOperator(node: Node, grant: Grant): void {
-  if (loginOf(grant) === undefined || node.roster.view.hardenedAt === undefined) return;
-  if (approvesForAll(node, grant)) return;
+  if (loginOf(grant) === undefined || approvesForAll(node, grant)) return;
   throw new BzzzError('UNAUTHORISED', 'a user cannot change the members of this cluster', {
-    why: 'the cluster is hardened, and its access list needs more than one administrator',
+    why: 'only an administrator who can change the access list alone may approve for two hosts',
     hint: 'run the command on two hosts, without a login',
   });
 }
@@ -98,7 +98,7 @@ function newPeerId(text: string): PeerId {
 }
 
 const approveChange = operation({
-  summary: 'Approve a change of the members of a hardened cluster on behalf of this host',
+  summary: 'Approve a change of the members on behalf of this host',
   scope: 'operate',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
@@ -111,13 +111,13 @@ const approveChange = operation({
     checkOperator(node, grant);
     if (loginOf(grant) === undefined)
       checkScope('owner', grant, 'approving a change of the members');
+    requireHardened(node.roster.view);
     const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
     const isDone = (): boolean => stateOf(node, subject).state === 'done';
-    const isHardened = node.roster.view.hardenedAt !== undefined;
     const approve = async (): Promise<void> => {
-      if (!isHardened || !isDone()) await tryApprove(node, subject, caller);
+      if (!isDone()) await tryApprove(node, subject, caller);
     };
-    if (kind !== 'remove' || !isHardened) await approve();
+    if (kind !== 'remove') await approve();
     else await node.departures.depart(subject.peer, { force, signal, onProgress }, approve);
     const { clock } = node.deps;
     const end = clock.now() + WAIT.ms;
@@ -129,13 +129,6 @@ const approveChange = operation({
     };
   },
 });
-
-/**
- * Cancels a removal that waits for data. Only the owner can remove a host from an ordinary cluster,
- * so nobody else can cancel that. @returns whether there was one.
- */
-export const cancelRemoval = ({ roster, departures }: Node, grant: Grant, peer: PeerId): boolean =>
-  (grant === 'owner' || roster.view.hardenedAt !== undefined) && departures.cancel(peer);
 
 const withdrawApproval = operation({
   summary: "Withdraw this host's approval of a change of the members",
@@ -149,30 +142,14 @@ const withdrawApproval = operation({
   },
   body: s.rosterDenialRequest,
   response: s.rosterDenial,
-  run: async ({ node }, { body: { peer }, grant }) => {
+  run: async ({ node }, { body: { peer } }) => {
     const host = peer === undefined ? undefined : resolveAny(node, peer);
-    const isCanceled = host !== undefined && cancelRemoval(node, grant, host);
+    const isCanceled = host !== undefined && node.departures.cancel(host);
     const canceled = isCanceled ? ['remove' as const] : [];
     const withdrawn = await node.endorsements.withdraw(host);
     return { withdrawn: [...new Set([...canceled, ...withdrawn.map(({ kind }) => kind)])] };
   },
 });
-
-/** @throws CONFLICT. */
-function checkCanHarden({ accessLists, endorsements, network }: Node): void {
-  if (accessLists.current === undefined) {
-    throw new BzzzError('CONFLICT', 'a cluster without users cannot be hardened', {
-      why: 'its new keys will be guarded, so that only users can use them',
-      hint: 'run `bzzz access init` first',
-    });
-  }
-  const offline = endorsements.offlineMembers().map((peer) => network.names.reference(peer));
-  if (offline.length === 0) return;
-  throw new BzzzError('CONFLICT', `cannot harden the cluster without ${offline.join(', ')}`, {
-    why: 'every member must be online',
-    hint: 'start these hosts, or remove them with `bzzz roster remove HOST`',
-  });
-}
 
 const harden = operation({
   summary: 'Approve that, from now on, two hosts must approve each change of the members',
@@ -191,7 +168,6 @@ const harden = operation({
     checkConfirmed(node, body.confirm);
     const subject = { kind: 'harden' } as const;
     if (node.roster.view.hardenedAt === undefined) {
-      checkCanHarden(node);
       if (body.head !== undefined && body.head !== toHex(node.roster.view.head)) {
         throw new BzzzError('CONFLICT', 'the members have changed since you reviewed them', {
           hint: 'run the command again',

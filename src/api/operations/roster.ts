@@ -15,6 +15,7 @@ import { pause } from '../../base/pause.ts';
 import { haveVotersSynced } from '../../node/leader-tasks/voters.ts';
 import type { Node } from '../../node/node.ts';
 import { listToInherit } from '../../node/users/lists.ts';
+import { requireHardened } from '../../roster/endorsement.ts';
 import * as s from '../../schemas/schemas.ts';
 import { learnerOf, rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
@@ -61,7 +62,7 @@ async function awaitCaughtUp(node: Node, peer: PeerId, signal: AbortSignal): Pro
 }
 
 /**
- * Makes the operator's change. In a hardened cluster, that is this host's approval of it.
+ * Records this host's approval of a change, and makes the change if another host has approved it.
  * @throws APPROVAL_REQUIRED until a second host has approved it too.
  */
 async function applyChange(
@@ -72,7 +73,6 @@ async function applyChange(
   peer: PeerId,
 ): Promise<number> {
   const { roster, endorsements } = node;
-  if (roster.view.hardenedAt === undefined) return (await roster[kind](peer)).body.epoch;
   checkOperator(node, grant);
   return (await endorsements.approve({ kind, peer }, caller)) ?? roster.view.epoch;
 }
@@ -129,6 +129,7 @@ const removeMember = operation({
   body: s.removeMemberRequest,
   response: s.removed,
   run: async ({ node }, { body, grant, caller, signal, onProgress }) => {
+    requireHardened(node.roster.view);
     const peer = resolvePeer(node, body.peer);
     // Read this before the removal. Afterwards, no key lists the host as a share holder.
     const keysStillHeld = node.party.keysHeldBy(peer);
@@ -224,8 +225,9 @@ const createInvitation = operation({
     }
     // The API starts before libp2p listens, and an invitation must contain this host's addresses.
     await node.listening;
-    // A cluster from `init --admin` must be hardened before it has a second host.
+    // The founder hardens a new cluster while it starts.
     await node.initialSetup.started;
+    requireHardened(node.roster.view);
     const addresses = node.network.addresses();
     const accessList = listToInherit(node.accessLists);
     const login = loginOf(grant);
@@ -246,7 +248,7 @@ const createInvitation = operation({
       invitation: text,
       expiresAt: new Date(expiresAt).toISOString(),
       id,
-      ...(accessList && node.roster.view.hardenedAt && { hasAdmins: true as const }),
+      ...(accessList && { hasAdmins: true as const }),
       ...(node.party.protection.list.length > 0 && { hasRecoveryList: true as const }),
     };
   },

@@ -1,5 +1,5 @@
 /**
- * The commands of a hardened cluster: `harden`, `roster approve` and `roster deny`.
+ * The commands `roster approve`, `roster deny` and `harden`.
  * @module
  */
 import { counted, truncatedList } from '../../base/counted.ts';
@@ -95,9 +95,7 @@ export async function deny(context: Context, peer: string | undefined): Promise<
 
 const EFFECTS = `Once the cluster is hardened:
 - Two hosts, or one administrator, must approve every host that joins or is removed.
-- New keys and CAs are guarded, and a new TLS root has name constraints.
-- With a recovery list, snapshots and share rotation are on by default.
-- No host can run release 0.4 again.
+- Open invitations become invalid.
 This cannot be undone. Continue only if you recognize every peer ID above.
 `;
 
@@ -109,7 +107,7 @@ function unverifiedWarnings(keys: readonly UnverifiedKey[]): readonly string[] {
       const names = group.map(({ name }) => name);
       return `one compromised host could have forged ${counted(names.length, 'key')} with the former members ${holders}: ${truncatedList(names, MAX_KEY_NAMES)}`;
     }),
-    `clients of a hardened cluster refuse such a key if it is an owned key; ${UNVERIFIED_REMEDY}; --json lists all keys with their IDs`,
+    `clients refuse such a key if it is an owned key; ${UNVERIFIED_REMEDY}; --json lists all keys with their IDs`,
   ];
 }
 
@@ -143,7 +141,9 @@ export async function harden(
     await requireName(context, yes, { text: '', subject: 'cluster', names: [confirm] });
     result = await client.invoke('POST /v1/roster/harden', { json: { confirm, head } });
   }
-  const keys = await client.invoke('GET /v1/keys');
+  // A guard needs users.
+  const hasUsers = typeof (await client.invoke('GET /v1/access')).list === 'string';
+  const keys = hasUsers ? await client.invoke('GET /v1/keys') : [];
   const unguarded = keys.flatMap(({ name, guard, status }) =>
     guard || status === 'retired' ? [] : name,
   );

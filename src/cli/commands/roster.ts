@@ -51,7 +51,7 @@ async function roster(context: Context): Promise<void> {
         ['epoch', r.epoch],
         ['term', r.term],
         ['head', r.head],
-        ...(r.hardened ? [['hardened', 'yes'] as const] : []),
+        ...(r.hardened ? [] : [['hardened', 'no; run `sudo bzzz harden`'] as const]),
       ]) +
       '\n' +
       table(
@@ -149,7 +149,7 @@ export function addRoster(program: Command, act: Act): void {
     .action(act((context) => roster(context)));
   members
     .command('approve')
-    .description('Approve a host that wants to join a hardened cluster')
+    .description('Approve a host that wants to join')
     .examples('bzzz roster approve 12D3KooWQYhTNQdmr3ArTeUHRYzFg94BKyTkoWBDWez9kSCVe2Xo')
     .argument('<peer-id>', 'Full peer ID, as printed by `bzzz join` on the new host')
     .addHelpText(
@@ -262,11 +262,19 @@ completed recovery, run the command on every host with other voters or another e
     .action(act<RecoverOptions>((context, options) => recover(context, options)));
   program
     .command('harden')
-    .description('Require two hosts to approve each change of the members, and guard new keys')
+    .description('Make an older cluster require two hosts to approve each change of the members')
     .examples('bzzz harden', 'bzzz harden --yes lab')
     .option('--yes <cluster>', 'Skip the confirmation prompt by specifying the cluster name')
     .option('--cancel', "Withdraw this host's approval while it waits for a second host")
-    .addHelpText('after', '\nRun it on two persistent hosts. It cannot be undone.')
+    .addHelpText(
+      'after',
+      `
+A new cluster is hardened from the start. Any other admits and removes no hosts until you run
+this command on two persistent hosts, or on the only one. It cannot be undone.
+
+If only one of several persistent hosts is left, first exclude the lost ones on it with
+\`bzzz roster recover --voters HOST --from-epoch EPOCH --without LOST,...\` and the current epoch.`,
+    )
     .action(
       act<{ yes?: string; cancel?: boolean }>((context, options) => harden(context, options)),
     );

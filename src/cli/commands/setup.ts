@@ -48,7 +48,7 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
     const json = { cluster: config.cluster, nodeName, ...choices };
     made = await daemon.invoke('POST /v1/setup/init', { json });
-    if (choices.admins && made.created) await waitUntilHardened(daemon, context.signal);
+    if (made.created) await waitUntilHardened(daemon, context.signal);
   } else {
     if (config.cluster === undefined) {
       throw new BzzzError('BAD_USAGE', 'a cluster name is required', {
@@ -85,9 +85,7 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
     const isRunning =
       daemon !== undefined ||
       (!made.created && (await runningAs(context, made.peerId)) !== undefined);
-    const invite = choices.admins
-      ? `run ${bzzz('invite')} once for each other host`
-      : `run ${bzzz('invite')} to add another host`;
+    const invite = `run ${bzzz('invite')} to add another host`;
     return isRunning ? invite : `start the daemon with ${start}, then ${invite}`;
   });
 }
@@ -156,7 +154,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     );
   }
   const { parseInvitation } = await import('../../roster/invitation.ts');
-  const { accessList, hardened, token } = parseInvitation(text);
+  const { accessList, token } = parseInvitation(text);
   if (!isMember && admins && token.noVoter) {
     context.warn([
       'the invitation prevents this host from becoming a voter; unless you asked for that with --no-voter, treat the inviting host as compromised',
@@ -168,7 +166,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
       'note: the invitation includes an access list, whose users can log in to this host; review them with `bzzz user ls`\n',
     );
   }
-  if (!isMember && hardened && !(admins && recovery)) {
+  if (!isMember && hasUsers && !(admins && recovery)) {
     context.warn([
       admins
         ? "without --recovery, this host does not check the cluster's members; review them with `bzzz roster`"
@@ -198,10 +196,8 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
     context.warn([...list.warnings, ...(options.admin ? orderWarnings(recovery, list) : [])]);
   }
   await printNextStep(context, joined.dataDir, ({ bzzz, start }) => {
-    if (isAdmitted && hasUsers && hardened)
-      return `join any other hosts, then run ${bzzz('access link')} on two hosts that joined, and log in with both links`;
     if (isAdmitted && hasUsers)
-      return `join any other hosts, then run ${bzzz('access link')} for the link to log in with`;
+      return `join any other hosts, then run ${bzzz('access link')} on two hosts that joined, and log in with both links`;
     if (isAdmitted) return `run ${bzzz('roster')} to list the hosts in the cluster`;
     if (needsApproval) return approvalStep(joined.peerId, recovery !== undefined);
     const check = `run ${bzzz('status')} to check whether this host has ${admins ? 'accepted the cluster and ' : ''}been admitted`;
@@ -431,7 +427,7 @@ export function addSetup(program: Command, act: Act): void {
     )
     .option(
       '--admin <name=file>',
-      'Create a hardened cluster, with this administrator and SSH public key (can be repeated)',
+      'Add this administrator, with an SSH public key (can be repeated)',
       repeated,
     )
     .option(...RECOVERY);
@@ -450,7 +446,7 @@ export function addSetup(program: Command, act: Act): void {
     .argument('<invitation>', 'Invitation printed by `bzzz invite`, or - to read it from stdin')
     .option(
       '--admin <name=file>',
-      'Join only a hardened cluster with exactly these administrators and SSH public keys (can be repeated)',
+      'Join only a cluster with exactly these administrators and SSH public keys (can be repeated)',
       repeated,
     )
     .option(...RECOVERY)

@@ -133,6 +133,11 @@ export class LocalNode {
     this.peerId = status.peerId;
   }
 
+  /** Approves the admission of a started host, unless it is a member already. */
+  async approve({ peerId: peer }: LocalNode): Promise<void> {
+    await this.client.invoke('POST /v1/roster/approve', { json: { change: 'admit', peer } });
+  }
+
   signal(signal: NodeJS.Signals): void {
     this.#child?.signal(signal);
   }
@@ -268,14 +273,23 @@ export class LocalCluster {
     return founder;
   }
 
-  /** Invites and starts further hosts. Does not wait until they are ready. */
+  /** Invites, starts and approves further hosts. Does not wait until they are ready. */
   async join(founder: LocalNode, hosts: Readonly<Record<string, Role>>): Promise<void> {
-    await Promise.all(
+    const nodes = await Promise.all(
       Object.entries(hosts).map(([name, role]) => this.invite(founder, name, role)),
     );
+    await Promise.all(nodes.map((node) => node.waitFor('start', () => true)));
+    // The founder admits hosts alone until one of them is persistent.
+    const second = await eventually('waiting for a second host', async () => {
+      const { members } = await founder.client.invoke('GET /v1/roster');
+      const peerId = members.filter(({ role }) => role === 'persistent')[1]?.peerId;
+      return nodes.find((node) => node.peerId === peerId);
+    });
+    await second.ready();
+    await Promise.all(nodes.map((node) => second.approve(node)));
   }
 
-  /** Like `join`, for one host with its own settings and options of `bzzz join`. */
+  /** Invites and starts one host, with its own settings and options of `bzzz join`. */
   async invite(
     founder: LocalNode,
     name: string,

@@ -47,11 +47,11 @@ export async function runDev(
   const cluster = await LocalCluster.create('dev');
   try {
     context.inform('Starting three hosts...');
-    const start = hardened ? startHardened : startOrdinary;
+    const start = hardened ? startHardened : startWithoutUsers;
     const started = await Promise.race([start(cluster, port), signals.received]);
     if (typeof started === 'string') return await exitCodeOf({ code: null, signal: started });
     for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
-    if (hardened) context.inform('The cluster is hardened, and you are logged in to it as admin.');
+    if (hardened) context.inform('You are logged in to the cluster as admin.');
     if (file !== undefined) {
       context.inform(`${summary(cluster)}\nThe cluster is deleted when ${visible(file)} exits.`);
       process.umask(umask);
@@ -89,7 +89,7 @@ class Signals implements Disposable {
 }
 
 /** Starts the daemons, and returns the variables that point clients at the first one. */
-async function startOrdinary(cluster: LocalCluster, port: number): Promise<Variables> {
+async function startWithoutUsers(cluster: LocalCluster, port: number): Promise<Variables> {
   const founder = await cluster.createFounder({ httpListen: `127.0.0.1:${port}` });
   await cluster.join(founder, { node2: 'persistent', node3: 'persistent' });
   await cluster.waitForVoters();

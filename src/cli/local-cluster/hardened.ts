@@ -39,16 +39,11 @@ export async function startHardened(cluster: LocalCluster, port: number): Promis
   const listenOn = async (given = 0) => ({ listen: `127.0.0.1:${given || (await stablePort())}` });
 
   const founder = await cluster.createFounder(await listenOn(port), choices);
-  await eventually(
-    'hardening the cluster',
-    async () => (await founder.client.invoke('GET /v1/roster')).hardened || undefined,
-  );
   const second = await cluster.invite(founder, HOSTS[1], 'persistent', await listenOn(), choices);
   await second.ready();
   const third = await cluster.invite(founder, HOSTS[2], 'persistent', await listenOn(), choices);
   await third.waitFor('start', () => true);
-  const json = { change: 'admit', peer: third.peerId } as const;
-  await second.client.invoke('POST /v1/roster/approve', { json });
+  await second.approve(third);
   await cluster.waitForVoters();
 
   const links = await eventually('waiting for the links of all hosts', async () => {

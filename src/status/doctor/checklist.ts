@@ -64,16 +64,6 @@ const argumentFor = (keys: Named): string => (keys.length === 1 ? namesOf(keys) 
 const hostsWith = ({ hosts }: ChecklistFacts, gap: HostGap): readonly ChecklistHost[] =>
   hosts.filter(({ gaps }) => gaps?.includes(gap));
 
-function hardening({ isHardened, accessList, hosts }: ChecklistFacts): Note | undefined {
-  if (isHardened) return undefined;
-  const first = accessList === undefined ? 'create an access list, then ' : '';
-  return {
-    id: 'not-hardened',
-    text: 'the cluster is not hardened, so one compromised voter can admit and remove hosts',
-    remedy: `${first}run \`sudo bzzz harden\`${hosts.length > 1 ? ' on two hosts' : ''}`,
-  };
-}
-
 function administrators({ accessList, hasAccessProblem }: ChecklistFacts): Note | undefined {
   if (accessList === undefined) {
     if (hasAccessProblem) return undefined;
@@ -103,7 +93,7 @@ function workloads({ accessList }: ChecklistFacts): Note | undefined {
   };
 }
 
-/** In an ordinary cluster, `not-hardened` reports the cause, and `harden` lists the keys. */
+/** Before the hardening, `not-hardened` reports the cause, and `harden` lists the keys. */
 function origins({ unverifiedKeys: keys, isHardened }: ChecklistFacts): Note | undefined {
   if (!isHardened || keys.length === 0) return undefined;
   const holders = [...new Set(keys.flatMap((key) => key.holders))].sort();
@@ -115,12 +105,12 @@ function origins({ unverifiedKeys: keys, isHardened }: ChecklistFacts): Note | u
   };
 }
 
-function guards({ keys, isHardened }: ChecklistFacts): Note | undefined {
+function guards({ keys, accessList }: ChecklistFacts): Note | undefined {
   const unguarded = keys.filter(({ isGuarded }) => !isGuarded);
   if (unguarded.length === 0) return undefined;
   return {
     id: 'key-unguarded',
-    ...(isHardened && { level: 'warning' }),
+    ...(accessList && { level: 'warning' }),
     text: `${keysAre(unguarded)} not guarded, so a host needs no user's consent to use ${unguarded.length === 1 ? 'it' : 'them'}`,
     remedy: `give its users permission, then run \`sudo bzzz key rules ${argumentFor(unguarded)} --guard\` on a threshold of the key's holders`,
   };
@@ -186,7 +176,6 @@ const hostRule =
 /** Most important first. */
 const RULES: readonly ChecklistRule[] = [
   workloads,
-  hardening,
   origins,
   administrators,
   guards,

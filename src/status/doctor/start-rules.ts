@@ -199,7 +199,7 @@ export const START_RULES: readonly Rule[] = [
       const isNowhere = daemon === undefined || ['none', 'stale'].includes(daemon.is);
       if (!isNowhere || node !== undefined || daemon?.hasNode === true) return NONE;
       const remedy =
-        'to create a hardened cluster, run `bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` (a trial needs only --cluster); ' +
+        'to create a cluster, run `bzzz init --cluster NAME --admin USER=KEY.pub --recovery LIST` (a trial needs only --cluster); ' +
         'to join one, run `bzzz join INVITATION`; to use a cluster from this machine, run `bzzz login LINK` instead';
       return advise('this host is not a member of a cluster yet', `${remedy}; ${IF_SET_UP_BEFORE}`);
     },

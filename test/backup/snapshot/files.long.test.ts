@@ -22,7 +22,7 @@ import { systemRandom } from '../../../src/system/system.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
-import { type Host, startHost } from '../../budget/world.ts';
+import { approve, type Host, startHost } from '../../budget/world.ts';
 import { digest, randomContent } from '../../dht/blocks-support.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -118,17 +118,18 @@ beforeAll(async () => {
   await initNode(join(dir, 'a'), 'lab', 'a');
   a = await start('a');
   await until(() => a.node.leadership.election.isLeader);
-  const admit = async (name: string): Promise<Host> => {
+  const admit = async (name: string, second?: Host): Promise<Host> => {
     const { invitation } = await a.call<{ invitation: string }>('POST', '/v1/invitations', {
       noVoter: true,
     });
-    await joinNode(join(dir, name), invitation);
+    const { peerId } = await joinNode(join(dir, name), invitation);
+    if (second) await approve(second, 'admit', peerId);
     const host = await start(name);
     await until(() => host.node.roster.status === 'member');
     return host;
   };
   b = await admit('b');
-  c = await admit('c');
+  c = await admit('c', b);
   await synced();
 }, 120_000);
 

@@ -77,8 +77,7 @@ const rosterChange =
     await makeLeader(c, c[leader]);
     const removeSpares = async (): Promise<void> => {
       for (const peer of c.ben.node.roster.view.members.keys())
-        if (c.hosts.every(({ peerId }) => peerId !== peer))
-          await c.ben.call('POST', '/v1/roster/remove', { peer });
+        if (c.hosts.every(({ peerId }) => peerId !== peer)) await services.remove(c.ben, peer);
     };
     return repeatable(
       () => services.admitSpare(c.ben).then(removeSpares),

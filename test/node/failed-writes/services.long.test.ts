@@ -6,9 +6,11 @@
  * By default, later commits are sampled, and the kinds of failure take turns. `FAILED_WRITES=all`
  * runs every kind at every commit.
  */
+
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { KeyValueOp } from '../../../src/base/ports.ts';
 import type { Store } from '../../../src/storage/store.ts';
+import { approve } from '../../budget/world.ts';
 import { Cluster } from '../../sim/messages/cluster.ts';
 import { Services } from '../../sim/messages/services.ts';
 import { type Failure, failCommits } from '../../support/failing-database.ts';
@@ -154,9 +156,12 @@ async function run(trial: Trial, fault: Fault, start: Start): Promise<boolean> {
 beforeAll(async () => {
   await cluster.start('persistent');
   for (const { peerId: peer } of [cluster.ben, cluster.mallory])
-    await cluster.until('a promotion', () =>
-      cluster.ada.call('POST', '/v1/roster/promote', { peer }),
-    );
+    await cluster.until('a promotion', async () => {
+      if (cluster.ada.node.roster.view.voters.includes(peer)) return true;
+      await approve(cluster.ben, 'promote', peer);
+      await approve(cluster.ada, 'promote', peer);
+      return false;
+    });
   await services.setUp(cluster.hosts, true);
 }, 300_000);
 afterAll(() => cluster.stop(), 300_000);

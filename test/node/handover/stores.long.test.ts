@@ -9,7 +9,7 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import { firstAccessList } from '../../../src/storage/pending-setup.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { contentLocation } from '../../../src/ucxl/locations.ts';
-import { type Host, startHost } from '../../budget/world.ts';
+import { approve, type Host, startHost } from '../../budget/world.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -85,8 +85,11 @@ afterAll(async () => {
   await rm(dir, { recursive: true, force: true });
 });
 
-const remove = (host: Host, force?: true): Promise<object> =>
-  founder.call('POST', '/v1/roster/remove', { peer: host.peerId, force });
+/** Of two hosts, each must approve. */
+async function remove(host: Host, force?: true): Promise<object> {
+  await approve(host, 'remove', host.peerId);
+  return founder.call('POST', '/v1/roster/remove', { peer: host.peerId, force });
+}
 
 it('leaves the others its versions, contents, blocks, keep statements and journal', async () => {
   const host = await admit('leaves');

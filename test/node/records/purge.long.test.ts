@@ -20,7 +20,7 @@ import { systemRandom as random } from '../../../src/system/system.ts';
 import { readAll } from '../../../src/ucxl/content.ts';
 import { contentLocation } from '../../../src/ucxl/locations.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
-import { type Host, startHost } from '../../budget/world.ts';
+import { approve, type Host, startHost } from '../../budget/world.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger as log } from '../../support/world.ts';
 
@@ -114,16 +114,17 @@ beforeAll(async () => {
   await initNode(join(dir, 'a'), 'lab', 'a');
   a = await start('a');
   await vi.waitUntil(() => a.node.leadership.election.isLeader, WAIT);
-  const admit = async (name: string): Promise<Host> => {
+  const admit = async (name: string, second?: Host): Promise<Host> => {
     const body = { noVoter: true };
     const { invitation } = await a.call<{ invitation: string }>('POST', '/v1/invitations', body);
-    await joinNode(join(dir, name), invitation);
+    const { peerId } = await joinNode(join(dir, name), invitation);
+    if (second) await approve(second, 'admit', peerId);
     const host = await start(name);
     await vi.waitUntil(() => host.node.roster.status === 'member', WAIT);
     return host;
   };
   b = await admit('b');
-  c = await admit('c');
+  c = await admit('c', b);
   await synced();
 }, 120_000);
 

@@ -180,7 +180,6 @@ export class Hosts {
         join,
         tokenStatus: join && this.#tokenStatus(host, join, approvals),
         wouldPlan: (one) => this.#wouldPlan(host, one),
-        canHarden: () => true,
         hasAccessList: () => true,
       });
     if (!isWilling) return undefined;

@@ -16,7 +16,7 @@ import { GossipService } from '../../../src/net/gossip.ts';
 import { ProtocolViolations } from '../../../src/net/members/violations.ts';
 import type { Role } from '../../../src/roster/types.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
-import { type Host, startHost } from '../../budget/world.ts';
+import { approve, type Host, startHost } from '../../budget/world.ts';
 import { testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
 
@@ -236,7 +236,8 @@ export class Cluster {
     const { invitation } = await this.ada.call<{ invitation: string }>('POST', '/v1/invitations', {
       role,
     });
-    await joinNode(join(this.#root, name), invitation);
+    const { peerId } = await joinNode(join(this.#root, name), invitation);
+    if (name !== 'ben') await approve(this.ben, 'admit', peerId);
     await this.#run(name);
     await this.until(`${name} is ready`, () => this.#host(name).node.unready().length === 0);
   }

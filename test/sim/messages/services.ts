@@ -10,10 +10,11 @@ import { toBase64 } from '../../../src/base/base64.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
+import { signEndorsement } from '../../../src/roster/endorsement.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
 import { hex } from '../../budget/row.ts';
-import { type Host, http } from '../../budget/world.ts';
+import { approve, type Host, http } from '../../budget/world.ts';
 import { testCsr } from '../../ca/support.ts';
 import { testSigner } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
@@ -89,8 +90,7 @@ export class Services {
       await election.transfer(to.peerId, { force: true });
     },
     'roster change': async (host) => {
-      const peer = await this.admitSpare(host);
-      await host.call('POST', '/v1/roster/remove', { peer });
+      await this.remove(host, await this.admitSpare(host));
     },
     signing: (host) => this.#sign(host, 'release'),
     'ECDSA signing': (host) => this.#sign(host, 'wallet'),
@@ -164,8 +164,21 @@ export class Services {
   async admitSpare({ node }: Host): Promise<PeerId> {
     const { peerId: peer } = await testSigner(this.#unique());
     const change = { kind: 'admit', peer, role: 'persistent', noVoter: false } as const;
-    await node.leadership.election.propose(change);
+    const { clusterId, head: prev } = node.roster.view;
+    const { ada, ben } = this.#cluster;
+    const endorsements = [ada, ben].map(({ signer }) =>
+      signEndorsement(clusterId, signer, { prev, change }),
+    );
+    await node.leadership.election.propose(change, undefined, endorsements);
     return peer;
+  }
+
+  /** Removes a member through `host`, with the approval of the other honest host. */
+  async remove(host: Host, peer: PeerId): Promise<void> {
+    const { ada, ben } = this.#cluster;
+    await approve(host === ada ? ben : ada, 'remove', peer);
+    if (host.node.roster.view.members.has(peer))
+      await host.call('POST', '/v1/roster/remove', { peer });
   }
 
   /**

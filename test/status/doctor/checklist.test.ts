@@ -7,9 +7,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { User } from '../../../src/access/types.ts';
 import type { HostGap } from '../../../src/net/diagnostics/types.ts';
 import { hostGaps } from '../../../src/node/host-gaps.ts';
-import { type Chain, extendChain } from '../../../src/roster/chain.ts';
-import { signEndorsement } from '../../../src/roster/endorsement.ts';
-import { chainAt, planRollback } from '../../../src/roster/rollback.ts';
 import {
   type ChecklistFacts,
   type ChecklistKey,
@@ -17,7 +14,6 @@ import {
 } from '../../../src/status/doctor/checklist.ts';
 import { notesOf } from '../../../src/status/doctor/notes.ts';
 import { admin, firstList, user } from '../../access/support.ts';
-import { ada, chainWith, entryAfter, recoveryAfter } from '../../roster/support.ts';
 import { running } from './facts.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];
@@ -71,8 +67,6 @@ it.each<[string, Partial<ChecklistFacts>, RegExp]>([
     },
     /log in as ci, .* `bzzz user edit ci --remove-credential https:..ci.test --issuer /,
   ],
-  ['not-hardened', { isHardened: false }, /\| run `sudo bzzz harden` on two hosts$/],
-  ['not-hardened', { isHardened: false, unverifiedKeys: [{ name: 'a', holders: ['x'] }] }, /./],
   [
     'key-unverified',
     { unverifiedKeys: ['b', 'a'].map((name) => ({ name, holders: ['mole'] })) },
@@ -122,34 +116,19 @@ it.each<[string, Partial<ChecklistFacts>, RegExp]>([
   expect(lines(changes)[0]).toMatch(text);
 });
 
-it('reports not-hardened again after a roster rollback to before the hardening', () => {
-  const ordinary = chainWith([]);
-  const change = { kind: 'harden' } as const;
-  const { clusterId, head: prev } = ordinary.view;
-  const body = { endorsements: [signEndorsement(clusterId, ada, { prev, change })] };
-  const hardened = extendChain(ordinary, [entryAfter(ordinary, change, { body })]).chain;
-  const ids = ({ view }: Chain) =>
-    lines({ isHardened: view.hardenedAt !== undefined }).map((line) => line.split(' | ')[0]);
-  /** The notes while the rollback is pending, and once it is complete. */
-  function afterRollback(fromEpoch: number) {
-    const request = { fromEpoch, voters: [ada.peerId], without: [], readmit: [] };
-    const pending = planRollback(hardened, ada.peerId, request).chain;
-    const recovery = recoveryAfter(chainAt(hardened, fromEpoch), [ada]);
-    return [pending, extendChain(pending, [recovery]).chain].map(ids);
-  }
-  expect(ids(hardened)).toEqual([]);
-  expect(afterRollback(ordinary.view.epoch)).toEqual([['not-hardened'], ['not-hardened']]);
-  expect(afterRollback(hardened.view.epoch)).toEqual([[], []]);
+it('leaves the unverified keys to `bzzz harden` until the cluster is hardened', () => {
+  expect(lines({ isHardened: false, unverifiedKeys: [{ name: 'a', holders: ['x'] }] })).toEqual([]);
 });
 
 it.each([true, false])(
-  'warns of an unguarded key only if hardened (%s), unless ignored',
-  (isHardened) => {
+  'warns of an unguarded key only if there are users (%s), unless ignored',
+  (hasUsers) => {
+    const accessList = hasUsers ? SAFE.accessList : undefined;
     const keys = [key('open', { isGuarded: false })];
-    const { node } = running({ checklistNotes: checklistNotes({ ...SAFE, isHardened, keys }) });
+    const { node } = running({ checklistNotes: checklistNotes({ ...SAFE, accessList, keys }) });
     const warnings = (...ignored: 'key-unguarded'[]) =>
       notesOf(node!, ignored).flatMap(({ id, level }) => (level ? id : []));
-    expect(warnings()).toEqual(isHardened ? ['key-unguarded'] : []);
+    expect(warnings()).toEqual(hasUsers ? ['key-unguarded'] : []);
     expect(warnings('key-unguarded')).toEqual([]);
   },
 );
@@ -175,9 +154,9 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
   };
   const notes = checklistNotes(facts);
   expect(notes.map(({ id }) => id)).toEqual([
-    ...['not-hardened', 'no-access-list', 'key-unguarded', 'no-recovery-keys', 'no-passphrase'],
+    ...['no-access-list', 'key-unguarded', 'no-recovery-keys', 'no-passphrase'],
   ]);
-  expect(notes[2]?.text).toContain(' and 990 more)');
+  expect(notes[1]?.text).toContain(' and 990 more)');
   const reversed = { keys: facts.keys.toReversed(), hosts: facts.hosts.toReversed() };
   expect(checklistNotes({ ...facts, ...reversed })).toEqual(notes);
 });

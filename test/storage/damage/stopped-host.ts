@@ -19,7 +19,7 @@ import {
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { systemClock } from '../../../src/system/system.ts';
 import { readAll, streamOf } from '../../../src/ucxl/content.ts';
-import { type Host, startHost } from '../../budget/world.ts';
+import { approve, type Host, startHost } from '../../budget/world.ts';
 import { until } from '../../net/support.ts';
 import { testRandom } from '../../support/world.ts';
 import { contentsOf, copyDir, filesIn, flip, hashOf, rowsOf, withStore } from './files.ts';
@@ -74,6 +74,7 @@ export async function createHosts(
       const holders = { threshold: 2, participants: [host.peerId, peer.peerId] };
       await call('POST', '/v1/keys', { name: 'release', suite: 'ed25519', ...holders });
       await call('POST', '/v1/ca', { name: 'ca', names: ['*.lab'], ...holders });
+      await approve(peer, 'promote', peer.peerId);
       await call('POST', '/v1/roster/promote', { peer: peer.peerId });
       if (!hasSnapshot) return;
       mkdirSync(join(dir, 'snapshots'), { recursive: true });

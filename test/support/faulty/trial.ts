@@ -155,7 +155,7 @@ async function named(nodes: readonly TestNode[], { peerId }: TestNode): Promise<
 async function removed(nodes: readonly TestNode[], member: TestNode): Promise<number> {
   writeFileSync(join(member.home, 'lie'), '');
   const began = performance.now();
-  await removeMember(nodes[0]!, member);
+  await removeMember(nodes, member);
   await until('nobody is connected to it', async () => {
     const seen = await Promise.all(
       nodes.map((node) => node.get<{ peerId: string; connected: boolean }[]>('/v1/peers')),
