@@ -32,13 +32,6 @@ services:
     depends_on:
       founding: { condition: service_completed_successfully }
 
-  # Creates one invitation for party-2 and party-3, which join as soon as the file exists.
-  inviting-parties:
-    <<: [*once, *host]
-    command: ["invite", "--hosts=2", "--out=/run/bzzz/invitation"]
-    volumes: ["party-1:/var/lib/bzzz", "invitations:/run/bzzz"]
-    depends_on: [party-1]
-
   party-2:
     <<: *host
     hostname: party-2
@@ -47,22 +40,39 @@ services:
   party-3:
     <<: *host
     hostname: party-3
+    environment:
+      <<: *settings
+      BZZZ_INVITATION_FILE: /run/bzzz/for-persistent
     volumes: ["party-3:/var/lib/bzzz", "invitations:/run/bzzz:ro"]
 
   # The bootstrap host holds no key shares. You can remove it after all other hosts have joined.
-  inviting-bootstrap:
-    <<: [*once, *host]
-    command: ["invite", "--role=observer", "--out=/run/bzzz/for-bootstrap"]
-    volumes: ["party-1:/var/lib/bzzz", "invitations:/run/bzzz"]
-    depends_on: [party-1]
-
   bootstrap:
     <<: *host
     hostname: bootstrap
     environment:
       <<: *settings
-      BZZZ_INVITATION_FILE: /run/bzzz/for-bootstrap
+      BZZZ_INVITATION_FILE: /run/bzzz/for-observer
     volumes: ["bootstrap:/var/lib/bzzz", "invitations:/run/bzzz:ro"]
+
+  # Acts as two operators: party-1 invites each host, and party-2 approves the later invitations.
+  # A host joins as soon as its file exists.
+  inviting:
+    <<: [*once, *host]
+    entrypoint: ["tini", "--", "sh", "-ec"]
+    command:
+      - |
+        cd /run/bzzz
+        [ -e invitation ] || bzzz invite --out invitation
+        until bzzz status --ready --data-dir /srv/node >/dev/null 2>&1; do sleep 1; done
+        for role in persistent observer; do
+          [ -e for-$$role ] && continue
+          bzzz invite --role $$role --out next
+          id=$$(bzzz invite ls --quiet | tail -n 1)
+          bzzz invite approve $$id --from party-1 --role $$role --data-dir /srv/node
+          mv next for-$$role
+        done
+    volumes: ["party-1:/var/lib/bzzz", "party-2:/srv", "invitations:/run/bzzz"]
+    depends_on: [party-1, party-2]
 
 volumes:
   party-1:

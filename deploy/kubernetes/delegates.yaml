@@ -1,5 +1,6 @@
 # Delegates keep key shares in memory for a few minutes and have no persistent volume (see
 # docs/concepts/threshold-signing.md). Each pod joins as a new host and leaves the cluster when it stops.
+# The pods need no operator, because a second host has approved their invitation (`bzzz invite approve`).
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,6 +1,7 @@
 # An example of the Secret that docs/how-to/containers.md creates with `kubectl create secret`. It
 # contains two invitations from `bzzz invite --hosts N`: one for the persistent hosts and one for the
-# delegates. Anyone who can read this Secret can join the cluster.
+# delegates. Once a second host has approved them with `bzzz invite approve`, anyone who can read this
+# Secret can join the cluster.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -6,6 +6,7 @@
  * | --------------- | --------------------------------------------------------------------------- |
  * | harden          | its operator has approved it                                                |
  * | admit           | the peer signed the request, and the host invited it or its operator agreed |
+ * |                 | to that peer, or to its invitation (see {@link hostsLeft})                  |
  * | remove          | its operator has approved it, or its own rollback excludes the peer         |
  * | promote, demote | its operator has approved it, or it would plan that change as the leader    |
  * | a placeholder   | its own rollback has dropped that peer (exclusions.ts)                      |
@@ -15,7 +16,7 @@
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
+import { equalBytes, toHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { type Chain, hasEntry } from './chain.ts';
@@ -27,6 +28,8 @@ import type { TokenStatus } from './invitation-wire.ts';
 import { decideJoin } from './join-rules.ts';
 import type { JoinRequest } from './join-wire.ts';
 import { placeholderId } from './membership.ts';
+import { seriesOf } from './tickets.ts';
+import type { Role } from './types.ts';
 
 /** What an operator can approve. The peer's join request supplies the rest of an admission. */
 export type Subject =
@@ -43,6 +46,20 @@ export interface Approval {
   readonly expiresAt: number;
   /** The caller that approved, such as `login ada`. Release 0.5 did not store it. */
   readonly by?: string;
+}
+
+/**
+ * An operator's approval of another host's invitation. The inviter can sign any number of tickets
+ * with any role and expiry, so the approval has its own limits for all three.
+ */
+export interface InvitationApproval extends Pick<Approval, 'epoch' | 'head' | 'expiresAt'> {
+  /** The ID of any of its tickets, in hex. */
+  readonly id: string;
+  /** Every member sees the ID, and could sign a ticket with it. */
+  readonly issuer: PeerId;
+  readonly role: Role;
+  /** The most hosts that may join with the invitation, including those that already have. */
+  readonly hosts: number;
 }
 
 export const APPROVAL_MS = 24 * 3_600_000;
@@ -77,21 +94,45 @@ export function isInForce(chain: Chain, approval: Approval, nowMs: number): bool
 }
 
 /**
+ * How many more hosts an approved invitation may admit. The roster counts them, and an endorsement is
+ * valid for one roster only, so simultaneous requests cannot exceed the number. A recovery or a
+ * rollback ends the approval, and so does the inviter's departure.
+ */
+export function hostsLeft(chain: Chain, approval: InvitationApproval, nowMs: number): number {
+  const { id, issuer, hosts, epoch, head, expiresAt } = approval;
+  const { members, invitations, recoveries } = chain.membership;
+  const hasEnded =
+    nowMs >= expiresAt ||
+    !hasEntry(chain, epoch, head) ||
+    recoveries.some((recovery) => recovery > epoch) ||
+    (members.get(issuer)?.since ?? Infinity) > epoch;
+  if (hasEnded) return 0;
+  const used = [...invitations.keys()].filter((other) => seriesOf(other) === seriesOf(id));
+  return Math.max(0, hosts - used.length);
+}
+
+/**
  * Whether the operator's approval covers a join request. A host that was admitted after the approval
  * may be the same machine under a second peer ID, and would be the other endorser. So that host
  * cannot be the inviter, and as the leader it cannot be trusted to check for a revocation.
  * @returns `if-open` if the inviter must confirm to this host that the invitation is still open.
  */
 export function approvalOfJoin(
-  { peer, issuer }: JoinRequest,
-  { chain, approvals, nowMs }: Pick<EndorserFacts, 'chain' | 'approvals' | 'nowMs'>,
+  { peer, issuer, token }: JoinRequest,
+  facts: Pick<EndorserFacts, 'chain' | 'approvals' | 'approvedInvitations' | 'nowMs'>,
 ): 'given' | 'if-open' | 'none' {
+  const { chain, approvals, approvedInvitations, nowMs } = facts;
+  const covers = (one: InvitationApproval): boolean =>
+    one.issuer === issuer &&
+    seriesOf(one.id) === seriesOf(toHex(token.id)) &&
+    one.role === token.role &&
+    hostsLeft(chain, one, nowMs) > 0;
   const approval = approvals.find(
     (one) => isSameSubject(one.subject, { kind: 'admit', peer }) && isInForce(chain, one, nowMs),
   );
   const inviter = chain.membership.members.get(issuer);
   if (approval === undefined || inviter === undefined || inviter.since > approval.epoch)
-    return 'none';
+    return approvedInvitations.some(covers) ? 'if-open' : 'none';
   const later = chain.links.slice(approval.epoch);
   return later.some(({ entry }) => entry.body.change.kind === 'admit') ? 'if-open' : 'given';
 }
@@ -102,6 +143,7 @@ export interface EndorserFacts {
   /** Unix time in ms. */
   readonly nowMs: number;
   readonly approvals: readonly Approval[];
+  readonly approvedInvitations: readonly InvitationApproval[];
   /** The request of the peer to admit, whose signatures have been verified. */
   readonly join?: JoinRequest | undefined;
   /** The status of that request's invitation, if this host issued it or has asked its issuer. */

@@ -20,6 +20,7 @@ import { messageCodec, rpc } from '../base/rpc.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { Task, Timer } from '../base/task.ts';
 import {
+  endorsersOf,
   needsEndorsements,
   openEndorsement,
   type Proposal,
@@ -32,6 +33,7 @@ import {
   type Approval,
   approvalOfJoin,
   hasGenuineAnchors,
+  type InvitationApproval,
   isInForce,
   isRequested,
   isSameSubject,
@@ -49,6 +51,7 @@ import {
 } from './entry.ts';
 import { blockedMembers } from './exclusions.ts';
 import { rosterField } from './fields.ts';
+import { InvitationApprovals } from './invitation-approvals.ts';
 import type { InvitationStore } from './invitation-store.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
 import { INVITATION_TOPIC } from './join.ts';
@@ -159,6 +162,7 @@ interface Applicant {
 }
 
 export class Endorsements {
+  readonly approvedInvitations: InvitationApprovals;
   readonly #deps: EndorsementsDeps;
   readonly #writes = new SerialQueue();
   readonly #task: Task;
@@ -172,6 +176,7 @@ export class Endorsements {
   /** Registers the handler, so create it before the network starts. */
   constructor(deps: EndorsementsDeps) {
     this.#deps = deps;
+    this.approvedInvitations = new InvitationApprovals(deps);
     this.#oustTimer = new Timer(deps.clock);
     this.#task = new Task(deps.clock, async ({ wait, signal }) => {
       while (await wait((await this.#proposeApproved(signal)) ? PROPOSE_MS : undefined));
@@ -195,6 +200,7 @@ export class Endorsements {
         'skipped corrupt approvals of membership changes',
       );
     }
+    await this.approvedInvitations.load();
     this.#unsubscribe = roster.onChange(() => this.#task.wake());
     this.#task.start();
   }
@@ -234,13 +240,7 @@ export class Endorsements {
     const change = changeOf(subject);
     if (subject.kind !== 'harden') requireHardened(view);
     checkChange(membership, genesis.policy, change, undefined);
-    const { endorsers } = quorumFor(membership, change);
-    if (!endorsers.includes(roster.self)) {
-      throw new BzzzError('REFUSED_BY_POLICY', 'this host cannot approve changes of the members', {
-        why: 'it is not a persistent member, or the last roster recovery did not name it',
-        hint: `run the command on one of ${endorsers.join(', ')}`,
-      });
-    }
+    this.#requireEndorser(quorumFor(membership, change).endorsers);
     const approval = {
       subject,
       epoch: view.epoch,
@@ -258,6 +258,51 @@ export class Endorsements {
     } finally {
       this.#task.wake();
     }
+  }
+
+  /**
+   * Approves every host that joins with another host's invitation, within the given limits.
+   * @param id the ID of any of its tickets.
+   * @throws REFUSED_BY_POLICY; CONFLICT on the inviter; NOT_FOUND or INVITATION_REVOKED if the inviter
+   * says so; the errors of the request to it.
+   */
+  async approveInvitation(
+    id: Uint8Array,
+    {
+      ttlMs,
+      ...limits
+    }: Pick<InvitationApproval, 'issuer' | 'role' | 'hosts'> & { readonly ttlMs: number },
+  ): Promise<InvitationApproval> {
+    const { roster, clock } = this.#deps;
+    const { issuer } = limits;
+    requireHardened(roster.view);
+    this.#requireEndorser(endorsersOf(roster.chain.membership));
+    if (issuer === roster.self) {
+      throw new BzzzError('CONFLICT', 'a host cannot be the second to approve its own invitation', {
+        hint: 'run the command on another persistent host',
+      });
+    }
+    const status = await this.#askInviter(issuer, id);
+    if (status === 'revoked')
+      throw new BzzzError('INVITATION_REVOKED', 'the invitation was revoked');
+    if (status === 'unknown') {
+      throw new BzzzError('NOT_FOUND', `invitation ${toHex(id)} not found on ${issuer}`, {
+        hint: 'run `bzzz invite ls --full` on the inviting host',
+      });
+    }
+    const { epoch, head } = roster.view;
+    const expiresAt = Math.floor(clock.wallMs() + ttlMs);
+    const approval = { ...limits, id: toHex(id), epoch, head, expiresAt };
+    await this.approvedInvitations.add(approval);
+    return approval;
+  }
+
+  #requireEndorser(endorsers: readonly PeerId[]): void {
+    if (endorsers.includes(this.#deps.roster.self)) return;
+    throw new BzzzError('REFUSED_BY_POLICY', 'this host cannot approve changes of the members', {
+      why: 'it is not a persistent member, or the last roster recovery did not name it',
+      hint: `run the command on one of ${endorsers.join(', ')}`,
+    });
   }
 
   /** The peers whose admission the operator has approved, and that have not joined. */
@@ -403,6 +448,7 @@ export class Endorsements {
       chain,
       nowMs,
       approvals: this.#approvals,
+      approvedInvitations: this.approvedInvitations.list(),
       join,
       tokenStatus,
       wouldPlan,
@@ -416,14 +462,18 @@ export class Endorsements {
 
   /** Returns undefined if this host's endorsement does not depend on it, or if the inviter is silent. */
   async #tokenStatusOf(join: JoinRequest): Promise<TokenStatus | undefined> {
-    const { roster, invitations, direct, clock, log } = this.#deps;
+    const { roster, invitations, clock, log } = this.#deps;
     const { issuer, token } = join;
     if (issuer === roster.self) return invitations.statusOf(token.id);
-    const facts = { chain: roster.chain, approvals: this.#approvals, nowMs: clock.wallMs() };
+    const facts = {
+      chain: roster.chain,
+      approvals: this.#approvals,
+      approvedInvitations: this.approvedInvitations.list(),
+      nowMs: clock.wallMs(),
+    };
     if (approvalOfJoin(join, facts) !== 'if-open') return undefined;
     try {
-      const query = encodeQuery(token.id);
-      return decodeReply(await direct.request(issuer, INVITATION_TOPIC, query, ASK_INVITER_MS));
+      return await this.#askInviter(issuer, token.id);
     } catch (thrown) {
       log.debug(
         { issuer, error: errorText(thrown) },
@@ -431,6 +481,13 @@ export class Endorsements {
       );
       return undefined;
     }
+  }
+
+  async #askInviter(issuer: PeerId, id: Uint8Array): Promise<TokenStatus> {
+    const { direct } = this.#deps;
+    return decodeReply(
+      await direct.request(issuer, INVITATION_TOPIC, encodeQuery(id), ASK_INVITER_MS),
+    );
   }
 
   #joinOf({ join }: Request): JoinRequest | undefined {

@@ -208,7 +208,7 @@ export const overview = z.strictObject({
   memberChanges: z
     .array(memberChange)
     .optional()
-    .meta({ description: 'Changes of the members that wait for approval in a hardened cluster' }),
+    .meta({ description: 'Changes of the members that wait for approval' }),
   signatures: z.array(signatureRow),
   components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),
   changes: z.array(change),

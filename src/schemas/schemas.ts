@@ -332,6 +332,14 @@ const pendingChange = z.strictObject({
   command: z.string().optional(),
 });
 export type PendingChangeView = ViewOf<typeof pendingChange>;
+export const approvedInvitation = z.strictObject({
+  id: z.string(),
+  from: peerId,
+  role,
+  hostsLeft: count.meta({ description: 'How many more hosts the approval admits' }),
+  expiresAt: time,
+});
+export type ApprovedInvitation = ViewOf<typeof approvedInvitation>;
 export const roster = z.strictObject({
   cluster: z.string(),
   clusterId: hex,
@@ -354,6 +362,9 @@ export const roster = z.strictObject({
   pending: z.array(pendingChange).optional(),
   approvedPeers: z.array(peerId).optional().meta({
     description: 'New hosts that this host has approved and that have not joined, if any',
+  }),
+  approvedInvitations: z.array(approvedInvitation).optional().meta({
+    description: "Other hosts' invitations that this host has approved, if any",
   }),
   /** Hosts that were removed or have left. Older releases omit this. */
   removed: z.array(namedHost).optional(),
@@ -469,13 +480,17 @@ export const inviteRequest = z.strictObject({
   hosts: z.int().min(1).max(LIMITS.invitationHosts).default(1),
 });
 export type InviteRequest = ViewOf<typeof inviteRequest>;
+export const invitationApprovalRequest = inviteRequest.pick({ role: true, hosts: true }).extend({
+  from: reference.meta({ description: 'The inviting host' }),
+  ttlMs: z.int().min(1).max(LIMITS.invitationTtlMs).default(86_400_000),
+});
 export const inviteResponse = z.strictObject({
   invitation: z.string(),
   expiresAt: time,
   id: z.string().optional(),
   /** Present if this host has a recovery list, which the new hosts need too. */
   hasRecoveryList: z.literal(true).optional(),
-  /** Present in a hardened cluster with administrators, whom the new hosts should check. */
+  /** Present in a cluster with administrators, whom the new hosts should check. */
   hasAdmins: z.literal(true).optional(),
 });
 export const invitation = z.strictObject({
@@ -489,6 +504,10 @@ export const invitation = z.strictObject({
 
 export const revoked = z.strictObject({
   revoked: z.string(),
+  isApprovalOnly: z.literal(true).optional().meta({
+    description:
+      'Another host issued the invitation, and this host has only withdrawn its approval',
+  }),
   usedBy: z
     .array(peerId)
     .optional()

@@ -13,11 +13,12 @@ import { memberChangesOf, replaceCommandWithIds } from '../mpc/replacement/under
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
-import { peerOf } from '../roster/endorsement-rules.ts';
+import { hostsLeft, type InvitationApproval, peerOf } from '../roster/endorsement-rules.ts';
 import type { Change } from '../roster/entry.ts';
 import { pendingText } from '../roster/pending-change.ts';
 import type { LearnerProgress } from '../roster/quorums.ts';
 import type {
+  ApprovedInvitation,
   LeaderResponse,
   PeerResponse,
   PendingChangeView,
@@ -141,6 +142,15 @@ export function pendingChangesOf(node: Node): readonly PendingChangeView[] {
   });
 }
 
+export function approvedInvitationOf(
+  { roster, deps }: Node,
+  approval: InvitationApproval,
+): ApprovedInvitation {
+  const { id, issuer: from, role, expiresAt } = approval;
+  const left = hostsLeft(roster.chain, approval, deps.clock.wallMs());
+  return { id, from, role, hostsLeft: left, expiresAt: new Date(expiresAt).toISOString() };
+}
+
 /** Describes all members as the roster records them. */
 export function rosterOf(node: Node): RosterResponse {
   const {
@@ -148,6 +158,9 @@ export function rosterOf(node: Node): RosterResponse {
     network,
   } = node;
   const approvedPeers = node.endorsements.approvedPeers();
+  const approvedInvitations = node.endorsements.approvedInvitations
+    .list()
+    .map((one) => approvedInvitationOf(node, one));
   return {
     cluster: view.clusterName,
     clusterId: view.clusterId,
@@ -163,6 +176,7 @@ export function rosterOf(node: Node): RosterResponse {
     hardened: view.hardenedAt !== undefined,
     pending: pendingChangesOf(node),
     ...(approvedPeers.length > 0 && { approvedPeers }),
+    ...(approvedInvitations.length > 0 && { approvedInvitations }),
     removed: network.names.removed(),
   };
 }

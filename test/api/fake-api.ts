@@ -217,6 +217,13 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/roster': () => fake.roster(),
     'GET /v1/roster/history': () => [],
     'POST /v1/roster/approve': () => ({ state: 'done', epoch: 4 }),
+    'POST /v1/invitations/:id/approve': () => ({
+      id: 'aa',
+      from: PEER_A,
+      role: 'delegate',
+      hostsLeft: 2,
+      expiresAt: '2030-01-01T00:00:00.000Z',
+    }),
     'POST /v1/roster/deny': () => ({ withdrawn: ['remove'] }),
     'POST /v1/roster/harden': () => ({ state: 'waiting' }),
     'POST /v1/roster/rollback': () => ({

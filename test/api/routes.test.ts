@@ -52,6 +52,10 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'DELETE /v1/roster/rollback': ['/v1/roster/rollback'],
   'POST /v1/roster/recover': ['/v1/roster/recover', { voters: [PEER_A], confirm: 'lab' }],
   'POST /v1/roster/approve': ['/v1/roster/approve', { change: 'admit', peer: PEER_B }],
+  'POST /v1/invitations/:id/approve': [
+    `/v1/invitations/${'aa'.repeat(16)}/approve`,
+    { from: PEER_B },
+  ],
   'POST /v1/roster/deny': ['/v1/roster/deny', { peer: PEER_B }],
   'POST /v1/roster/harden': ['/v1/roster/harden', { confirm: 'lab' }],
   'GET /v1/replacements': ['/v1/replacements'],

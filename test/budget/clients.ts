@@ -228,6 +228,9 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   })),
   'DELETE /v1/roster/rollback': plain,
   'POST /v1/roster/approve': body((n) => ({ change: 'remove', peer: `host-${n}` })),
+  'POST /v1/invitations/:id/approve': {
+    request: (n) => ({ param: hex(n).slice(0, 32), body: { from: 'honest' } }),
+  },
   'POST /v1/roster/deny': body((n) => ({ peer: `host-${n}` })),
   'POST /v1/roster/harden': body(() => ({ confirm: 'other' })),
   'POST /v1/roster/recover': body((n) => ({ voters: [`host-${n}`], confirm: 'lab' })),

@@ -1,5 +1,5 @@
 /**
- * One test for each "No" in the hardened column of SECURITY.md, which test/docs/guides.test.ts matches
+ * One test for each "No" in the table of SECURITY.md, which test/docs/guides.test.ts matches
  * by title. The owners follow the production guide, and the attacker then has root on the founder,
  * `attic`. Each test has a control, in which the same attempt succeeds with an owner's help.
  */

@@ -14,7 +14,20 @@ const file = () => join(delegate.home, 'release.share');
 
 beforeAll(async () => {
   cluster = await Cluster.start(2);
-  delegate = await cluster.add('delegate', { BZZZ_PARTY_ROLE: 'delegate' });
+  // It joins as the host of a pool does, without an approval of its own.
+  const invite = ['invite', '--hosts', '32', '--role', 'delegate', '--ttl', '30d'];
+  const { invitation, id } = await cluster.founder.json<{ invitation: string; id: string }>(invite);
+  const approve = steps('hosts:pool', { attic: 'n1' });
+  expect(await type(cluster.node(1), `ID=${id}\n${approve}`)).toMatch(/^hosts left +32$/m);
+  delegate = await cluster.create();
+  delegate.peerId = (await delegate.json<{ peerId: string }>(['join', invitation])).peerId;
+  await delegate.start({ BZZZ_PARTY_ROLE: 'delegate' });
+  expect(await cluster.node(1).json(['roster'])).toMatchObject({
+    approvedInvitations: [{ id, hostsLeft: 31 }],
+  });
+  expect(await cluster.node(1).json(['invite', 'revoke', id])).toMatchObject({
+    isApprovalOnly: true,
+  });
   await cluster.meshed();
 });
 afterAll(() => cluster?.stop());

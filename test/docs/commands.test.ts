@@ -57,6 +57,10 @@ const NOT_TYPED: Readonly<Record<string, { why: string; instead: () => boolean }
     why: 'no Kubernetes runs here; test/deploy/kubernetes.test.ts checks the manifests',
     instead: () => hasWords('kubernetes:begin', /\b(?:party|delegate|invitations|bzzz)\b/g),
   },
+  'kubernetes:approve': {
+    why: 'the same; test/cluster/roles.test.ts approves an invitation for delegates',
+    instead: () => hasWords('kubernetes:approve', /\b(?:party|delegate)\b/g),
+  },
   'kubernetes:use': {
     why: 'the same',
     instead: () => hasWords('kubernetes:use', /\bparty\b/g),

@@ -11,10 +11,10 @@ it('the README has the bzzz commands of the production guide, and at most thirte
   expect(readme.at(-1)?.command).toMatch(/^bzzz sign /);
 });
 
-it('every "No" for a hardened cluster in SECURITY.md has a test with the title of its row', () => {
-  const table = /^\| The attacker tries to .* Hardened cluster \|\n(?:\|.*\n)+/m;
-  const rows = table.exec(readPage('SECURITY.md'))?.[0].matchAll(/^\| (.*?) \|.*\| (.*) \|$/gm);
-  const denied = [...(rows ?? [])].filter(([, , hardened = '']) => /^\W*No\b/.test(hardened));
+it('every "No" in SECURITY.md has a test with the title of its row', () => {
+  const table = /^\| The attacker tries to .*\n(?:\|.*\n)+/m;
+  const rows = table.exec(readPage('SECURITY.md'))?.[0].matchAll(/^\| (.*?) \| (.*) \|$/gm);
+  const denied = [...(rows ?? [])].filter(([, , outcome = '']) => /^\W*No\b/.test(outcome));
   const tests = readPage('test/cluster/compromised-host.test.ts').matchAll(/^it\((['"])(.*?)\1/gm);
   expect(denied.length).toBeGreaterThan(0);
   expect([...tests].map(([, , title]) => title)).toEqual(

@@ -17,6 +17,7 @@ import { placeholderId } from '../../src/roster/membership.ts';
 import { pendingText } from '../../src/roster/pending-change.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import { issueTickets } from '../../src/roster/tickets.ts';
+import type { Role } from '../../src/roster/types.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../support/world.ts';
 import {
   ada,
@@ -31,6 +32,7 @@ import {
   entryAfter,
   eve,
   fay,
+  gus,
   openNode,
   promote,
   recoveryAfter,
@@ -434,6 +436,75 @@ describe('a host', () => {
     expect(c.roster.view.statusOf(eve.peerId)).toBe('member');
   });
 
+  describe('that has approved an invitation', () => {
+    const id = new Uint8Array(16).fill(7);
+    const limits = { issuer: ada.peerId, role: 'delegate', hosts: 2, ttlMs: 1_000 } as const;
+
+    /** Cyd approves ada's invitation. `join` presents a ticket that `issuer` has signed. */
+    async function approved() {
+      const world = await setUp();
+      const { a, c, clock } = world;
+      await c.endorsements.approveInvitation(id, limits);
+      const join = (
+        who: Signer,
+        index: number,
+        { issuer = ada, role = limits.role as Role, series = id } = {},
+      ) => {
+        const { clusterId, epoch } = a.roster.view;
+        const common = { clusterId, role, noVoter: false, expiresAt: clock.wallMs() + 60_000 };
+        const ticket = issueTickets(issuer, common, {
+          id: series,
+          secret: new Uint8Array(32),
+          hosts: 4,
+        })[index]!;
+        const request = encodeJoin(ticket, who, { have: epoch, hardened: true });
+        return a.roster.propose(admit(who, { role }), ticket.token.id, { request });
+      };
+      return { ...world, join };
+    }
+
+    it('admits the stated number of hosts, also across a restart and after one has left', async () => {
+      const { a, b, c, open, join } = await approved();
+      await join(eve, 3);
+      await c.endorsements.stop();
+      const restarted = await open(cyd, c.store);
+      await restarted.roster.extend(bytesOf(a.roster.chain));
+      await waits(a.endorsements.approve({ kind: 'remove', peer: eve.peerId }));
+      await b.endorsements.approve({ kind: 'remove', peer: eve.peerId });
+      await join(fay, 0);
+      await waits(join(gus, 1));
+      expect(restarted.endorsements.approvedInvitations.list()).toEqual([]);
+    });
+
+    it.each([
+      ['another role', { role: 'persistent' as Role }],
+      ['another invitation', { series: new Uint8Array(16).fill(8) }],
+      ['the same ID from another host', { issuer: ben }],
+    ])('admits no host with %s', async (_, ticket) => {
+      await waits((await approved()).join(eve, 0, ticket));
+    });
+
+    it('admits no host after the approval has expired or is withdrawn', async () => {
+      const { c, clock, join } = await approved();
+      clock.advance(limits.ttlMs);
+      await waits(join(eve, 0));
+      await c.endorsements.approveInvitation(id, limits);
+      expect(await c.endorsements.approvedInvitations.withdraw('0707')).toBe(true);
+      await waits(join(eve, 0));
+    });
+
+    it('admits no host once the inviter has revoked it, even with a third approval', async () => {
+      const { a, b, facts, join } = await approved();
+      await b.endorsements.approveInvitation(id, limits);
+      facts.revoked = true;
+      await waits(join(eve, 0));
+      expect((await refusalOf(b.endorsements.approveInvitation(id, limits))).code).toBe(
+        'INVITATION_REVOKED',
+      );
+      expect((await refusalOf(a.endorsements.approveInvitation(id, limits))).code).toBe('CONFLICT');
+    });
+  });
+
   it('hardens a cluster that has lost a member, which it could not remove before', async () => {
     const { a, b, facts } = await setUp(ORDINARY);
     facts.offline = [cyd.peerId];
@@ -475,6 +546,7 @@ describe('a host', () => {
       chain,
       nowMs: 0,
       approvals: [],
+      approvedInvitations: [],
       wouldPlan: () => false,
       hasAccessList: () => false,
     };

@@ -75,7 +75,13 @@ async function snapshot(folder: string): Promise<unknown[]> {
 describe('init and join', () => {
   it('create the store first and the identity last', async () => {
     await init();
-    expect((await readdir(dir)).sort()).toEqual(['db', 'format', 'genesis.cbor', 'identity.key']);
+    expect((await readdir(dir)).sort()).toEqual([
+      'db',
+      'format',
+      'genesis.cbor',
+      'identity.key',
+      'setup.cbor',
+    ]);
     expect(await run(true)).toBe(1);
   });
 

@@ -16,6 +16,7 @@ import { Lan } from './netns.ts';
 import { ScratchSystem } from './scratch-system.ts';
 
 interface Service {
+  readonly entrypoint?: readonly string[];
   readonly command?: readonly string[];
   readonly hostname?: string;
   readonly environment?: Readonly<Record<string, string>>;
@@ -155,7 +156,9 @@ export class Containers {
   #spawn(name: string): ChildProcess {
     const service = this.#service(name);
     const mounts = (service.volumes ?? []).map(mountLine);
-    const command = [...this.#image.entrypoint, ...(service.command ?? this.#image.command)];
+    const { entrypoint = this.#image.entrypoint, command: words = this.#image.command } = service;
+    // Compose reads `$$` as a dollar sign.
+    const command = [...entrypoint, ...words].map((word) => `'${word.replaceAll('$$', '$')}'`);
     const script = [
       ...mounts,
       `hostname ${service.hostname ?? 'a1b2c3d4e5f6'}`,

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { actorOf, allows, checkScope, type Grant, loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { toHex } from '../../base/bytes.ts';
+import { fromHex, toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import { unverifiedKey } from '../../mpc/api/responses.ts';
@@ -19,8 +19,9 @@ import { peerOf, type Subject } from '../../roster/endorsement-rules.ts';
 import { rosterField } from '../../roster/fields.ts';
 import { resolveCurrentOrFormer } from '../../roster/reference.ts';
 import * as s from '../../schemas/schemas.ts';
-import { pendingChangesOf } from '../../status/member-views.ts';
+import { approvedInvitationOf, pendingChangesOf } from '../../status/member-views.ts';
 import type { Viewer } from '../../status/overview/member-changes.ts';
+import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { explainingRoster } from './roster-errors.ts';
 import { checkConfirmed } from './roster-history.ts';
@@ -51,6 +52,12 @@ export function checkOperator(node: Node, grant: Grant): void {
     why: 'only an administrator who can change the access list alone may approve for two hosts',
     hint: 'run the command on two hosts, without a login',
   });
+}
+
+/** @throws UNAUTHORISED unless the caller is the owner, or an administrator who counts as such. */
+function checkApprover(node: Node, grant: Grant): void {
+  checkOperator(node, grant);
+  if (loginOf(grant) === undefined) checkScope('owner', grant, 'approving a change of the members');
 }
 
 /** Records an approval. @returns false if the change waits for another host. */
@@ -108,9 +115,7 @@ const approveChange = operation({
   response: s.rosterApproval,
   run: async ({ node }, { body, grant, caller, signal, onProgress }) => {
     const { change: kind, peer, force } = body;
-    checkOperator(node, grant);
-    if (loginOf(grant) === undefined)
-      checkScope('owner', grant, 'approving a change of the members');
+    checkApprover(node, grant);
     requireHardened(node.roster.view);
     const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
     const isDone = (): boolean => stateOf(node, subject).state === 'done';
@@ -127,6 +132,34 @@ const approveChange = operation({
       ...stateOf(node, subject),
       ...(isRemoved && (await node.departures.lossAfter([subject.peer]))),
     };
+  },
+});
+
+const approveInvitation = operation({
+  summary: "Approve the hosts that join with another host's invitation, up to a number",
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  retry: 'if-unsent',
+  trust: { oneHost: 'action' },
+  audit: {
+    action: 'roster.approve',
+    describe: (call) => ({ details: { invitation: call?.params.id ?? '', ...call?.body } }),
+  },
+  body: s.invitationApprovalRequest,
+  response: s.approvedInvitation,
+  run: async ({ node }, { params: { id = '' }, body: { from, ...limits }, grant }) => {
+    checkApprover(node, grant);
+    const { data } = rosterField.invitationId.safeParse(fromHex(id.toLowerCase()));
+    if (data === undefined) {
+      throw new BzzzError('BAD_REQUEST', `"${id}" is not the full ID of an invitation`, {
+        hint: 'run `bzzz invite ls --full` on the inviting host',
+      });
+    }
+    const issuer = resolvePeer(node, from);
+    return approvedInvitationOf(
+      node,
+      await node.endorsements.approveInvitation(data, { ...limits, issuer }),
+    );
   },
 });
 
@@ -183,5 +216,6 @@ const harden = operation({
 export const rosterApprovalRoutes = {
   'POST /v1/roster/approve': { operation: explainingRoster(approveChange) },
   'POST /v1/roster/deny': { operation: withdrawApproval },
+  'POST /v1/invitations/:id/approve': { operation: approveInvitation },
   'POST /v1/roster/harden': { operation: harden },
 } satisfies RouteTable;

@@ -269,7 +269,7 @@ const listInvitations = operation({
 });
 
 const revokeInvitation = operation({
-  summary: 'Revoke all remaining uses of an invitation, given its ID or a unique prefix',
+  summary: "Revoke an invitation, or this host's approval of one, given its ID or a unique prefix",
   scope: 'operate',
   budget: API_BUDGETS.admin,
   retry: 'if-unsent',
@@ -278,6 +278,12 @@ const revokeInvitation = operation({
   whileStalled: true,
   response: s.revoked,
   run: async ({ node }, { params: { id = '' } }) => {
+    const isWithdrawn = await node.endorsements.approvedInvitations.withdraw(id);
+    // A short prefix can also match an invitation of this host.
+    const isOwn = (await node.invitations.list()).some((one) =>
+      one.id.startsWith(id.toLowerCase()),
+    );
+    if (isWithdrawn && !isOwn) return { revoked: id, isApprovalOnly: true as const };
     await node.invitations.revoke(id);
     const usedBy = await node.invitations.admittedBy(id);
     return { revoked: id, ...(usedBy.length === 0 ? {} : { usedBy }) };

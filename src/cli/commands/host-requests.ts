@@ -1,5 +1,5 @@
 /**
- * The requests with which an administrator changes the hosts of a hardened cluster. Any one host may
+ * The requests with which an administrator changes the hosts of a cluster. Any one host may
  * fail, stall or lie, so each request goes to several hosts, and each response is validated before it
  * is used. Load this module lazily, because schemas are slow to load.
  * @module
@@ -153,6 +153,25 @@ export async function approveOnAll(
   return { state: 'waiting', ...(pending && { pending }) };
 }
 
+/** The inviter cannot approve its own invitation. Any other host's approval suffices. */
+export async function approveInvitationOnAll(
+  context: Context,
+  client: ControlClient,
+  inviter: string,
+  approve: (host: ControlClient, from: string) => Promise<s.ApprovedInvitation>,
+): Promise<s.ApprovedInvitation> {
+  const from = await confirmedPeerId(client, inviter);
+  const others = (await allHosts(context)).filter(({ peerId }) => peerId !== from);
+  const [first] =
+    others.length === 0
+      ? []
+      : await onAllHosts(context, others, async (host) =>
+          validated(s.approvedInvitation, await approve(host, from)),
+        );
+  // Without another host, the inviter explains why it refuses.
+  return first?.value ?? approve(client, from);
+}
+
 export async function withdrawOnAll(
   context: Context,
   json: { readonly peer?: string },
@@ -186,7 +205,11 @@ export function checkInvitations(response: unknown): void {
 export async function revokeOnAll(
   context: Context,
   id: string,
-): Promise<{ readonly revoked: string; readonly usedBy?: readonly string[] }> {
+): Promise<{
+  readonly revoked: string;
+  readonly isApprovalOnly?: true;
+  readonly usedBy?: readonly string[];
+}> {
   const { responses, failures } = await askEach(await allHosts(context), async (host) =>
     validated(s.revoked, await host.invoke('DELETE /v1/invitations/:id', { params: { id } })),
   );
@@ -200,7 +223,12 @@ export async function revokeOnAll(
     ]);
   }
   const usedBy = [...new Set(responses.flatMap(({ value }) => value.usedBy ?? []))];
-  return { revoked: id, ...(usedBy.length > 0 && { usedBy }) };
+  const isApprovalOnly = responses.every(({ value }) => value.isApprovalOnly);
+  return {
+    revoked: id,
+    ...(isApprovalOnly && { isApprovalOnly }),
+    ...(usedBy.length > 0 && { usedBy }),
+  };
 }
 
 interface Leader {

@@ -1,12 +1,13 @@
 /**
- * The commands `roster approve`, `roster deny` and `harden`.
+ * The commands `roster approve`, `roster deny`, `invite approve` and `harden`.
  * @module
  */
 import { counted, truncatedList } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { UnverifiedKey } from '../../mpc/api/responses.ts';
 import { UNVERIFIED_REMEDY } from '../../mpc/key-origin.ts';
-import type { DataLoss, PendingChangeView } from '../../schemas/schemas.ts';
+import type { ApprovedInvitation, DataLoss, PendingChangeView } from '../../schemas/schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { idWithName, membersToShow } from '../terminal/host-names.ts';
@@ -73,6 +74,38 @@ export async function approve(context: Context, peer: string): Promise<void> {
     context.warn([
       `no host with this peer ID has asked to join; the approval is valid for a day, so if the ID is wrong, run \`bzzz roster deny ${visible(peer)}\``,
     ]);
+}
+
+export const approvedInvitationLine = ({
+  id,
+  role,
+  hostsLeft,
+  expiresAt,
+}: ApprovedInvitation): string =>
+  `this host approves ${counted(hostsLeft, `more ${role} host`)} with invitation ${id}, until ${expiresAt}`;
+
+/** @param limits the role, the number of hosts and the lifetime, as `invite` sends them. */
+export async function approveInvitation(
+  context: Context,
+  id: string,
+  inviter: string,
+  limits: object,
+): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const request = (host: ControlClient, from: string) =>
+    host.invoke('POST /v1/invitations/:id/approve', { params: { id }, json: { from, ...limits } });
+  const approval = client.login
+    ? await (await hostRequests()).approveInvitationOnAll(context, client, inviter, request)
+    : await request(client, inviter);
+  context.result(approval, ({ role, hostsLeft, expiresAt }) =>
+    fields([
+      ['approved', id],
+      ['role', role],
+      ['hosts left', hostsLeft],
+      ['expires', expiresAt],
+    ]),
+  );
+  context.inform(`to withdraw the approval, run: bzzz invite revoke ${visible(id.slice(0, 16))}`);
 }
 
 /** @param peer undefined withdraws the approval of hardening. */

@@ -13,11 +13,18 @@ import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
-import { fields, table } from '../terminal/text.ts';
+import { fields, table, visible } from '../terminal/text.ts';
 import { type DepartureFlags, FORCE, warnOfLoss, withForce, withHandover } from './departure.ts';
 import { removePrompt, witnessedRemovePrompt } from './prompts.ts';
 import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
-import { approve, changeAsAdministrator, deny, harden, pendingLine } from './roster-approvals.ts';
+import {
+  approve,
+  approvedInvitationLine,
+  changeAsAdministrator,
+  deny,
+  harden,
+  pendingLine,
+} from './roster-approvals.ts';
 import { history } from './roster-history.ts';
 import { type RecoverOptions, recover } from './roster-recover.ts';
 
@@ -70,6 +77,8 @@ async function roster(context: Context): Promise<void> {
   );
   const source = from === undefined ? '' : `${from} reports: `;
   context.warn((document.pending ?? []).map((change) => source + pendingLine(change)));
+  for (const one of document.approvedInvitations ?? [])
+    context.inform(visible(source + approvedInvitationLine(one)));
 }
 
 /**
@@ -154,7 +163,8 @@ export function addRoster(program: Command, act: Act): void {
     .argument('<peer-id>', 'Full peer ID, as printed by `bzzz join` on the new host')
     .addHelpText(
       'after',
-      '\nTo approve a removal, a promotion or a demotion, run that command on a second host.',
+      '\nTo approve a removal, a promotion or a demotion, run that command on a second host.\n' +
+        'To approve hosts that join unattended, use `bzzz invite approve`.',
     )
     .action(act((context, _options, [peer = '']) => approve(context, peer)));
   members

@@ -323,15 +323,16 @@ interface InviteOptions {
 const isInvitation = ({ head }: ExistingFile): boolean =>
   Buffer.from(head).toString().startsWith('bzzz');
 
+/** The request fields that an invitation shares with its approval. */
+const limitsOf = ({ role, ttl, hosts }: InviteOptions) => ({
+  ...(role === undefined ? {} : { role }),
+  ...(ttl === undefined ? {} : { ttlMs: durationMs('--ttl', ttl) }),
+  ...(hosts === undefined ? {} : { hosts: parseInteger('--hosts', hosts) }),
+});
+
 async function invite(context: Context, options: InviteOptions): Promise<void> {
-  const { ttl, hosts, out } = options;
-  const json = {
-    ...(options.role === undefined ? {} : { role: options.role }),
-    noVoter: !options.voter,
-    ...(ttl === undefined ? {} : { ttlMs: durationMs('--ttl', ttl) }),
-    // Omitted unless given, because an older daemon that is still running would reject the field.
-    ...(hosts === undefined ? {} : { hosts: parseInteger('--hosts', hosts) }),
-  };
+  const { hosts, out } = options;
+  const json = { ...limitsOf(options), noVoter: !options.voter };
   if (out !== undefined) await requireSafeOverwrite(context, out, isInvitation);
   const client = await context.client({ waitForStart: true });
   await (await import('./earlier-invitations.ts')).reviewInvitations(context, client);
@@ -367,6 +368,14 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       context.warn([
         'each host that gets this invitation can use all of it; prefer one invitation per host',
       ]);
+  }
+  if (id !== undefined && Number(hosts) > 1) {
+    const same = (['hosts', 'role', 'ttl'] as const).flatMap((name) =>
+      options[name] === undefined ? [] : `--${name} ${options[name]}`,
+    );
+    context.inform(
+      `to approve all its hosts at once, run on another persistent host: sudo bzzz invite approve ${id} --from INVITER ${same.join(' ')}`,
+    );
   }
   // An older daemon that is still running after an upgrade returns no id.
   if (id !== undefined)
@@ -472,7 +481,8 @@ export function addSetup(program: Command, act: Act): void {
       'after',
       `
 An invitation has the addresses of this host and of up to three other members. The new host can
-join through any of them, but this host must be online.`,
+join through any of them, but this host must be online. Unless this is the only persistent host,
+a second one must approve the new host, or the whole invitation.`,
     )
     .action(act<InviteOptions>((context, options) => invite(context, options)));
   inviteCommand
@@ -482,8 +492,39 @@ join through any of them, but this host must be online.`,
     .examples('bzzz invite ls')
     .action(act((context) => listInvitations(context)));
   inviteCommand
+    .command('approve')
+    .description("Approve the hosts that join with another host's invitation")
+    .examples(
+      'bzzz invite approve 5f0c2b9a41d3e8770b1f6a2c9d4e3f00 --from attic --hosts 32 --role delegate --ttl 30d',
+    )
+    .argument('<id>', 'Full invitation ID, as printed by `bzzz invite`')
+    .requiredOption('--from <host>', 'Host that created the invitation')
+    .option('--hosts <n>', 'Most hosts that may join with it in all (default: 1)')
+    .option('--role <role>', 'Role that they must have (default: persistent)')
+    .option('--ttl <duration>', 'How long the approval is valid (default: 1d)')
+    .addHelpText(
+      'after',
+      `
+Anyone who has the invitation can then admit that many hosts, and so can the inviting host.
+Both hosts must be online for each join.`,
+    )
+    .action(
+      act<{ from: string }>(async (context, { from }, [id = '']) => {
+        // Commander gives an option to the parent command if both have it.
+        const options = inviteCommand.opts<InviteOptions>();
+        if (options.out !== undefined || !options.voter) {
+          const flag = options.voter ? '--out' : '--no-voter';
+          throw new BzzzError('BAD_USAGE', `${flag} does not apply to an approval`, {
+            hint: `omit ${flag}`,
+          });
+        }
+        const { approveInvitation } = await import('./roster-approvals.ts');
+        await approveInvitation(context, id, from, limitsOf(options));
+      }),
+    );
+  inviteCommand
     .command('revoke')
-    .description('Revoke an invitation so that no more hosts can join with it')
+    .description("Revoke an invitation, or withdraw this host's approval of one")
     .examples('bzzz invite revoke 5f0c2b9a41d3e877')
     .argument('<id>', 'Invitation ID or a unique prefix')
     .action(
@@ -492,7 +533,9 @@ join through any of them, but this host must be online.`,
         const done = (await distrustsHosts(client))
           ? await (await import('./host-requests.ts')).revokeOnAll(context, id)
           : await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
-        context.result(done, (d) => fields([['revoked', d.revoked]]));
+        context.result(done, (d) =>
+          fields([[d.isApprovalOnly ? 'approval withdrawn' : 'revoked', d.revoked]]),
+        );
         await (await import('./unused-approvals.ts')).remindOfApprovals(context, client);
         if (done.usedBy === undefined || context.json) return;
         const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');

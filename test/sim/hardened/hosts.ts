@@ -180,6 +180,7 @@ export class Hosts {
         join,
         tokenStatus: join && this.#tokenStatus(host, join, approvals),
         wouldPlan: (one) => this.#wouldPlan(host, one),
+        approvedInvitations: [],
         hasAccessList: () => true,
       });
     if (!isWilling) return undefined;
