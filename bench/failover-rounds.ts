@@ -46,7 +46,7 @@ export async function threeVoters(
   const cluster = await Cluster.start(3, env, (i) => lan?.place(i), program);
   try {
     for (const node of cluster.nodes.slice(1)) {
-      await cluster.founder.post('/v1/roster/promote', { peer: node.peerId });
+      await cluster.change(cluster.founder, 'promote', node);
     }
     await settled(cluster);
     return cluster;
@@ -85,6 +85,7 @@ export async function failLeader(
 ): Promise<Failover & { restore(): Promise<void> }> {
   const old = await settled(cluster);
   const survivors = cluster.nodes.filter((node) => node !== old.node);
+  await cluster.second(survivors[0]!, 'demote', old.node);
   const watch = new LeaderWatch(survivors, old.term);
   try {
     // Open the connections and event streams before timing starts.
@@ -164,7 +165,7 @@ async function heal(
   await until('the struck node follows', async () => (await leaderOf(node)).term > old.term);
   await cluster.meshed();
   const voter = cluster.nodes.find((other) => other !== node);
-  await voter?.post('/v1/roster/promote', { peer: node.peerId });
+  await cluster.change(voter!, 'promote', node);
   await haveVoters(cluster.nodes, 3);
 }
 

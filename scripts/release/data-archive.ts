@@ -1,7 +1,7 @@
 /**
  * Makes a release's data archive. Four real daemons store one of everything, and `expected.json`
  * says what later versions must do with it. When bzzz stores a new kind of data, create it in
- * `SETUP` or `HARDENED_SETUP`, and read it back in `STABLE_OUTPUTS`, `COMMANDS` or `SCRIPTS`.
+ * `SETUP` or `USERS_SETUP`, and read it back in `STABLE_OUTPUTS`, `COMMANDS` or `SCRIPTS`.
  * @module
  */
 import { spawnSync } from 'node:child_process';
@@ -86,7 +86,6 @@ const SETUP: readonly string[] = [
 const HOST_SETUP: readonly { readonly hosts: readonly number[]; readonly script: string }[] = [
   { hosts: [DELEGATE], script: 'bzzz key share delegated --out delegated.share' },
   { hosts: [0, 1, 2, DELEGATE], script: 'bzzz access init ada --ssh-key ada/.ssh/id_ed25519.pub' },
-  { hosts: [0, 1], script: 'bzzz harden --yes recorded' },
 ];
 
 /** Runs `bzzz` as the administrator, without the environment of a host. */
@@ -94,8 +93,8 @@ const AS_ADA = 'env -i PATH="$PATH" HOME="$PWD/ada" bzzz';
 /** Runs `bzzz` as a program that owns keys. */
 const AS_SHOP = 'env -i PATH="$PATH" HOME="$PWD/shop" bzzz --token-file shop.login';
 
-/** Commands for the first host, once the cluster is hardened. */
-const HARDENED_SETUP: readonly string[] = [
+/** Commands for the first host, once the cluster has users. */
+const USERS_SETUP: readonly string[] = [
   'bzzz key create guarded',
   'bzzz access link --json | jq -er .link > link',
   `${AS_ADA} login "$(cat link)"; ${AS_ADA} user add shop --may keys:customer- --out shop.login`,
@@ -196,7 +195,11 @@ async function createCluster(cluster: ArchivedCluster): Promise<void> {
   for (const node of cluster.nodes.slice(1)) {
     const role = node === cluster.node(DELEGATE) ? 'delegate' : 'persistent';
     const { invitation } = await founder.json<{ invitation: string }>(['invite', '--role', role]);
-    await node.json(['join', invitation]);
+    const { peerId: peer } = await node.json<{ peerId: string }>(['join', invitation]);
+    node.spawn(env);
+    const second = cluster.node(1);
+    if (node !== second) await second.post('/v1/roster/approve', { change: 'admit', peer });
+    await node.ready();
   }
   await cluster.start(env);
   for (const node of cluster.nodes)
@@ -237,8 +240,7 @@ async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']
   for (const host of cluster.nodes.keys()) await shell(host, 'bzzz recovery set hosts.txt');
   for (const script of SETUP) await shell(0, script);
   for (const { hosts, script } of HOST_SETUP) for (const host of hosts) await shell(host, script);
-  await cluster.untilHardened();
-  for (const script of HARDENED_SETUP) await shell(0, script);
+  for (const script of USERS_SETUP) await shell(0, script);
   return cluster.node(0).get('/v1/roster');
 }
 

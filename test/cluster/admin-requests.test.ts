@@ -18,7 +18,6 @@ beforeAll(async () => {
   a = cluster.founder;
   users = await Users.init(cluster);
   admin = users.admin;
-  await a.json(['harden', '--yes', 'lab']);
   b = await cluster.add();
 });
 afterAll(() => cluster?.stop());

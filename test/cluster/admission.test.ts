@@ -52,7 +52,7 @@ describe('invitations', () => {
   it('a used invitation is refused, and both hosts report the reason', async () => {
     const string = await invite(cluster.founder);
     const first = await host('first');
-    await first.json(['join', string]);
+    await cluster.join(first, string);
     await first.start();
     const second = await host('second');
     await second.json(['join', string]);
@@ -74,7 +74,7 @@ describe('invitations', () => {
   it('an invitation that two hosts use concurrently admits exactly one', async () => {
     const string = await invite(cluster.founder);
     const pair = await Promise.all([host('pair1'), host('pair2')]);
-    await Promise.all(pair.map((node) => node.json(['join', string])));
+    await Promise.all(pair.map((node) => cluster.join(node, string)));
     for (const node of pair) node.spawn();
     const admitted = async () => {
       const all = await Promise.all(
@@ -162,6 +162,7 @@ describe('membership', () => {
   it('a removed member is disconnected within 2 s and learns the reason', async () => {
     const gone = await cluster.add();
     await cluster.meshed();
+    await cluster.second(cluster.founder, 'remove', gone);
     const before = steadyClock.now();
     await cluster.founder.json(['roster', 'remove', gone.peerId]);
     await until('cut off everywhere', async () => {

@@ -258,17 +258,6 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
       `${await card.locator('time').getAttribute('datetime')}`;
     const rosterOf = (node: TestNode) => node.get<RosterResponse>('/v1/roster');
 
-    it('tells the second owner how to harden the cluster', async () => {
-      await until(
-        'the first approval',
-        async () => (await n1.cli(['harden', '--yes', 'lab'])).code === 0,
-      );
-      const card = await cardOf(n2, 'Harden the cluster');
-      await type(n2, await commandOf(card, 'Approve'), 'lab\n');
-      await card.waitFor({ state: 'detached' });
-      await until('the entry', async () => (await rosterOf(n1)).hardened);
-    });
-
     it('shows the inviter of a new host, and how to cancel a replacement and the invitation', async () => {
       const { invitation, expiresAt } = await users.admin.json<{
         invitation: string;

@@ -44,15 +44,14 @@ it('`doctor` has the checklist of all hosts, and does not miss a snapshot that i
   expect(findings).toEqual([]);
   const names = cluster.nodes.map(({ name }) => name);
   expect(Object.fromEntries(notes.map(({ id, text }) => [id, text]))).toMatchObject({
-    'not-hardened': expect.any(String),
     'key-unguarded': expect.stringContaining('(main, new)'),
     'snapshots-manual': `automatic snapshots are off on ${names.slice(1).sort().join(', ')}`,
     'no-passphrase': expect.stringContaining(names.toSorted().join(', ')),
   });
   expect(notes.map(({ id }) => id)).not.toContain('key-needs-refresh');
 
-  await saver.json(['config', 'set', 'node.ignore_warnings', 'not-hardened']);
+  await saver.json(['config', 'set', 'node.ignore_warnings', 'no-access-list']);
   const { code, stdout } = await saver.cli(['doctor']);
-  expect([code, stdout.includes('[not-hardened]')], stdout).toEqual([0, false]);
+  expect([code, stdout.includes('[no-access-list]')], stdout).toEqual([0, false]);
   expect(stdout).toContain('[key-unguarded]');
 }, 120_000);

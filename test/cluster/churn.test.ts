@@ -144,7 +144,7 @@ it('E8, S3: two hosts join and two are removed during signing and leader crashes
       gone.add(leaver);
       await until('nobody kills the leaver', () => victim !== leaver, 180_000);
       await changes.ask(`the removal of ${leaver.name}`, by, (node) =>
-        node.post('/v1/roster/remove', { peer: leaver.peerId }),
+        cluster.change(node, 'remove', leaver),
       );
       await leaver.kill('SIGTERM');
     }

@@ -290,6 +290,8 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     const { founder } = cluster;
     await until('a leader', () => founder.post('/v1/invitations').catch(() => undefined));
     await cluster.add();
+    // The page's token approves only the keys.
+    await cluster.second(cluster.node(1), 'remove', cluster.node(2));
     const replace = ['roster', 'replace', 'n3', 'n4', '--yes', 'n3', '--no-wait'];
     await until('the new host is known', () => cluster.node(1).json(replace));
     await page.getByText('3 keys will have holders n1, n2 and n4 (2 of 3)').waitFor();

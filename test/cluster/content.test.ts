@@ -130,6 +130,7 @@ it('each replica can unpin the content of a removed host, which frees the space'
   const { pin } = await lost.json<Put>(args, bytes.subarray(0, 100_000));
   await lost.kill();
   await until('a leader removes it', async () => {
+    await cluster.second(first, 'remove', lost);
     return (await first.cli(['roster', 'remove', lost.peerId])).code === 0;
   });
   const both = [first, second];

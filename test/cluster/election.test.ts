@@ -40,8 +40,6 @@ async function startCluster(size: number, env: NodeJS.ProcessEnv = {}): Promise<
 
 const MANUAL = { BZZZ_AUTO_PROMOTE: 'false' };
 const statusOf = (node: TestNode): Promise<Status> => node.get<Status>('/v1/status');
-const promote = (by: TestNode, whom: TestNode): Promise<{ epoch: number }> =>
-  by.post('/v1/roster/promote', { peer: whom.peerId });
 
 /** Runs a command that must fail, and returns its error. */
 async function failing(
@@ -101,7 +99,7 @@ describe('a growing cluster', () => {
       [2, undefined],
       [3, /\b(4|four) voters/],
     ] as const) {
-      await promote(cluster.founder, cluster.node(i));
+      await cluster.change(cluster.founder, 'promote', cluster.node(i));
       await haveVoters(cluster.nodes, i + 1);
       const { warnings } = await statusOf(cluster.founder);
       if (few === undefined) expect(warnings).toEqual([]);
@@ -126,7 +124,7 @@ describe('cold start', () => {
     expect(after.term).toBeGreaterThan(before.term);
     const { epoch } = await rosterOf(cluster.founder);
     const demoted = cluster.nodes.find((node) => node !== after.node);
-    await after.node.post('/v1/roster/demote', { peer: demoted?.peerId });
+    await cluster.change(after.node, 'demote', demoted!);
     expect((await rosterOf(after.node)).epoch).toBeGreaterThan(epoch);
     await cluster.meshed();
     await oneChain(cluster.nodes);
@@ -230,7 +228,9 @@ describe('three daemons and an observer', () => {
     await cluster.meshed();
     const { epoch } = await rosterOf(cluster.founder);
     await signAndResolve(cluster.node(2), observerNode, 'frozen');
+    await cluster.second(cluster.founder, 'demote', cluster.node(1));
     const refused = await failing(cluster.founder, ['roster', 'demote', cluster.node(1).peerId]);
+    for (const node of cluster.nodes) await node.json(['roster', 'deny', 'n2']);
     expect(JSON.stringify(refused)).toMatch(/election/i);
     expect((await rosterOf(cluster.founder)).epoch).toBe(epoch);
 

@@ -22,11 +22,6 @@ let cluster: Cluster;
 afterEach(() => cluster?.stop());
 
 const MANUAL = { BZZZ_AUTO_PROMOTE: 'false' };
-const change = (
-  by: TestNode,
-  kind: 'promote' | 'demote' | 'remove',
-  whom: TestNode,
-): Promise<{ epoch: number }> => by.post(`/v1/roster/${kind}`, { peer: whom.peerId });
 
 const codeOf = (thrown: unknown): string =>
   thrown instanceof Error && 'code' in thrown ? String(thrown.code) : String(thrown);
@@ -75,11 +70,11 @@ describe('SIGKILL of the leader during roster changes', () => {
     while (!stop.aborted) {
       const by = running(cluster)[tries++ % running(cluster).length] ?? spare;
       try {
-        done.push({ kind, epoch: (await change(by, kind, spare)).epoch });
+        done.push({ kind, epoch: (await cluster.change(by, kind, spare)).epoch });
       } catch (thrown) {
         const code = codeOf(thrown);
         // The host was killed or knows no leader yet. The change may still have been committed.
-        if (!MAY_HAVE_HAPPENED.has(code)) throw thrown;
+        if (!MAY_HAVE_HAPPENED.has(code) && code !== 'APPROVAL_REQUIRED') throw thrown;
         if (code !== 'CONFLICT') continue;
       }
       kind = kind === 'promote' ? 'demote' : 'promote';
@@ -109,7 +104,7 @@ describe('SIGKILL of the leader during roster changes', () => {
 
   it('P2, E1, E8: ten random kills: recovery within 3 s, no acknowledged change lost, no fork', async () => {
     cluster = await Cluster.start(4, MANUAL);
-    for (const i of [1, 2]) await change(cluster.founder, 'promote', cluster.node(i));
+    for (const i of [1, 2]) await cluster.change(cluster.founder, 'promote', cluster.node(i));
     await haveVoters(cluster.nodes, 3);
     const spare = cluster.node(3);
     const calmBefore = await restartMs(spare);
@@ -161,6 +156,7 @@ describe('permanent loss of a host', () => {
     await founder.kill();
     const successor = cluster.node(1);
     await agreedLeader([successor, cluster.node(2)]);
+    await cluster.second(successor, 'remove', founder);
     await successor.json(['roster', 'remove', founder.peerId]);
     const added = await cluster.add('persistent', {}, cluster.node(2));
     const nodes = running(cluster);
@@ -189,7 +185,7 @@ describe('permanent loss of a host', () => {
   it('losing one of two voters needs `roster recover`, and the lost host is refused until it consents', async () => {
     cluster = await Cluster.start(2, MANUAL);
     const [left, lost] = [cluster.node(0), cluster.node(1)];
-    await change(left, 'promote', lost);
+    await cluster.change(left, 'promote', lost);
     await haveVoters(cluster.nodes, 2);
     await agreedLeader(cluster.nodes);
     await lost.kill();
@@ -199,8 +195,7 @@ describe('permanent loss of a host', () => {
     });
     const { epoch } = await rosterOf(left);
     const frozen = await left.cli(['roster', 'demote', lost.peerId, '--json']);
-    expect(frozen.code, frozen.stdout).toBe(5);
-    expect(frozen.stdout).toContain('NO_LEADER');
+    expect(frozen.stdout).toMatch(/APPROVAL_REQUIRED.*roster recover/s);
 
     const recover = ['roster', 'recover', '--voters', left.peerId];
     const unconfirmed = await left.cli([...recover, '--json']);
@@ -215,7 +210,7 @@ describe('permanent loss of a host', () => {
 
     // The lost host returns with the old voter set. It logs the recovery and the command to run.
     lost.spawn();
-    const reason = /ignored roster recovery: roster entry 3 is a recovery/;
+    const reason = /ignored roster recovery: roster entry 4 is a recovery/;
     const log = () => readFileSync(lost.logFile, 'utf8');
     await until('the lost one says why', () => reason.test(log()));
     // It logs this once, however often it receives the entry, and keeps it in its status.

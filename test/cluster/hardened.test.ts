@@ -1,4 +1,4 @@
-/** Hardened clusters with real daemons. The tests of each cluster build on each other. */
+/** Changes of the members, and their approvals, with real daemons. The tests of each cluster build on each other. */
 
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,6 +11,7 @@ import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testArchive } from '../support/archive-checks.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
+import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { steps } from '../support/pages.ts';
 import { patchedLaunchOptions } from '../support/patched-daemon.ts';
 import { protect } from '../support/recovery.ts';
@@ -73,7 +74,7 @@ async function expectWaiting(node: TestNode, ...words: string[]): Promise<string
   return stderr;
 }
 
-describe('a cluster that is hardened from the start', () => {
+describe('a new cluster', () => {
   let cluster: Cluster;
   let users: Users;
   let receiver: Receiver;
@@ -96,10 +97,9 @@ describe('a cluster that is hardened from the start', () => {
     receiver?.close();
   });
 
-  it('needs users, and then admits its second host as usual', async () => {
-    expect((await a.cli(['harden', '--yes', 'lab'])).stderr).toContain('bzzz access init');
+  it('is hardened without users, and admits its second host alone', async () => {
+    expect(await rosterOf(a)).toMatchObject({ hardened: true, epoch: 1 });
     await Users.init(cluster);
-    expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'done', epoch: 1 });
     b = await cluster.add();
     expect(readFileSync(join(b.dataDir, 'format'), 'utf8')).toBe('bzzz-data 4\n');
   });
@@ -226,12 +226,12 @@ describe('a cluster that is hardened from the start', () => {
   });
 });
 
-describe('an ordinary cluster', () => {
+describe.skipIf(oldReleaseMissing())('a cluster that the previous release has not hardened', () => {
   let cluster: Cluster;
   afterAll(() => cluster?.stop());
 
   it('is hardened by two owners, and continues from a snapshot', async () => {
-    cluster = await Cluster.start(3);
+    cluster = await Cluster.start(3, {}, undefined, openOldRelease().program);
     const live = [...cluster.nodes];
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     const recoveryKeys = await protect(cluster);
@@ -254,11 +254,12 @@ describe('an ordinary cluster', () => {
     });
     await a.json(['roster', 'remove', mole.name, '--yes', mole.name]);
     await mole.kill();
-    await c.kill('SIGTERM');
-    await until('the refusal', async () =>
-      (await a.cli(['harden', '--yes', 'lab'])).stderr.includes('without n3'),
-    );
-    await c.start();
+    cluster.program = bzzzPath;
+    for (const node of [a, b, c]) {
+      await node.kill('SIGTERM');
+      node.program = bzzzPath;
+      await node.start();
+    }
     await cluster.meshed();
     expect((await a.cli(['harden'])).stderr).toContain(`members ${mole.peerId}: planted`);
     expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({

@@ -199,13 +199,14 @@ it('a restore causes one warning, which clears after the recommended steps', asy
     degraded: node === shed ? ['election'] : [],
     logs: node === shed ? [/restored from a backup/] : [],
   });
-  await stage('restored', restored(/`bzzz roster demote n3` on another voter, then restart/));
+  await stage('restored', restored(/`bzzz roster demote n3` on two other hosts, then restart/));
   // A new leader asks the restored host for jobs, which it does not have.
   const { leader } = await attic.get<StatusResponse>('/v1/status');
   const next = leader?.peerId === attic.peerId ? cellar : attic;
   const transfer = () => attic.post('/v1/leader/transfer', { to: next.peerId });
   await until('the minimum term is over', transfer, 60_000, 1_000);
   await work(attic, 'after the restore');
+  await cluster.second(attic, 'demote', shed);
   await type(attic, steps('recovery:demote', { attic: shed.name }));
   await stage('demoted', restored(/elections: restart the daemon on (n3|this host)$/));
   await shed.kill('SIGTERM');
@@ -215,6 +216,7 @@ it('a restore causes one warning, which clears after the recommended steps', asy
 
 it('a replaced host leaves no warning', async () => {
   await shed.kill();
+  await cluster.second(attic, 'remove', shed);
   const remove = steps('recovery:remove', { office: shed.name });
   const invitation = invitationIn(await type(attic, remove));
   await stage('removed', () => ({
@@ -224,7 +226,9 @@ it('a replaced host leaves no warning', async () => {
   }));
   const office = await cluster.create();
   await type(office, `INVITATION=${invitation}\n${steps('recovery:join')}`);
-  await office.start();
+  office.spawn();
+  await cluster.approve(office);
+  office.peerId = (await office.get<StatusResponse>('/v1/status')).peerId;
   await cluster.meshed();
   const replace = steps('recovery:replace', { office: shed.name, shed: office.name });
   await Promise.all([attic, cellar].map((node) => type(node, replace, `${shed.name}\n`)));

@@ -31,10 +31,10 @@ it.each([
   ],
   [
     'attic',
-    'does not harden',
-    lies.skipsHardening,
+    'omits the administrator',
+    lies.omitsAdministrator,
     'cellar$ sudo bzzz join',
-    /attic .*not hardened/,
+    /attic .*no access list/,
   ],
   [
     'attic',

@@ -207,12 +207,14 @@ describe('a key that requires approval', () => {
 describe('lost hosts', () => {
   it('a permanently lost host is replaced', async () => {
     await host('office').kill();
+    await cluster.second(host('attic'), 'remove', host('office'));
     const printed = await type('attic', steps('recovery:remove'));
     expect(printed).toContain('release');
     await cluster.create();
     const INVITATION = invitationIn(printed);
     await type('shed', `INVITATION=${INVITATION}\n${steps('recovery:join')}`);
-    await host('shed').start();
+    host('shed').spawn();
+    await cluster.approve(host('shed'));
     await cluster.meshed();
     // Reshare one key by hand. The replacement then moves the others.
     const change = steps('policy:change', { release: 'paid' });
@@ -226,7 +228,7 @@ describe('lost hosts', () => {
     await signs('shed', 'by the one that came');
     // The removed host rejoins with its old data directory.
     const again = invitationIn(await type('attic', 'bzzz invite'));
-    await type('office', `bzzz join ${again}`);
+    await cluster.join(host('office'), again);
     await host('office').start();
     await cluster.meshed();
   });
@@ -280,6 +282,9 @@ describe('lost hosts', () => {
     await restart(NAMES);
     // The only voter leads first, but it promotes others, and any of them may win a later election.
     await leads('cellar');
+    // The recovery has left them out, so the leader does not promote them by itself.
+    await until('a promotion', () => cluster.change(host('attic'), 'promote', host('cellar')));
+    await until('another', () => cluster.change(host('attic'), 'promote', host('shed')));
     await until('others vote again', async () => {
       const { voters, warnings } = await host('attic').get<{ voters: number; warnings: string[] }>(
         '/v1/status',

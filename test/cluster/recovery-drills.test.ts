@@ -176,7 +176,7 @@ it('restores a host that lost its disk, by the guide', async () => {
   expect(printed).not.toContain('AGE-SECRET-KEY');
   await attic.start();
   await machines.follow('attic$ sudo bzzz resume', 'y');
-  // In a hardened cluster, two hosts approve a demotion.
+  // Two hosts approve a demotion.
   const demote = steps('recovery:demote');
   await expect(machines.follow(`cellar$ ${demote}`)).rejects.toThrow('APPROVAL_REQUIRED');
   await machines.follow(`office$ ${demote}`);

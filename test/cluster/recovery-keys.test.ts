@@ -7,8 +7,8 @@ import { until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
 import {
   HOSTS,
-  setUpOrdinary,
   setUpRecoveryKeys,
+  setUpWithoutUsers,
   untilHeldBy,
   untilSettled,
 } from '../support/guide-procedures.ts';
@@ -26,7 +26,7 @@ beforeAll(async () => {
   machines = await Machines.start(HOSTS);
   laptop = machines.get('laptop');
   [attic, cellar, office] = [machines.get('attic'), machines.get('cellar'), machines.get('office')];
-  await setUpOrdinary(machines);
+  await setUpWithoutUsers(machines);
   const key = { name: 'release', suite: 'ed25519', threshold: 3, parties: 3 };
   ({ keyId } = await attic.post<KeyView>('/v1/keys', key));
   await attic.post('/v1/keys', { name: 'box', suite: 'x25519', threshold: 2, parties: 3 });
@@ -35,7 +35,7 @@ afterAll(() => machines?.stop());
 
 it('protects existing keys, and saves a snapshot that a recovery key opens', async () => {
   expect(await setUpRecoveryKeys(machines)).not.toContain('warning');
-  for (const node of machines.hosts) expect(format(node)).toContain('bzzz-data 3');
+  for (const node of machines.hosts) expect(format(node)).toContain('bzzz-data 4');
   await attic.post('/v1/keys/release/refresh', {});
   await untilHeldBy(machines.hosts, 'release');
   await machines.follow(guide('snapshot:save'));
@@ -117,6 +117,7 @@ it('counts the files that only a departing host can read, and decrypts them afte
     counted,
   );
   await expect(office.sh('bzzz leave', 'wrong')).rejects.toThrow(counted);
+  await cellar.cli(['roster', 'remove', 'office', '--force']);
   expect((await attic.cli(['roster', 'remove', 'office'])).stderr).toMatch(counted);
 
   const lost = '2 files are encrypted only for hosts that are no longer members';

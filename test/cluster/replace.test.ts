@@ -94,6 +94,8 @@ it(
   async () => {
     const before = await publicKeysOn(attic);
     const names = { office: 'n3', shed: 'n4' };
+    // The token below approves only the keys.
+    await cluster.second(attic, 'remove', office);
     const requested = type(attic, steps('recovery:replace', names), 'n3\n').catch(String);
     await until('the request', async () => (await planOn(cellar)).pending);
     const listed = await cellar.cli(['session', 'ls']);

@@ -15,6 +15,7 @@ import {
   untilResting,
 } from '../support/election.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { Users } from '../support/users.ts';
 
 const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: an idle cluster of mixed versions: ${missing}`);
@@ -29,6 +30,9 @@ beforeAll(async () => {
   old = missing === undefined ? openOldRelease() : undefined;
   // Without automatic promotion, only the tests change the roster.
   cluster = await Cluster.start(1, { BZZZ_AUTO_PROMOTE: 'false' }, undefined, old?.program);
+  // The previous release hardens only a cluster with users.
+  await Users.init(cluster);
+  await cluster.harden();
   for (let i = 0; i < 2; i++) {
     const node = await cluster.prepare();
     node.program = bzzzPath;
@@ -36,7 +40,7 @@ beforeAll(async () => {
     node.peerId = (await node.get<{ peerId: string }>('/v1/status')).peerId;
     // A host can be ready before the founder is connected to it, which a promotion requires.
     await cluster.meshed();
-    await cluster.founder.post('/v1/roster/promote', { peer: node.peerId });
+    await cluster.change(cluster.founder, 'promote', node);
     await haveVoters(cluster.nodes, cluster.nodes.length);
   }
 });
@@ -70,12 +74,12 @@ async function replaceSilentLeader(): Promise<void> {
   const { node: leader, term } = await agreedLeader(cluster.nodes);
   const other = cluster.nodes.find((node) => node !== leader)!;
   await leader.kill('SIGSTOP');
-  await other.post('/v1/roster/demote', { peer: leader.peerId });
+  await cluster.change(other, 'demote', leader);
   expect((await rosterOf(other)).term).toBeGreaterThan(term);
   await leader.kill('SIGCONT');
   await haveVoters(cluster.nodes, 2);
   await cluster.meshed();
-  await other.post('/v1/roster/promote', { peer: leader.peerId });
+  await cluster.change(other, 'promote', leader);
   await haveVoters(cluster.nodes, 3);
 }
 

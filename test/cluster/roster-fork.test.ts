@@ -40,7 +40,6 @@ beforeAll(async () => {
   cluster = await Cluster.start(1, env, (i) => (i === 2 ? patched : undefined));
   a = cluster.founder;
   await Users.init(cluster);
-  await a.json(['harden', '--yes', 'lab']);
   b = await cluster.add();
   const { invitation } = await a.json<{ invitation: string }>(['invite']);
   liar = await cluster.create();

@@ -1,5 +1,5 @@
 /**
- * One voter removes the other holders of a key and keeps running. Their operators undo that on real
+ * One voter obtains second approvals, removes the other holders of a key and keeps running. Their operators undo that on real
  * daemons, following docs/how-to/manage-hosts.md.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -41,12 +41,12 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 it('one voter removes the others, which then name the command that helps', async () => {
-  await office.post('/v1/roster/remove', { peer: cellar.peerId });
+  await cluster.change(office, 'remove', cellar);
   shed = await cluster.add('persistent', {}, attic);
   await haveVoters([attic, office, shed], 3);
   // Fill the cache with entries that will be undone.
   await chainOf(attic);
-  await office.post('/v1/roster/remove', { peer: attic.peerId });
+  await cluster.change(office, 'remove', attic);
   const advice = `bzzz roster recover --voters HOST,... --from-epoch ${goodEpoch} `;
   for (const node of [attic, cellar]) {
     await until('it knows', async () =>
@@ -60,7 +60,7 @@ it('one voter removes the others, which then name the command that helps', async
 }, 300_000);
 
 it('the removed holders roll back the roster and decrypt again', async () => {
-  const mistake = ['roster', 'recover', '--voters', 'n1,n2', '--from-epoch', '2', '--yes', 'lab'];
+  const mistake = ['roster', 'recover', '--voters', 'n1,n2', '--from-epoch', '3', '--yes', 'lab'];
   expect(await attic.json(mistake)).toMatchObject({ state: 'waiting' });
   await attic.json(['roster', 'recover', '--cancel']);
   await expect(decrypt(attic)).rejects.toMatchObject({ code: 'REMOVED_FROM_ROSTER' });
@@ -74,13 +74,10 @@ it('the removed holders roll back the roster and decrypt again', async () => {
   await agreedLeader([attic, cellar]);
   for (const node of [attic, cellar]) expect(await decrypt(node)).toMatchObject({ plaintext });
 
-  await until('the exclusions', async () => (await rosterOf(cellar)).epoch === goodEpoch + 4);
+  // Only attic has seen the admission of n4, and a placeholder needs two endorsers.
+  await until('the exclusion', async () => (await rosterOf(cellar)).epoch === goodEpoch + 2);
   const entries = await cellar.get<RosterEntryView[]>(`/v1/roster/history?after=${goodEpoch + 1}`);
-  expect(entries.map(({ change, hosts }) => `${change} ${hosts[0]?.name}`)).toEqual([
-    'remove n3',
-    'admit n4',
-    'remove n4',
-  ]);
+  expect(entries.map(({ change, hosts }) => `${change} ${hosts[0]?.name}`)).toEqual(['remove n3']);
   await sameRoster([attic, cellar]);
   await oneChain([attic, cellar]);
   const invitations = await attic.get<{ state: string }[]>('/v1/invitations');
@@ -95,7 +92,7 @@ it('a host from an undone entry joins again', async () => {
   await office.kill();
   await rollBack(shed);
   const { invitation } = await cellar.post<{ invitation: string }>('/v1/invitations');
-  await shed.json(['join', invitation]);
+  await cluster.join(shed, invitation);
   await haveVoters([attic, cellar, shed], 3);
 }, 300_000);
 

@@ -18,7 +18,7 @@ import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { SUITES } from '../../src/threshold/suite-names.ts';
 import { bzzzPath, IGNORE_SLOW_HOSTS, type TestNode, until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
-import { HOSTS, setUpOrdinary, setUpRecoveryKeys } from '../support/guide-procedures.ts';
+import { HOSTS, setUpRecoveryKeys, setUpWithoutUsers } from '../support/guide-procedures.ts';
 import { guide, steps } from '../support/pages.ts';
 import { Users } from '../support/users.ts';
 
@@ -88,7 +88,7 @@ beforeAll(async () => {
   const [a, b] = [machines.get('attic'), machines.get('cellar')];
   [temporary, snapshot] = [join(laptop.home, 'tmp'), join(laptop.home, 'lab.snap')];
   mkdirSync(temporary);
-  await setUpOrdinary(machines);
+  await setUpWithoutUsers(machines);
   await setUpRecoveryKeys(machines);
   await Users.init({ home: laptop.home, founder: a, nodes: machines.hosts });
   const create = (name: string, ...options: string[]) =>
@@ -125,7 +125,6 @@ beforeAll(async () => {
   await machines
     .get('office')
     .json(['put', 'docs/for-office', '-', '--for', 'office', '--ack', 'quorum'], 'secret');
-  for (const node of [a, b]) await node.json(['harden', '--yes', 'lab']);
   await until('a snapshot without warnings', async () => {
     const saved = await b.json<{ warnings: string[]; files: { addresses: number } }>([
       'snapshot',

@@ -11,7 +11,7 @@ import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
-import { restoreGuide, setUpOrdinary, setUpRecoveryKeys } from '../support/guide-procedures.ts';
+import { restoreGuide, setUpRecoveryKeys, setUpWithoutUsers } from '../support/guide-procedures.ts';
 import { guide, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 
@@ -125,7 +125,7 @@ beforeAll(async () => {
   const port = await freePort();
   attic = await machines.addHost('attic', { BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
   client = await machines.addLaptop('client');
-  await setUpOrdinary(machines, 'office');
+  await setUpWithoutUsers(machines, 'office');
   await setUpRecoveryKeys(machines);
   listener = { 'attic:8750': `127.0.0.1:${port}` };
   for (const [key, tool] of [
@@ -206,7 +206,7 @@ it('restores two hosts at new addresses, with two commands each', async () => {
 it('returns every key to 2 of 3 by replacing the third host', async () => {
   shed = await machines.addHost('shed');
   const join = guide('replace:join', { '--admin ada=ada.pub': '' });
-  await machines.follow(guide('replace:keygen', { 'ada.pub': '' }) + join);
+  await machines.follow(guide('replace:keygen', { 'ada.pub': '' }) + join + guide('hosts:approve'));
   const replace = 'bzzz roster replace office shed --yes office';
   const approve = `${steps('recovery:replace').trim()} --no-wait`;
   expect(await machines.follow(`attic$ ${approve}\ncellar$ ${approve}`, 'office')).toMatch(

@@ -2,15 +2,17 @@
  * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
  * stages of one hardened cluster, which has users, guarded keys and a CA with name constraints. They
  * use only the APIs and the command line, so they do not depend on how either version stores or
- * exchanges its state.
+ * exchanges its state. A second cluster has no users, and is hardened only after its upgrade.
  */
 import { spawn } from 'node:child_process';
 import { createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
+import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, run, runInProcess, type TestNode, until } from '../support/cluster.ts';
@@ -590,3 +592,126 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
       );
   });
 });
+
+describe.skipIf(missing !== undefined)(
+  'a cluster that the previous release has not hardened',
+  () => {
+    let cluster: Cluster;
+    let [a, b, c] = [] as unknown as [TestNode, TestNode, TestNode];
+    let publicKey: string;
+    let spare: string;
+    const address = 'ucxl://shared:notes@lab:handbook/old.md';
+    const NEEDS_HARDENING = {
+      code: 'REFUSED_BY_POLICY',
+      hint: expect.stringContaining('bzzz harden'),
+    };
+    const invite = async (by: TestNode) =>
+      (await by.post<{ invitation: string }>('/v1/invitations')).invitation;
+    const membersOn = async (node: TestNode) =>
+      (await node.get<RosterResponse>('/v1/roster')).members.length;
+
+    /** Signs without a pause through `node` while `work` runs. Any failure fails the test. */
+    async function underLoad(node: TestNode, work: () => Promise<void>): Promise<void> {
+      let isDone = false;
+      const sign = async (): Promise<void> => {
+        do {
+          const message = randomBytes(8).toString('hex');
+          const request = { key: 'release', message, encoding: 'utf8', timeoutMs: TIMEOUT_MS };
+          const { signature } = await node.post<SignResponse>('/v1/sign', request, 2 * TIMEOUT_MS);
+          expect(isSigned(publicKey, message, signature)).toBe(true);
+          await sleep(20);
+        } while (!isDone);
+      };
+      await Promise.all([sign(), work().finally(() => (isDone = true))]);
+    }
+
+    beforeAll(async () => {
+      cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, openOldRelease().program);
+      cluster.program = bzzzPath;
+      [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+      const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
+      ({ publicKey } = await a.post<KeyView>('/v1/keys', key));
+      for (const node of cluster.nodes)
+        await expect
+          .poll(() => node.get('/v1/keys/release'), POLL)
+          .toMatchObject({ status: 'active' });
+      await a.post('/v1/records/put', { address, bytes: '07', encoding: 'hex', ack: 'quorum' });
+      spare = await invite(a);
+    });
+    afterAll(() => cluster?.stop());
+
+    it('signs while its hosts are upgraded one at a time', async () => {
+      for (const node of cluster.nodes) {
+        await underLoad(node === a ? b : a, async () => {
+          await node.kill('SIGTERM');
+          node.program = bzzzPath;
+          await node.start();
+          await cluster.meshed();
+        });
+      }
+    });
+
+    it('then admits and removes nobody, and says why', async () => {
+      await expect(invite(a)).rejects.toMatchObject(NEEDS_HARDENING);
+      for (const change of ['remove', 'demote'])
+        await expect(a.post(`/v1/roster/${change}`, { peer: c.peerId })).rejects.toMatchObject(
+          NEEDS_HARDENING,
+        );
+      expect((await a.cli(['status'])).stdout).toContain('bzzz harden');
+      expect((await a.cli(['doctor'])).stdout).toContain('[not-hardened]');
+      const early = await cluster.enlist(spare);
+      early.spawn();
+      await expect.poll(() => early.log(), POLL).toContain('until it is hardened');
+      await early.kill();
+    });
+
+    it('is hardened by two owners while it signs, without users', async () => {
+      await underLoad(c, async () => {
+        expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'waiting' });
+        await cluster.harden();
+      });
+      expect((await a.cli(['status'])).stdout).not.toContain('bzzz harden');
+      const file = await c.get(`/v1/records/get?${new URLSearchParams({ address })}`);
+      expect(file).toMatchObject({ bytes: '07' });
+    });
+
+    it('lets one host neither admit nor remove another, but two', async () => {
+      const d = await cluster.create();
+      d.peerId = (await d.json<{ peerId: string }>(['join', await invite(c)])).peerId;
+      d.spawn();
+      await expect.poll(() => d.log(), POLL).toContain('waiting for the approval of a second host');
+      await expect(
+        c.post('/v1/roster/remove', { peer: a.peerId, force: true }),
+      ).rejects.toMatchObject({ code: 'APPROVAL_REQUIRED' });
+      await c.post('/v1/roster/deny', { peer: a.peerId });
+      expect(await membersOn(b)).toBe(3);
+      await b.post('/v1/roster/approve', { change: 'admit', peer: d.peerId });
+      await expect.poll(() => membersOn(b), POLL).toBe(4);
+    });
+
+    it('needs no second owner if one of two hosts was lost before', async () => {
+      await cluster.stop();
+      cluster = await Cluster.start(2, {}, undefined, openOldRelease().program);
+      const { founder } = cluster;
+      await Promise.all(cluster.nodes.map((node) => node.kill()));
+      founder.program = bzzzPath;
+      await founder.start();
+      const { epoch } = await founder.get<RosterResponse>('/v1/roster');
+      await founder.json([
+        'roster',
+        'recover',
+        '--voters',
+        'n1',
+        '--from-epoch',
+        `${epoch}`,
+        '--without',
+        'n2',
+        '--yes',
+        'lab',
+      ]);
+      await until('the hardening', () => cluster.harden().then(() => true), TIMEOUT_MS);
+      expect(await membersOn(founder)).toBe(1);
+      await invite(founder);
+    });
+  },
+);

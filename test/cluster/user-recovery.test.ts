@@ -92,9 +92,7 @@ it('gives the list to an invited host, and advises one whose invitation is older
 });
 
 it('updates a removed host that rejoins', async () => {
-  await until('the removal', () =>
-    attic.json(['roster', 'remove', cellar.name, '--yes', cellar.name]),
-  );
+  await until('the removal', () => cluster.change(attic, 'remove', cellar));
   await cellar.kill();
   await remove('ann');
   const { invitation } = await until('a voter', () =>
@@ -103,7 +101,8 @@ it('updates a removed host that rejoins', async () => {
     ),
   );
   expect((await cellar.cli(['join', invitation])).stderr).toContain('includes an access list');
-  await cellar.start();
+  cellar.spawn();
+  await cluster.approve(cellar);
   await serves(cellar);
   expect(await logIn(cellar, 'ann')).toContain('no user of this cluster');
 });

@@ -127,7 +127,7 @@ describe('a daemon without a cluster', () => {
   });
 });
 
-it('creates a hardened cluster, whose recovery list takes effect as its hosts join', async () => {
+it('creates a cluster with an administrator, whose recovery list takes effect as its hosts join', async () => {
   const list = join(home, 'hosts.txt');
   const keygen = ['recovery', 'keygen', 'fresh', 'cellar', 'office', '--out-dir', home];
   writeFileSync(list, (await node.cli(keygen)).stdout);
@@ -198,6 +198,7 @@ it('joins again without a restart after it was refused or removed', async () => 
   await node.json(['join', await invite()]);
   await node.ready();
   const { peerId } = await status();
+  await node.cli(['roster', 'remove', peerId]);
   await founder.json(['roster', 'remove', peerId]);
   await until('it knows', async () => (await status()).warnings.join().includes('removed'));
   await node.json(['join', await invite()]);

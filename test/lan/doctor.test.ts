@@ -288,7 +288,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
 
     it('it was removed from the roster', async () => {
       const node = await cluster.add();
-      await cluster.founder.json(['roster', 'remove', node.peerId]);
+      await cluster.change(cluster.founder, 'remove', node);
       await until(
         'it knows',
         async () => (await node.get<{ role: unknown }>('/v1/status')).role === null,

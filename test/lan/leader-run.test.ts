@@ -106,7 +106,7 @@ describe.skipIf(missing !== undefined)('leader run on three hosts', () => {
   it('fails at once on a host that can never lead', async () => {
     const { node } = await agreedLeader(cluster.nodes);
     const other = cluster.nodes.find((one) => one !== node)!;
-    await node.post('/v1/roster/remove', { peer: other.peerId });
+    await cluster.change(node, 'remove', other);
     const wrapper = wrappers[cluster.nodes.indexOf(other)];
     await until('the command exits', () => wrapper?.exitCode === 7);
     expect((await other.cli(['leader', 'run', '--', 'true'])).code).toBe(7);

@@ -73,10 +73,11 @@ export async function setUpProduction(machines: Machines): Promise<void> {
 }
 
 /** Forms a cluster of the three hosts that has no users and no recovery keys. */
-export async function setUpOrdinary(machines: Machines, founder = 'attic'): Promise<void> {
+export async function setUpWithoutUsers(machines: Machines, founder = 'attic'): Promise<void> {
   await machines.follow(`${founder}$ sudo bzzz init --cluster lab`);
-  for (const name of HOSTS.filter((one) => one !== founder))
-    await machines.follow(`${founder}$ bzzz invite\n${name}$ sudo bzzz join INVITATION`);
+  const [second, third] = HOSTS.filter((one) => one !== founder);
+  const join = (name = '') => `${founder}$ bzzz invite\n${name}$ sudo bzzz join INVITATION\n`;
+  await machines.follow(`${join(second)}${join(third)}${second}$ sudo bzzz roster approve PEER-ID`);
   await untilSettled(machines);
 }
 

@@ -147,7 +147,7 @@ export const addsAdministrator: Lie = (liar) =>
     return run(`${command} --admin eve=eve.pub`);
   });
 
-export const skipsHardening: Lie = (liar) =>
+export const omitsAdministrator: Lie = (liar) =>
   liar.on(/bzzz init/, (command, run) => run(command.replace(/--admin .*/, '')));
 
 /** Prints an invitation that a shell would turn into the genuine one, after running a command. */
