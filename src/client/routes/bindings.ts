@@ -33,6 +33,7 @@ export const BINDINGS: Readonly<Record<string, Binding>> = {
   'POST /v1/decrypt/age': { body: 'json' },
   'GET /v1/events': { isEventStream: true },
   'POST /v1/invitations': { body: 'json', status: 201 },
+  'POST /v1/invitations/{id}/approve': { body: 'json' },
   'POST /v1/jobs': { body: 'json', status: 201 },
   'POST /v1/keys': { body: 'json', status: 201 },
   'POST /v1/keys/{name}/encrypt': { body: 'json' },

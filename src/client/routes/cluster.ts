@@ -89,6 +89,13 @@ export interface ClusterRoutes {
         command?: string;
       }[];
       approvedPeers?: string[];
+      approvedInvitations?: {
+        id: string;
+        from: string;
+        role: Role;
+        hostsLeft: number;
+        expiresAt: string;
+      }[];
       removed?: { peerId: string; name?: string; formerName?: string }[];
     };
   };
@@ -190,6 +197,11 @@ export interface ClusterRoutes {
     body: { peer?: string };
     result: { withdrawn: ('admit' | 'remove' | 'promote' | 'demote' | 'harden')[] };
   };
+  'POST /v1/invitations/{id}/approve': {
+    path: { id: string };
+    body: { role?: Role; hosts?: number; from: string; ttlMs?: number };
+    result: { id: string; from: string; role: Role; hostsLeft: number; expiresAt: string };
+  };
   'POST /v1/roster/harden': {
     body: { head?: string; confirm: string; dryRun?: boolean };
     result: {
@@ -247,7 +259,7 @@ export interface ClusterRoutes {
   };
   'DELETE /v1/invitations/{id}': {
     path: { id: string };
-    result: { revoked: string; usedBy?: string[] };
+    result: { revoked: string; isApprovalOnly?: true; usedBy?: string[] };
   };
   'GET /v1/replacements': { result: Replacement[] };
   'POST /v1/replacements': {

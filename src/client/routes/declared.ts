@@ -36,6 +36,7 @@ export const DECLARED = {
   'DELETE /v1/roster/rollback': ['if-unsent', 'one-host'],
   'POST /v1/roster/approve': ['if-unsent', 'one-host'],
   'POST /v1/roster/deny': ['if-unsent', 'one-host'],
+  'POST /v1/invitations/{id}/approve': ['if-unsent', 'one-host'],
   'POST /v1/roster/harden': ['if-unsent', 'one-host'],
   'POST /v1/leave': ['if-unsent', 'one-host'],
   'POST /v1/invitations': ['if-unsent', 'one-host'],
