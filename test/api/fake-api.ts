@@ -54,7 +54,6 @@ const UNDER_REPLICATED = {
 
 function contextOf(fake: FakeNode, channels: Channels): NodeContext {
   const members = () => fake.roster().members;
-  const entry = async (change: Promise<{ epoch: number }>) => ({ body: await change });
   const context: Fake<NodeContext> = {
     clock: systemClock,
     events: fake.events,
@@ -72,6 +71,7 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
       snapshots: { confirm: async () => {} },
       audit: { reader: fake.audit, log: { moveFloor: fake.audit.archived } },
       invitations: {
+        list: async () => [],
         revoke: fake.revokeInvitation,
         admittedBy: async (id: string) => (id === 'bb' ? [PEER_A] : []),
       },
@@ -84,11 +84,14 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
           clusterName: fake.roster().cluster,
           members: new Map(members().map((member) => [member.peerId, member])),
           voters: [PEER_A],
+          hardenedAt: 1,
           statusOf: () => 'member',
         },
-        promote: (peer: string) => entry(fake.promoteMember(peer)),
-        demote: (peer: string) => entry(fake.demoteMember(peer)),
-        remove: (peer: string) => entry(fake.removeMember(peer)),
+      },
+      endorsements: {
+        approve: async ({ kind, peer }: { kind: 'promote' | 'demote' | 'remove'; peer: string }) =>
+          (await fake[`${kind}Member`](peer)).epoch,
+        approvedInvitations: { withdraw: async () => false },
       },
       network: {
         channels,

@@ -48,7 +48,7 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
     const json = { cluster: config.cluster, nodeName, ...choices };
     made = await daemon.invoke('POST /v1/setup/init', { json });
-    if (made.created) await waitUntilHardened(daemon, context.signal);
+    if (choices.admins && made.created) await waitUntilHardened(daemon, context.signal);
   } else {
     if (config.cluster === undefined) {
       throw new BzzzError('BAD_USAGE', 'a cluster name is required', {
