@@ -3,13 +3,13 @@
  * stores. Each row alternates between this checkout and its reference. Values have 256 bytes.
  *
  *     Row              Request                                        References
- *     put              Put at a shared address, without options       release
- *     put-quorum       The same with `ack: quorum`                    release
- *     get              Ordinary read on another host                  release
- *     sign             2-of-3 Ed25519 signature                       release
+ *     put              Put at a shared address, without options       release, etcd
+ *     get              Read on another host, without options          release, etcd
  *     put-conditional  Put with `ifVersion`; a transaction in etcd    release, etcd
- *     get-consistent   Consistent read; a linearizable one in etcd    release, etcd
+ *     get-stale        Read of the local copy; serializable in etcd   release, etcd
+ *     sign             2-of-3 Ed25519 signature                       release
  *
+ * The references give the same guarantees: the release gets `ack: quorum` and `consistent=true`.
  * The previous release is compared with one client, and etcd with 1 and 16. Reads get settled values.
  * Each client writes four versions of an address and then takes a new one, so clients never compete.
  * etcd gets writes on its leader and reads on a follower.
@@ -17,7 +17,7 @@
  * `cpu_ms` is the CPU time per request of all three hosts, including their deferred and idle work.
  * `latency_ms` is the mean of the turns' medians. Ratios have a 95% confidence interval. Options:
  *
- *     --against NAME   `release` or `etcd`, which take about three minutes each (release)
+ *     --against NAME   `release`, `etcd` or `both`; each takes about three minutes (both)
  *     --only ROW,...   the rows to measure (all of that reference)
  *     --old PATH       a built checkout of the release (built from the git history)
  *     --rounds N       turns of each side (12)
@@ -53,7 +53,7 @@ const TURN_FACTOR = { reads: 6, manyClients: 3 };
 
 const { values } = parseArgs({
   options: {
-    against: { type: 'string', default: 'release' },
+    against: { type: 'string', default: 'both' },
     only: { type: 'string' },
     old: { type: 'string' },
     rounds: { type: 'string', default: '12' },
@@ -75,7 +75,7 @@ const files = Array.from({ length: wholeNumber('files', 1) }, randomValue);
 
 interface Side extends Pick<HttpCluster, 'name' | 'put'> {
   processes(): Processes;
-  get(name: string, options: { consistent: boolean }): Promise<string | undefined>;
+  get(name: string, options: { consistent?: boolean }): Promise<string | undefined>;
 }
 
 /** The address and its version are for writes, and the index into `files` is for reads. */
@@ -88,24 +88,25 @@ interface Target {
 type Request<S> = (side: S, target: Target) => Promise<unknown>;
 type Rows<S> = Readonly<Record<string, Request<S>>>;
 
-const read =
-  (consistent: boolean): Request<Side> =>
-  async (side, { file }) =>
-    assert.equal(await side.get(`file-${file}`, { consistent }), files[file]);
+const OURS = 'bzzz';
+
+async function read(side: Side, { file }: Target, options: { consistent?: boolean }) {
+  assert.equal(await side.get(`file-${file}`, options), files[file]);
+}
 
 const ETCD_ROWS: Rows<Side> = {
+  put: (side, { name }) =>
+    side.put(name, randomValue(), side.name === OURS ? {} : { ack: 'quorum' }),
+  get: (side, target) => read(side, target, side.name === OURS ? {} : { consistent: true }),
   'put-conditional': (side, { name, version }) =>
     side.put(name, randomValue(), { ack: 'quorum', ifVersion: version }),
-  'get-consistent': read(true),
+  'get-stale': (side, target) => read(side, target, { consistent: false }),
 };
 
 const RELEASE_ROWS: Rows<HttpCluster> = {
-  put: (side, { name }) => side.put(name, randomValue(), {}),
-  'put-quorum': (side, { name }) => side.put(name, randomValue(), { ack: 'quorum' }),
-  get: read(false),
+  ...ETCD_ROWS,
   sign: ({ api }) =>
     bodyOf(api, '/v1/transit/sign/ed25519', { input: randomBytes(32).toString('base64') }),
-  ...ETCD_ROWS,
 };
 
 function select<S>(rows: Rows<S>): readonly [string, Request<S>][] {
@@ -187,7 +188,7 @@ async function compareWithRelease(): Promise<void> {
     values.old === undefined ? openOldRelease().program : resolve(values.old, 'bin/bzzz');
   await using cleanup = new AsyncDisposableStack();
   const release = await prepare(cleanup, 'release', program);
-  const ours = await prepare(cleanup, 'bzzz', bzzzPath);
+  const ours = await prepare(cleanup, OURS, bzzzPath);
   await Promise.all([ours.restart(), release.restart()]);
   await sleep(settleMs);
   for (const row of rows) await measure(row, [ours, release], 1);
@@ -197,7 +198,7 @@ async function compareWithEtcd(): Promise<void> {
   const rows = select(ETCD_ROWS);
   if (etcdVersion() === undefined) throw new Error('etcd is not on the PATH');
   await using cleanup = new AsyncDisposableStack();
-  const ours = await prepare(cleanup, 'bzzz', bzzzPath);
+  const ours = await prepare(cleanup, OURS, bzzzPath);
   const etcd = cleanup.adopt(new EtcdCluster(ETCD_DEFAULTS), (one) => one.stop());
   await etcd.start();
   const leader = await etcd.settled();
@@ -217,7 +218,8 @@ async function compareWithEtcd(): Promise<void> {
   }
 }
 
-if (values.against === 'release') await compareWithRelease();
-else if (values.against === 'etcd') await compareWithEtcd();
-else throw new Error('--against takes release or etcd');
+if (!['release', 'etcd', 'both'].includes(values.against))
+  throw new Error('--against takes release, etcd or both');
+if (values.against !== 'etcd') await compareWithRelease();
+if (values.against !== 'release') await compareWithEtcd();
 process.exit();

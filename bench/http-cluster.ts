@@ -77,9 +77,9 @@ export class HttpCluster implements AsyncDisposable {
     return bodyOf(this.api, '/v1/records/put', json);
   }
 
-  /** Returns base64. */
-  async get(name: string, { consistent = false } = {}): Promise<string> {
-    const flag = consistent ? '&consistent=true' : '';
+  /** Returns base64. Without options, it is the daemon's default read. */
+  async get(name: string, { consistent }: { consistent?: boolean } = {}): Promise<string> {
+    const flag = consistent === undefined ? '' : `&consistent=${consistent}`;
     const path = `/v1/records/get?address=${encodeURIComponent(addressOf(name))}${flag}`;
     const body = await bodyOf<{ response: { data: { bytes: string } } }>(this.#listeners[1]!, path);
     return Buffer.from(body.response.data.bytes, 'hex').toString('base64');

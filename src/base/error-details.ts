@@ -14,7 +14,9 @@ type ClientDetails = {
   readonly silent?: boolean | readonly string[];
   /** True if the call ended in the client's own queue. */
   readonly queued?: boolean;
-  /** The number of versions that conflict with a deletion. */
+  /** False if this attempt of a write was refused before anything was stored. */
+  readonly stored?: false;
+  /** The number of versions that conflict with the latest one. */
   readonly conflicts?: number;
   /** The host that reported a deletion may lack a later version. */
   readonly stale?: boolean;

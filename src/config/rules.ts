@@ -129,10 +129,10 @@ function applyDhtAliases(effective: EffectiveConfig): EffectiveConfig {
   const alias = config.useRealDht;
   const over = (key: SettingKey): boolean => rank(effective, key) > rank(effective, 'dhtBackend');
   if (alias !== undefined && over('useRealDht')) {
-    const network: Backend = config.fallbackOnError ? 'hybrid' : 'real';
+    const network: Backend = config.fallbackOnError === false ? 'real' : 'hybrid';
     return withBackend(effective, 'dhtBackend', alias ? network : 'mock', 'useRealDht');
   }
-  const isFallbackOff = !config.fallbackOnError && config.dhtBackend === 'hybrid';
+  const isFallbackOff = config.fallbackOnError === false && config.dhtBackend === 'hybrid';
   if (!isFallbackOff || !over('fallbackOnError')) return effective;
   return withBackend(effective, 'dhtBackend', 'real', 'fallbackOnError');
 }

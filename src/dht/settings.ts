@@ -30,9 +30,9 @@ export const DHT_SETTINGS = {
   fallbackOnError: defineSetting(
     'dht.fallback.enabled',
     'BZZZ_FALLBACK_ON_ERROR',
-    is.bool,
-    true,
-    'Fall back to the local store when the network fails (true selects hybrid, false dht, and auto follows dht.backend)',
+    optional(is.bool),
+    undefined,
+    'Fall back to the local store when the network fails (true selects hybrid, false dht, and auto follows dht.backend). With true, files also work without a quorum',
     { defaultWord: 'auto', live: true },
   ),
   fallbackThresholdErrors: defineSetting(

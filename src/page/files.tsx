@@ -127,6 +127,7 @@ function Directory(route: Route): JSX.Element {
                         <Text of={name} />
                       </a>{' '}
                       {!isDirectory && newest.pin === null && <Badge tone="bad" text="Deleted" />}
+                      {!isDirectory && newest.conflicts && <Badge tone="warn" text="Conflict" />}
                     </span>
                     <small>
                       {isDirectory ? counted(files, 'file') : `Version ${newest.version}`} ·{' '}
@@ -174,6 +175,12 @@ async function preview(connector: Connector, address: string, version: Version):
   return isText ? { version, text } : { version, note: 'This version is not UTF-8 text.' };
 }
 
+async function hasConflicts(connector: Connector, address: string): Promise<boolean> {
+  const query = { address, removed: '1' } as const;
+  const { found } = await connector.call('GET /v1/records/discover', { query });
+  return found.some(({ conflicts }) => conflicts !== undefined);
+}
+
 /** Shows one version and the history. `pin` selects one of several conflicting versions. */
 function File({ id, query }: Route): JSX.Element {
   const { connector } = useCluster();
@@ -189,6 +196,9 @@ function File({ id, query }: Route): JSX.Element {
     const version = pin ? found?.siblings.find((one) => one.pin === pin) : found;
     if (version === undefined || (wanted && String(version.version) !== wanted)) {
       throw new Error(wanted ? `version ${wanted} not found` : 'file not found');
+    }
+    if (!wanted && (await hasConflicts(connector, address()))) {
+      throw new Error('this file has conflicting versions; choose one in the history');
     }
     return preview(connector, address(), version);
   });

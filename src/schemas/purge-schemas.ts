@@ -4,9 +4,9 @@
  */
 import { z } from 'zod';
 import { count, peerId, type ViewOf } from '../base/api-schemas.ts';
-import { address } from './schemas.ts';
+import { acknowledgement, address } from './schemas.ts';
 
-export const purgeRequest = z.strictObject({ address });
+export const purgeRequest = z.strictObject({ address, ack: acknowledgement.optional() });
 
 const hosts = (description: string) => z.array(peerId).meta({ description });
 

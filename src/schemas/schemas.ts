@@ -598,6 +598,7 @@ export const discovered = z.strictObject({
       time,
       writer: peerId,
       by,
+      conflicts: count.optional().meta({ description: 'Number of conflicting versions, if any' }),
     }),
   ),
   partial: z.boolean().meta({ description: 'Whether this host may be missing recent versions' }),

@@ -28,11 +28,17 @@ import type {
   ResolveResponse,
 } from './schemas.ts';
 
-export interface ReadRequest {
+export interface Consistency {
+  /**
+   * If true, the result includes every write that a majority has acknowledged, or the request fails
+   * with NO_QUORUM. If false, it may be stale. Files default to true, unless the host works offline.
+   */
+  readonly consistent?: boolean | undefined;
+}
+
+export interface ReadRequest extends Consistency {
   /** Returns the first valid replica of a mutable record, without a quorum read. @default false */
   readonly fast?: boolean;
-  /** Includes every write that a majority has acknowledged, or fails with NO_QUORUM. */
-  readonly consistent?: boolean;
 }
 
 /** Brings this host into a cluster. */
@@ -88,13 +94,13 @@ export interface PutRequest extends WriteRequest {
   readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }
 
-interface HistoryPage extends Pick<ReadRequest, 'consistent'> {
+interface HistoryPage extends Consistency {
   readonly limit: number;
   /** Returns only versions with lower numbers. */
   readonly before?: number;
 }
 
-interface DiscoverPage extends Pick<SearchOptions, 'isVisible'> {
+interface DiscoverPage extends Pick<SearchOptions, 'isVisible'>, Consistency {
   /** The `next` value of the previous page. */
   readonly after?: string;
   /** Whether to include deleted addresses. */
@@ -147,14 +153,14 @@ export interface AddressServices {
    * Erases the content of all versions of an address on every host.
    * @throws NOT_FOUND; REFUSED_BY_POLICY for another host's address.
    */
-  purge(address: string): Promise<PurgeResponse>;
+  purge(address: string, options?: Pick<WriteRequest, 'require'>): Promise<PurgeResponse>;
   /**
    * Returns the latest versions of an address, oldest first.
    * @throws NOT_FOUND.
    */
   history(address: string, page: HistoryPage): Promise<readonly HistoryEntryView[]>;
   /**
-   * Returns the latest locally known version of each address that matches a pattern.
+   * Returns the latest version of each address that matches a pattern.
    * @throws INVALID_ADDRESS.
    */
   discover(pattern: string, page: DiscoverPage): Promise<DiscoverResponse>;
@@ -182,7 +188,7 @@ export interface AddressServices {
    * @throws INVALID_ADDRESS; NOT_FOUND if the address has neither a record nor incoming links;
    * CONFLICT.
    */
-  query(address: string, query: LinkQuery): Promise<LinksResponse>;
+  query(address: string, query: LinkQuery & Consistency): Promise<LinksResponse>;
   /** Lists the large content that this host may remove, largest first. */
   contents(): readonly ContentResponse[];
   /**

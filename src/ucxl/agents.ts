@@ -15,7 +15,7 @@ import { parse } from './parse.ts';
 const LIST_IDS_HINT = 'run `bzzz roster --full` to list the peer IDs of all hosts';
 /** An alias for this node's own agent, accepted in addresses that an operator types. */
 const SELF = 'self';
-/** The agent under which every member may write. */
+/** The agent under which every member but an observer may write. */
 const SHARED = 'shared';
 
 /** 160 bits are 32 base32 characters, which fit the 63-character limit for an agent. */
@@ -41,7 +41,7 @@ export function keyAgent(keyId: string): string {
   return `g-${toBase32(bytes.subarray(0, AGENT_HASH_BYTES))}`;
 }
 
-/** Whether every member may write at this address. */
+/** Whether several members may write at this address. */
 export const isShared = ({ agent }: Address): boolean => agent === SHARED;
 
 /**
@@ -74,7 +74,15 @@ export function requireWritable(address: Address, own: string): void {
   );
 }
 
-/** Whether a member may write versions under an agent. */
+export const observerError = (at: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', `an observer cannot change the shared file ${at}`, {
+    hint: `write through another host, or use an address that starts with ucxl://${SELF}:`,
+  });
+
+/**
+ * Whether a member's versions under an agent are valid. This ignores roles, because stored histories
+ * can contain versions of observers. Hosts refuse new ones on arrival (versions/sync/ingest.ts).
+ */
 export const mayWriteAs = (peer: PeerId, agent: string): boolean =>
   agent === SHARED || agent === selfAgent(peer);
 

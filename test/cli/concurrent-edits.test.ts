@@ -68,7 +68,7 @@ async function conflict(): Promise<void> {
 }
 
 describe('a page with a conflict', () => {
-  it.each(['get', 'get --consistent', 'resolve'])('causes a warning in %s', async (command) => {
+  it.each(['get --stale', 'resolve'])('causes a warning in %s', async (command) => {
     await conflict();
     const args = [...command.split(' '), PAGE];
     const warning = expect.stringContaining('has 1 conflicting version');

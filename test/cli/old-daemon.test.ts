@@ -24,25 +24,3 @@ it('a command says that a daemon without its route is too old', async () => {
     rmSync(home, { recursive: true });
   }
 });
-
-it.each(['present', 'missing'])('get --consistent of a %s file fails with 0.5', async (name) => {
-  const home = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
-  const socket = join(home, 'old.sock');
-  const old = createServer(({ url = '' }, response) => {
-    const fail = (status: number, code: string, details = {}) =>
-      response.writeHead(status).end(JSON.stringify({ error: { code, message: code, details } }));
-    if (!url.includes('/content')) fail(400, 'BAD_REQUEST', { wants: 'no field named consistent' });
-    else if (name === 'missing') fail(404, 'NOT_FOUND');
-    else response.writeHead(200, { 'content-type': 'application/octet-stream' }).end('old');
-  }).listen(socket);
-  try {
-    const args = ['--socket', socket, 'get', `ucxl://shared:b@c:d/${name}`, '--consistent'];
-    expect(await inProcess(args, { home })).toMatchObject({
-      stdout: '',
-      stderr: expect.stringContaining('does not support consistent reads'),
-    });
-  } finally {
-    old.close();
-    rmSync(home, { recursive: true });
-  }
-});

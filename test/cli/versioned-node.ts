@@ -41,7 +41,10 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
     history: (address: string, limit: number, before?: number) =>
       versions.history(parseConcrete(address), limit, before),
   };
-  const sync = { serve: (_at: string, work: (backend: string) => unknown) => work('hybrid') };
+  const sync = {
+    serve: (_at: string, work: (backend: string) => unknown) => work('hybrid'),
+    isOffline: () => false,
+  };
   const selection = initialState({ backend: 'hybrid', percent: 100 });
   const store = { request: (work: (state: SwitchState) => unknown) => work(selection) };
   const parts = { resolver, versions, reads, sync, backends: { store }, content: {} };

@@ -24,7 +24,7 @@ afterAll(() => cluster?.stop());
 const put = (node: TestNode, address: string, text: string): Promise<PutResponse> =>
   node.post('/v1/records/put', { address, bytes: text, encoding: 'utf8' });
 const history = (node: TestNode, address: string): Promise<HistoryEntryView[]> =>
-  node.get(`/v1/records/history?${new URLSearchParams({ address })}`);
+  node.get(`/v1/records/history?${new URLSearchParams({ address, stale: 'true' })}`);
 const warnings = async (node: TestNode): Promise<string> =>
   (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
 

@@ -137,7 +137,15 @@ describe('versions', () => {
         expect(await output(a, 'get', path, '--at', at), at).toBe(i ? `${author}\n` : 'base\n');
       }
     }
-    expect((await run(a, ['diff', path])).stderr).toContain('conflicts with another version');
+    for (const args of [
+      ['diff', path],
+      ['get', path],
+      ['get', 'at/', '--out', 'conflicted'],
+    ]) {
+      const { code, stderr } = await run(a, args);
+      expect([code, stderr]).toEqual([8, expect.stringContaining('has 2 conflicting versions')]);
+    }
+    expect(await output(a, 'ls', 'at')).toContain('(conflict)');
     expect(await output(a, 'diff', path, '--to', '2 conflict')).toMatch(/^-base\n\+n[12]$/m);
     for (const at of ['0', '3', '1 conflict', '2001-01-01', '1d']) {
       const { stderr } = await run(a, ['get', path, '--at', at]);
@@ -281,7 +289,7 @@ describe('directories', () => {
     await fails(4, 'does not expand "*"', 'rm', '-r', 'dir/*');
     await fails(2, 'add a file name', 'put', 'dir/', '-');
     for (const path of ['/', '.', 'dir/x/..']) await fails(2, 'refusing', 'rm', '-r', path);
-    await fails(2, 'no file name', 'rm', '-r', '');
+    await fails(2, 'PATH is empty', 'rm', '-r', '');
     await fails(2, 'search pattern', 'rm', '-r', 'ucxl://any:any@any:any');
     await fails(2, 'does not match', 'rm', '-r', '/', '--yes', 'dir');
     await fails(2, 'with a directory', 'rm', '-r', 'dir', '--if-version', '1');

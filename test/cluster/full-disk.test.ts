@@ -11,7 +11,7 @@ const MORE = PAGE.replace('page', 'more');
 const put = (node: TestNode, bytes: string, address = PAGE): Promise<{ address: string }> =>
   node.post('/v1/records/put', { address, bytes, encoding: 'utf8' });
 const read = async (node: TestNode, address = PAGE): Promise<string> => {
-  const query = new URLSearchParams({ address });
+  const query = new URLSearchParams({ address, stale: 'true' });
   const { bytes } = await node.get<{ bytes: string }>(`/v1/records/get?${query}`);
   return Buffer.from(bytes, 'hex').toString();
 };

@@ -186,9 +186,10 @@ describe('version sync and resolution', () => {
     await expect(resolve(one, at('kept'))).rejects.toMatchObject({ code: 'NO_QUORUM' });
     expect(await healthOf(one, 'sync')).toMatchObject({ backend: 'real', status: 'failed' });
     for (const name of ['sync', 'resolver'] as const) await setBackend(one, name, 'hybrid');
+    await expect(resolve(one, at('kept'))).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    await backInMesh();
     expect(await resolves(one, at('kept'))).toBe(true);
     expect(await resolves(one, at('refused'))).toBe(false);
-    await backInMesh();
   });
 });
 

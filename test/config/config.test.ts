@@ -206,7 +206,7 @@ describe('settings', () => {
       announceInterval: 120_000,
       discoveryBackend: 'hybrid',
       dhtBackend: 'hybrid',
-      fallbackOnError: true,
+      fallbackOnError: undefined,
       fallbackThresholdErrors: 3,
       fallbackBackoff: 1_000,
       healthCheckInterval: 300_000,

@@ -62,7 +62,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
   /** Writes a record on `node` and returns its pinned address. */
   const note = async (node: TestNode): Promise<string> => {
     const address = 'ucxl://self:test@lab:partition/note';
-    const body = { address, bytes: `${node.name} was here`, encoding: 'utf8' };
+    const body = { address, bytes: `${node.name} was here`, encoding: 'utf8', ack: 'local' };
     return (await node.post<{ address: string }>('/v1/records/put', body)).address;
   };
   /**

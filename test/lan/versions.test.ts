@@ -12,17 +12,19 @@ const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 /** Added to every time bound, to allow for a loaded machine. */
 const SLACK_MS = 25_000;
 
+/** Reads are stale, because these tests follow each host's own copy. */
+const queryOf = (address: string) => new URLSearchParams({ address, stale: 'true' });
 const put = (node: TestNode, text: string, address = PAGE, more = {}): Promise<PutResponse> =>
   node.post('/v1/records/put', { address, bytes: text, encoding: 'utf8', ...more });
 const read = async (node: TestNode, address = PAGE): Promise<string> => {
-  const query = new URLSearchParams({ address });
+  const query = queryOf(address);
   const { bytes } = await node.get<{ bytes: string }>(`/v1/records/get?${query}`);
   return Buffer.from(bytes, 'hex').toString();
 };
 const find = (node: TestNode, address = PAGE): Promise<ResolveResponse> =>
-  node.get(`/v1/records/resolve?${new URLSearchParams({ address })}`);
+  node.get(`/v1/records/resolve?${queryOf(address)}`);
 const history = (node: TestNode, address = PAGE): Promise<HistoryEntryView[]> =>
-  node.get(`/v1/records/history?${new URLSearchParams({ address })}`);
+  node.get(`/v1/records/history?${queryOf(address)}`);
 
 describe.skipIf(missing !== undefined)('versioned addresses', () => {
   let lan: Lan;
@@ -71,7 +73,7 @@ describe.skipIf(missing !== undefined)('versioned addresses', () => {
       );
     }
     lan.split([0, 1]);
-    await put(a, 'by two');
+    await put(a, 'by two', PAGE, { ack: 'local' });
     await put(others[0]!, 'by three');
     await put(others[1]!, 'by three again');
     await until('the minority reads its own write', async () => (await read(b)) === 'by two');

@@ -45,16 +45,19 @@ let written = 0;
 const PADDING = '.'.repeat(LIMITS.contentBytes);
 
 /** Stores content that is unique to this call. */
-export const put = (node: TestNode, ack?: 'quorum'): Promise<PutResponse> =>
+export const put = (node: TestNode, ack: 'local' | 'quorum' = 'local'): Promise<PutResponse> =>
   node.post<PutResponse>('/v1/records/put', {
     address: `ucxl://self:test@lab:backends/${written}`,
     bytes: `text ${written++} ${process.pid} ${PADDING}`,
     encoding: 'utf8',
-    ...(ack === undefined ? {} : { ack }),
+    ack,
   });
 
-export const resolve = (node: TestNode, address: string): Promise<ResolveResponse> =>
-  node.get<ResolveResponse>(`/v1/records/resolve?${new URLSearchParams({ address })}`);
+/** Reads content by its hash alone, which needs only the record store. */
+export function resolve(node: TestNode, given: string): Promise<ResolveResponse> {
+  const address = /\*=(\w+)/.exec(given)?.[1] ?? given;
+  return node.get<ResolveResponse>(`/v1/records/resolve?${new URLSearchParams({ address })}`);
+}
 
 /** Whether the node can resolve the address, locally or from a peer. */
 export async function resolves(node: TestNode, address: string): Promise<boolean> {

@@ -59,7 +59,7 @@ async function putMany(writers: readonly TestNode[], count: number): Promise<Sto
 async function readAll(node: TestNode, records: readonly StoredRecord[]): Promise<number[]> {
   return mapConcurrently(records, 4, async ({ address, pin }) => {
     const started = performance.now();
-    const query = new URLSearchParams({ address });
+    const query = new URLSearchParams({ address: pin });
     const found = await node.get<{ pin: string }>(`/v1/records/resolve?${query}`);
     if (found.pin !== pin) throw new Error(`${node.name}: ${address} is ${found.pin}`);
     return performance.now() - started;

@@ -17,7 +17,7 @@ import { parseConcrete } from '../../ucxl/parse.ts';
 import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_FILE } from '../core/user-access.ts';
-import { consistentParam } from './records.ts';
+import { consistencyOf, consistencyParams } from './records.ts';
 
 const MAX_STEPS = 1_000;
 /** The longest chain of links to follow. A query visits at most 100,000 addresses. */
@@ -28,7 +28,7 @@ const navigateQuery = z.strictObject({
   base: z.string().max(80).optional().meta({ description: 'Version number or content hash' }),
   direction: z.enum(['back', 'forward']).optional(),
   steps: countParam(MAX_STEPS).optional(),
-  consistent: consistentParam,
+  ...consistencyParams,
 });
 const linkQuery = z.strictObject({
   address,
@@ -36,6 +36,7 @@ const linkQuery = z.strictObject({
   type: o.linkType.optional(),
   depth: countParam(MAX_DEPTH).default(1),
   after: address.optional(),
+  ...consistencyParams,
 });
 
 /** Returns the address of the version at which navigation starts. @throws INVALID_ADDRESS, BAD_REQUEST. */
@@ -84,7 +85,7 @@ const navigate = operation({
   query: navigateQuery,
   response: o.navigated,
   run: async ({ addresses }, { query }) =>
-    addresses.navigate(startAddress(query), signedSteps(query), query),
+    addresses.navigate(startAddress(query), signedSteps(query), consistencyOf(query)),
 });
 
 const announce = operation({
@@ -126,9 +127,13 @@ const queryLinks = operation({
   query: linkQuery,
   response: o.linked,
   isExpensive: true,
-  run: ({ addresses }, { query: { address: start, type, after, ...query }, grant }) =>
+  run: (
+    { addresses },
+    { query: { address: start, type, after, stale, consistent, ...query }, grant },
+  ) =>
     addresses.query(start, {
       ...query,
+      ...consistencyOf({ stale, consistent }),
       within: limitedReader(grant)?.paths.map(({ pattern }) => pattern),
       ...(type === undefined ? {} : { type }),
       ...(after === undefined ? {} : { after }),

@@ -17,7 +17,7 @@ import { unsealed, unsealRequest } from '../../schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../schemas/idempotency-key.ts';
 import { type PurgeResponse, purged, purgeRequest } from '../../schemas/purge-schemas.ts';
 import * as s from '../../schemas/schemas.ts';
-import type { AddressServices, PutRequest } from '../../schemas/services.ts';
+import type { AddressServices, Consistency, PutRequest } from '../../schemas/services.ts';
 import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
@@ -27,10 +27,34 @@ import { checkReadable, fileFilter, NAMED_FILE, NAMED_RECORD } from '../core/use
 const MAX_VERSION = 999_999_999;
 const HISTORY_PAGE_SIZE = 1_000;
 
-export const consistentParam = flagParam.meta({
-  description: 'Include every write that a majority has acknowledged, or fail with NO_QUORUM',
-});
-const byAddress = z.strictObject({ address: s.address, consistent: consistentParam });
+/** The parameters of every read of files. Pass them through {@link consistencyOf}. */
+export const consistencyParams = {
+  stale: flagParam.meta({
+    description: "Accept this host's copy, which needs no quorum and may be out of date",
+  }),
+  consistent: flagParam.in
+    .unwrap()
+    .transform((text) => flagParam.parse(text))
+    .optional()
+    .meta({
+      description: 'Require a quorum even if the host is set to work offline; false means `stale`',
+    }),
+};
+
+/** @throws BAD_REQUEST. */
+export function consistencyOf({
+  stale,
+  consistent,
+}: Consistency & { readonly stale: boolean }): Consistency {
+  if (stale && consistent) {
+    throw new BzzzError('BAD_REQUEST', 'stale cannot be combined with consistent', {
+      hint: 'omit one of them',
+    });
+  }
+  return { consistent: stale ? false : consistent };
+}
+
+const byAddress = z.strictObject({ address: s.address, ...consistencyParams });
 const getQuery = byAddress.extend({ fast: flagParam });
 const writeQuery = {
   ack: s.acknowledgement.optional(),
@@ -64,6 +88,7 @@ const discoverQuery = z.strictObject({
   address: s.address,
   after: s.address.optional(),
   removed: flagParam,
+  ...consistencyParams,
 });
 
 interface WriteFields {
@@ -213,7 +238,7 @@ const resolveRecord = operation({
   query: byAddress,
   response: s.resolved,
   isExpensive: true,
-  run: ({ addresses }, { query }) => addresses.resolve(query.address, query),
+  run: ({ addresses }, { query }) => addresses.resolve(query.address, consistencyOf(query)),
 });
 
 const getRecord = operation({
@@ -228,7 +253,8 @@ const getRecord = operation({
   response: s.record,
   isExpensive: true,
   run: async ({ addresses }, { query }) => {
-    const { meta, bytes } = await addresses.get(query.address, query);
+    const how = { fast: query.fast, ...consistencyOf(query) };
+    const { meta, bytes } = await addresses.get(query.address, how);
     return { ...meta, bytes: toHex(bytes) };
   },
 });
@@ -277,10 +303,10 @@ const getHistory = operation({
   query: historyQuery,
   response: z.array(s.historyEntry),
   run: async ({ addresses }, { query }) => {
-    const { address, limit, before, consistent } = query;
+    const { address, limit, before } = query;
     return addresses.history(address, {
       limit,
-      consistent,
+      ...consistencyOf(query),
       ...(before === undefined ? {} : { before }),
     });
   },
@@ -303,6 +329,7 @@ const discover = operation({
     return addresses.discover(address, {
       removed,
       withUsers,
+      ...consistencyOf(query),
       isVisible: fileFilter(grant),
       ...(after === undefined ? {} : { after }),
     });
@@ -340,7 +367,8 @@ const purgeRecord = operation({
   isReplicated: true,
   body: purgeRequest,
   response: purged,
-  run: ({ addresses }, { body }) => addresses.purge(body.address),
+  run: ({ addresses }, { body: { address, ack } }) =>
+    addresses.purge(address, ack === undefined ? {} : { require: ack }),
 });
 
 const listContents = operation({
@@ -410,13 +438,13 @@ export const readContent = operation({
   query: z.object({
     address: z.string().optional(),
     fast: z.string().optional(),
-    consistent: consistentParam,
+    ...consistencyParams,
   }),
   isExpensive: true,
   run: ({ addresses }, { query, signal }) => {
     if (query.address === undefined) throw new BzzzError('BAD_REQUEST', 'no address specified');
     const fast = validate('query parameter fast', flagParam, query.fast);
-    return addresses.read(query.address, signal, { fast, consistent: query.consistent });
+    return addresses.read(query.address, signal, { fast, ...consistencyOf(query) });
   },
 });
 

@@ -14,8 +14,9 @@ import { parseInteger } from '../terminal/input.ts';
 import { printPages } from '../terminal/pagination.ts';
 import { table } from '../terminal/text.ts';
 import { withFileArgument } from './content/directories.ts';
+import { type ReadFlags, readingClient, STALE } from './content/read.ts';
 
-interface LinksFlags {
+interface LinksFlags extends ReadFlags {
   readonly type?: string;
   readonly depth?: string;
   readonly back?: boolean;
@@ -41,7 +42,7 @@ function linksText({ found }: LinksResponse, isFirst: boolean): string {
 }
 
 async function links(context: Context, given: string, options: LinksFlags): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, options);
   const depth =
     options.depth === undefined ? undefined : `${parseInteger('--depth', options.depth)}`;
   const back = options.back === true ? 'true' : undefined;
@@ -66,6 +67,7 @@ export function addDecisions(program: Command, act: Act): void {
     .option('--back', 'Show incoming links instead of outgoing links')
     .option('--depth <n>', 'Maximum number of links to follow (default: 1)')
     .option('--type <type>', `Filter by link type: ${LINK_TYPES.join(', ')}`)
+    .option(...STALE)
     .action(
       act<LinksFlags>((context, options, [address = '']) => links(context, address, options)),
     );

@@ -48,22 +48,18 @@ export async function purgeArgument(
   text: string,
   flags: PurgeFlags,
 ): Promise<void> {
-  const { ack, ifVersion, request, recursive, yes } = flags;
-  if (ack !== undefined || ifVersion !== undefined || request !== undefined) {
-    throw new BzzzError(
-      'BAD_USAGE',
-      '--purge cannot be combined with --ack, --if-version or --request',
-      {
-        why: 'a purge applies to all versions and all hosts, and can safely be repeated',
-      },
-    );
+  const { ifVersion, request, recursive } = flags;
+  if (ifVersion !== undefined || request !== undefined) {
+    throw new BzzzError('BAD_USAGE', '--purge cannot be combined with --if-version or --request', {
+      why: 'a purge applies to all versions and all hosts, and can safely be repeated',
+    });
   }
   const tree = recursive === true ? await treeToRemove(client, text, flags, true) : undefined;
   if (tree !== undefined) {
     context.warn([...listingWarnings(tree)]);
     const addresses = tree.files.map(({ address }) => address);
     const names = [directoryName(tree.directory), displayName(tree.directory), text] as const;
-    return purge(context, client, { addresses, names, isDirectory: true }, yes);
+    return purge(context, client, { addresses, names, isDirectory: true }, flags);
   }
   const hint = (quoted: string) => `purge all its files with \`bzzz rm -r --purge ${quoted}\``;
   // A directory whose files were all deleted still has their content.
@@ -71,7 +67,7 @@ export async function purgeArgument(
   if (directory !== undefined && !(await fileAt(client, directory, { removed: true })))
     throw directoryError('INVALID_ADDRESS', directory, hint);
   const purgeFile = (address: string) =>
-    purge(context, client, { addresses: [address], names: [text], isDirectory: false }, yes);
+    purge(context, client, { addresses: [address], names: [text], isDirectory: false }, flags);
   await withFileArgument(client, text, purgeFile, hint);
 }
 
@@ -79,11 +75,11 @@ async function purge(
   context: Context,
   client: ControlClient,
   selection: Selection,
-  yes: string | undefined,
+  { yes, ack }: PurgeFlags,
 ): Promise<void> {
   const { addresses, isDirectory } = selection;
   await confirm(context, yes, async () => promptFor(selection));
-  const first = await purgeEach(context, client, addresses);
+  const first = await purgeEach(context, client, addresses, ack);
   // A content may have been kept only for a file that was purged a moment later.
   const all = new Set(first.map(({ address }) => address));
   const outdated = first.filter(({ address, kept }) =>
@@ -93,6 +89,7 @@ async function purge(
     context,
     client,
     outdated.map(({ address }) => address),
+    ack,
   );
   const files = [...new Map([...first, ...again].map((one) => [one.address, one])).values()];
   const nameOf = await namesOrIds(context, client);
@@ -121,10 +118,11 @@ async function purgeEach(
   context: Context,
   client: ControlClient,
   addresses: readonly string[],
+  ack: string | undefined,
 ): Promise<readonly PurgeResponse[]> {
   const done = new Map<string, PurgeResponse>();
   const purgeOne = async (address: string): Promise<void> => {
-    const request = () => client.invoke('POST /v1/records/purge', { json: { address } });
+    const request = () => client.invoke('POST /v1/records/purge', { json: { address, ack } });
     done.set(address, await waitingForRateLimit(context, request));
   };
   try {

@@ -28,11 +28,11 @@ import { VERSION_FORMS } from './content/find-version.ts';
 import { type GetOptions, get } from './content/get.ts';
 import {
   CONSISTENT,
-  consistentQuery,
-  explainOldDaemon,
   type ReadFlags,
   readersOf,
+  readingClient,
   reportConflicts,
+  STALE,
 } from './content/read.ts';
 import {
   ACK,
@@ -41,6 +41,7 @@ import {
   removeVersion,
   versionRows,
   type WriteFlags,
+  writingClient,
 } from './content/versions.ts';
 import { unpinPrompt } from './prompts.ts';
 import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
@@ -106,7 +107,7 @@ async function remove(
       hint: 'find the path with `bzzz ls --removed`',
     });
   }
-  const client = await context.client({ waitForStart: true });
+  const client = await writingClient(context, options);
   const { ack, ifVersion, request } = options;
   if (what === undefined) {
     refuseOptions({ ack, ifVersion, request }, 'with --list');
@@ -193,8 +194,9 @@ export function addRecords(program: Command, act: Act): void {
       '--out <file>',
       'Write to a file or into a directory; a file is replaced only when it is complete',
     )
+    .option(...STALE)
     .option(...CONSISTENT)
-    .option('--fast', 'Return the first valid replica (immutable records are always read this way)')
+    .option('--fast', 'Return the first valid replica of a built-in record')
     .option('--sealed', 'Print the stored bytes without decrypting them')
     .addHelpText(
       'after',
@@ -231,14 +233,13 @@ directory, so copy into a directory that holds nothing else.`,
       'bzzz resolve ucxl://leader:slurp@lab:election/current',
     )
     .argument('<path>', FILE_ARGUMENT)
+    .option(...STALE)
     .option(...CONSISTENT)
     .action(
       act<ReadFlags>(async (context, options, [path = '']) => {
-        const client = await context.client({ waitForStart: true });
+        const client = await readingClient(context, options);
         const found = await withFileArgument(client, path, (address) =>
-          client
-            .invoke('GET /v1/records/resolve', { query: { address, ...consistentQuery(options) } })
-            .catch(explainOldDaemon),
+          client.invoke('GET /v1/records/resolve', { query: { address } }),
         );
         const readers =
           found.type === ENCRYPTED_TYPE

@@ -8,6 +8,7 @@ import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
 import { isPlainPath } from '../../ucxl/file-paths.ts';
 import { newFileArgument, withFileArgument } from '../commands/content/directories.ts';
+import { withStaleReads } from '../commands/content/read.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { patternArgument, withPath } from '../terminal/file-arguments.ts';
 import type { McpSignRequests } from './sign-requests.ts';
@@ -50,6 +51,10 @@ const path = z
   .string()
   .optional()
   .describe('Derivation path, such as m/0/7; by default, the key itself');
+const stale = z
+  .boolean()
+  .optional()
+  .describe("Accept this host's copy, which needs no quorum and may be out of date");
 const pending = z.looseObject({ status: z.literal('pending') });
 
 interface ContentResponse {
@@ -74,6 +79,9 @@ const USE_FIND = (): string => 'list its files with the find tool';
 /** Calls `use` with the address of a file, which may be given as a plain path. */
 const atFile = <T>(client: ControlClient, text: string, use: (address: string) => Promise<T>) =>
   isPlainPath(text) ? withFileArgument(client, text, use, USE_FIND) : use(text);
+
+const readerFor = (client: ControlClient, input: { readonly stale?: boolean | undefined }) =>
+  input.stale ? withStaleReads(client) : client;
 
 export const TOOLS: readonly Tool[] = [
   tool({
@@ -135,10 +143,13 @@ export const TOOLS: readonly Tool[] = [
         'Directory, such as handbook/, or address pattern, such as ucxl://any:any@any:any/**, where `any` matches any name',
       ),
       after: z.string().optional().describe('The `next` cursor from the previous page'),
+      stale,
     }),
-    async call(client, { pattern, after }) {
+    async call(client, { pattern, after, ...input }) {
       const address = isPlainPath(pattern) ? await patternArgument(client, pattern) : pattern;
-      const page = await client.invoke('GET /v1/records/discover', { query: { address, after } });
+      const page = await readerFor(client, input).invoke('GET /v1/records/discover', {
+        query: { address, after },
+      });
       return { ...page, found: page.found.map(withPath) };
     },
   }),
@@ -146,20 +157,22 @@ export const TOOLS: readonly Tool[] = [
     name: 'get',
     kind: 'read',
     doc: 'Read the latest content of a record, or the version that the address selects',
-    input: z.strictObject({ address }),
+    input: z.strictObject({ address, stale }),
     call: (client, input) =>
-      atFile(client, input.address, async (address) =>
-        asText(await client.invoke('GET /v1/records/get', { query: { address } })),
+      atFile(readerFor(client, input), input.address, async (address) =>
+        asText(
+          await readerFor(client, input).invoke('GET /v1/records/get', { query: { address } }),
+        ),
       ),
   }),
   tool({
     name: 'history',
     kind: 'read',
     doc: 'List the versions of a record, oldest first, with their number, time, author and size',
-    input: z.strictObject({ address }),
+    input: z.strictObject({ address, stale }),
     call: (client, input) =>
-      atFile(client, input.address, (address) =>
-        client.invoke('GET /v1/records/history', { query: { address } }),
+      atFile(readerFor(client, input), input.address, (address) =>
+        readerFor(client, input).invoke('GET /v1/records/history', { query: { address } }),
       ),
   }),
   tool({

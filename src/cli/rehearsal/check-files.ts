@@ -43,7 +43,7 @@ async function isDecryptable(
 ): Promise<boolean> {
   const done = new AbortController();
   try {
-    const opened = await reads.open(address, { localOnly: true });
+    const opened = await reads.open(address, { localOnly: true, consistent: false });
     const bytes = await peekPreamble(new ChunkReader(opened.read(done.signal)));
     if (bytes === undefined) return false;
     const preamble = readPreamble(bytes);

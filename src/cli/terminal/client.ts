@@ -63,6 +63,8 @@ export interface ClientOptions {
   readonly failover?: Failover | undefined;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** Added to the query of every read of files. */
+  readonly readQuery?: ClientCall['query'];
   /** The timeout of one call. */
   readonly timeoutMs: number;
   /** Whether a transfer extends the timeout of any call, and not only of one with `onProgress`. */
@@ -96,6 +98,8 @@ export interface ControlEvent {
 }
 
 type Method = 'GET' | 'POST' | 'DELETE';
+
+const FILE_READ = /^\/v1\/records\/(?:get|resolve|content|history|discover|query)$/;
 
 const OCTETS = 'application/octet-stream';
 
@@ -211,6 +215,11 @@ export class ControlClient implements HostClient {
       ...this.#options,
       signal: AbortSignal.any([signal, ...this.#signals()]),
     });
+  }
+
+  /** Returns a client for the same daemon whose reads of files have these query parameters. */
+  withReadQuery(readQuery: ClientCall['query']): ControlClient {
+    return new ControlClient({ ...this.#options, readQuery });
   }
 
   /**
@@ -596,7 +605,8 @@ export class ControlClient implements HostClient {
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
     const headers = { ...this.#options.headers, ...call.headers, ...ownHeaders };
-    const outgoing = encodeRequest(method, path, call, headers, signal);
+    const query = { ...(FILE_READ.test(path) && this.#options.readQuery), ...call.query };
+    const outgoing = encodeRequest(method, path, { ...call, query }, headers, signal);
     const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {
       const { checkRecipient, checkRemoteBody } = await import('../../client/secrets.ts');

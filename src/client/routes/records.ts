@@ -3,7 +3,7 @@ import type { Ack, Flag, Version, WriteBody, WriteQuery, WriteResult } from './s
 
 export interface RecordsRoutes {
   'GET /v1/records/resolve': {
-    query: { address: string; consistent?: Flag };
+    query: { address: string; stale?: Flag; consistent?: Flag };
     result: {
       address: string;
       version: number | null;
@@ -30,7 +30,7 @@ export interface RecordsRoutes {
     };
   };
   'GET /v1/records/get': {
-    query: { address: string; consistent?: Flag; fast?: Flag };
+    query: { address: string; stale?: Flag; consistent?: Flag; fast?: Flag };
     result: {
       address: string;
       version: number | null;
@@ -55,7 +55,7 @@ export interface RecordsRoutes {
     result: { key: string };
   };
   'GET /v1/records/history': {
-    query: { address: string; consistent?: Flag; limit?: string; before?: string };
+    query: { address: string; stale?: Flag; consistent?: Flag; limit?: string; before?: string };
     result: {
       version: number;
       pin: string | null;
@@ -86,7 +86,7 @@ export interface RecordsRoutes {
     }[];
   };
   'GET /v1/records/discover': {
-    query: { address: string; after?: string; removed?: Flag };
+    query: { address: string; after?: string; removed?: Flag; stale?: Flag; consistent?: Flag };
     result: {
       found: {
         address: string;
@@ -95,6 +95,7 @@ export interface RecordsRoutes {
         time: string;
         writer: string;
         by?: string;
+        conflicts?: number;
       }[];
       partial: boolean;
       unasked: string[];
@@ -125,7 +126,7 @@ export interface RecordsRoutes {
     };
   };
   'POST /v1/records/purge': {
-    body: { address: string };
+    body: { address: string; ack?: Ack };
     result: {
       address: string;
       version: number;
@@ -185,6 +186,7 @@ export interface RecordsRoutes {
       base?: string;
       direction?: 'back' | 'forward';
       steps?: string;
+      stale?: Flag;
       consistent?: Flag;
     };
     result: {
@@ -222,6 +224,8 @@ export interface RecordsRoutes {
       type?: 'derived-from' | 'influenced-by' | 'depends-on' | 'supersedes';
       depth?: string;
       after?: string;
+      stale?: Flag;
+      consistent?: Flag;
     };
     result: {
       found: {

@@ -12,7 +12,7 @@ import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
 import { followEvents, getReadiness } from '../../api/operations/node.ts';
-import { consistentParam, readContent, watchRecords } from '../../api/operations/records.ts';
+import { consistencyParams, readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
 import { flagParam, NO_QUERY } from '../../base/api-input.ts';
@@ -209,12 +209,12 @@ const contentOctets = () => ({
   ...declarationsOf(readContent),
   parameters: [
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
-    {
-      name: 'consistent',
+    ...Object.entries(consistencyParams).map(([name, param]) => ({
+      name,
       in: 'query',
       required: false,
-      schema: schemaOf(consistentParam, 'input'),
-    },
+      schema: schemaOf(param, 'input'),
+    })),
     { name: 'fast', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
   ],
   responses: {
@@ -227,8 +227,7 @@ const contentOctets = () => ({
           schema: { type: 'integer' },
         },
         [CONSISTENT_HEADER]: {
-          description:
-            'Confirms a consistent read. Check it, because daemons before 0.6 ignore `consistent`.',
+          description: 'Confirms the parameter `consistent`',
           schema: { type: 'boolean' },
         },
         [STALE_HEADER]: {

@@ -60,10 +60,11 @@ export class DecisionLinks {
   }
 
   /**
+   * @param isCurrent whether this host has just fetched the versions of a quorum.
    * @throws INVALID_ADDRESS; NOT_FOUND if the address has no record and no inbound links; the
    * errors of `LinkWalks.find`.
    */
-  async find(address: string, query: LinkQuery): Promise<LinksResponse> {
+  async find(address: string, query: LinkQuery, isCurrent = false): Promise<LinksResponse> {
     const { versions, resolver } = this.#deps;
     const start = resolver.expand(parseConcrete(series(parseSearchPattern(address))));
     const isIncomplete = await this.#index.update();
@@ -76,7 +77,7 @@ export class DecisionLinks {
         kind: words?.kind ?? null,
         status: words?.status ?? null,
       })),
-      partial: isIncomplete || versions.isStale,
+      partial: isIncomplete || (!isCurrent && versions.isStale),
       next: next ?? null,
     };
   }

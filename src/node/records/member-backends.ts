@@ -1,9 +1,9 @@
 /**
  * The backend switch, health and metrics of a component that can work from this host's disk
  * (backend `mock`) or with the other members (backend `real`). The backend `hybrid` works with the
- * members while this host reaches a majority of them, and otherwise falls back to the disk. Two
- * components use this class: `resolver`, which reads addresses, and `sync`, which replicates
- * writes.
+ * members while this host reaches a majority of them, and otherwise falls back to the disk for
+ * requests that allow it. Two components use this class: `resolver`, which reads addresses, and
+ * `sync`, which replicates writes.
  * @module
  */
 import { BackendMeter, FallbackState, type ServingBackend } from '../../base/backend-meter.ts';
@@ -32,6 +32,8 @@ export interface MemberBackendsDeps {
   readonly roster: Pick<RosterService, 'view' | 'status' | 'onChange'>;
   readonly direct: Pick<Direct, 'connected' | 'onPeer'>;
   readonly clock: Clock;
+  /** Whether the operator has turned on the fallback for files. */
+  readonly mayFallBack: () => boolean;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
@@ -77,6 +79,12 @@ export class MemberBackends implements SwitchedComponent {
     const { roster, direct } = this.#deps;
     const all = roster.view.members.size;
     return roster.status === 'member' && direct.connected().length + 1 >= majority(all);
+  }
+
+  /** Whether a request for a file needs no quorum, if its caller has not chosen. */
+  isOffline(backend: Backend): boolean {
+    if (backend === 'hybrid') return this.#deps.mayFallBack() && !this.hasMajority;
+    return backend === 'mock';
   }
 
   /** Describes the number of connected members, for error messages. */

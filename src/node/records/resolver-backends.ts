@@ -1,7 +1,9 @@
 /**
- * Reads `ucxl://` addresses on behalf of operators. The selected backend of the component
- * `resolver` decides where the data comes from. A record's holders are the hosts that store its
- * replicas.
+ * Reads `ucxl://` addresses on behalf of operators. Files are read and listed with a quorum, unless
+ * the caller accepts stale results or the operator has chosen to work offline.
+ *
+ * For other reads, the selected backend of the component `resolver` decides where the data comes
+ * from. A record's holders are the hosts that store its replicas.
  *
  * | backend | reads from                                              |
  * | ------- | ------------------------------------------------------- |
@@ -9,18 +11,21 @@
  * | real    | a majority of the holders; fails if too few respond     |
  * | hybrid  | this host's disk, and on a miss from the holders        |
  *
- * A consistent read uses `real`, whichever backend is selected. While this host may have missed
- * writes, as after a pause, `hybrid` tries a quorum read too, and marks the result stale if it fails.
+ * While this host may have missed writes, as after a pause, a stale read tries a quorum read too,
+ * and marks its result if that fails.
  *
  * `real` and `hybrid` serve a repeated read of a signing result from the cache.
  *
  * Elections and signing read records directly, so switching this backend does not affect them.
  * @module
  */
+import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { graceMs } from '../../base/overload.ts';
-import type { Backend } from '../../base/switch.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
+import { type Backend, mainBackend } from '../../base/switch.ts';
 import { majority } from '../../roster/entry.ts';
+import type { Consistency } from '../../schemas/services.ts';
 import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
@@ -30,10 +35,12 @@ import { LATEST } from '../../ucxl/temporal.ts';
 import type { HistoryEntry } from '../../ucxl/versions/queries/history.ts';
 import type { Navigation } from '../../ucxl/versions/queries/navigate.ts';
 import type { CatchUp } from '../../ucxl/versions/quorum/catch-up.ts';
+import type { QuorumListing, WriteBack } from '../../ucxl/versions/quorum/quorum-listing.ts';
 import type { ReadResult } from '../../ucxl/versions/quorum/quorum-read.ts';
 import type { VersionAntiEntropy } from '../../ucxl/versions/sync/anti-entropy.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
+import { isBarePinAddress } from './content.ts';
 import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';
 
 export interface ResolverBackendsDeps extends MemberBackendsDeps {
@@ -44,14 +51,21 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   readonly announcements: Announcements;
   readonly exchange: {
     readonly isEnabled: boolean;
+    readonly replicates: (at: string) => boolean;
+    readonly listing: Pick<QuorumListing, 'read'>;
     readonly antiEntropy: Pick<VersionAntiEntropy, 'checkForGap'>;
     readonly catchUp: Pick<CatchUp, 'forRead' | 'writeBack'>;
   };
 }
 
+export interface OpenOptions extends Omit<ReadOptions, 'consistent'>, Consistency {
+  /** Set if the caller returns the content, which is ambiguous while the file has conflicts. */
+  readonly isForContent?: boolean;
+}
+
 type Freshness = Pick<ReadOptions, 'consistent' | 'caughtUp'>;
 
-/** How long an ordinary read waits for a quorum read. An overloaded host waits up to twice as long. */
+/** How long a stale read waits for a quorum read. An overloaded host waits up to twice as long. */
 const GAP_WAIT_MS = 1_000;
 
 const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
@@ -67,7 +81,7 @@ export class ResolverBackends {
   constructor(deps: ResolverBackendsDeps) {
     this.#deps = deps;
     const consequence = {
-      hybrid: 'reads may miss recent writes from other hosts',
+      hybrid: 'reads that need a quorum will fail',
       real: 'reads will fail',
     };
     this.backends = new MemberBackends(
@@ -78,16 +92,22 @@ export class ResolverBackends {
 
   /**
    * @throws the errors of `Resolver.open`; NO_QUORUM if a quorum read gets too few responses;
-   * BAD_REQUEST for a consistent read of a built-in record.
+   * BAD_REQUEST for a consistent read of a built-in record; CONFLICT with `isForContent`.
    */
-  open(address: string, options: ReadOptions = {}): Promise<Opened> {
+  open(
+    address: string,
+    { consistent, isForContent, ...options }: OpenOptions = {},
+  ): Promise<Opened> {
     const { resolver, announcements } = this.#deps;
     return this.#read(
       address,
-      options.consistent === true,
+      consistent,
       (target, backend, freshness) => {
-        // Content is verified by hash, so one host's copy is enough.
-        if (freshness.consistent) return resolver.open(target, freshness);
+        if (freshness.consistent) {
+          // Content is verified by hash, so one host's copy is enough.
+          const opened = resolver.open(target, freshness);
+          return isForContent ? withoutConflicts(target, opened) : opened;
+        }
         if (announcements.has(target)) return announcements.open(target, backend);
         return resolver.open(target, { ...options, ...freshness, ...READ_OPTIONS[backend] });
       },
@@ -95,12 +115,31 @@ export class ResolverBackends {
     );
   }
 
+  /**
+   * Runs a query over this host's versions, once it has those of a quorum.
+   * @param query gets no `writeBack` if the result may be stale.
+   * @throws NO_QUORUM; the errors of `QuorumListing.read`.
+   */
+  async list<T>(
+    { consistent }: Consistency,
+    query: (writeBack?: WriteBack) => Promise<T>,
+  ): Promise<T> {
+    const { exchange } = this.#deps;
+    const backend = mainBackend(this.backends.choice.state);
+    if (!(consistent ?? (exchange.isEnabled && !this.backends.isOffline(backend)))) return query();
+    try {
+      return await query(await exchange.listing.read());
+    } catch (thrown) {
+      throw toBzzzError(thrown).code === 'NO_QUORUM' ? this.#noQuorum('list files') : thrown;
+    }
+  }
+
   /** @throws the errors of `Versions.history` and of `open`. */
   history(
     address: string,
     limit: number,
     before?: number,
-    consistent = false,
+    consistent?: boolean,
   ): Promise<readonly HistoryEntry[]> {
     return this.#read(address, consistent, (target) =>
       this.#deps.versions.history(target, limit, before),
@@ -108,7 +147,7 @@ export class ResolverBackends {
   }
 
   /** @throws the errors of `Versions.navigate` and of `open`. */
-  navigate(from: string, steps: number, consistent = false): Promise<Navigation> {
+  navigate(from: string, steps: number, consistent?: boolean): Promise<Navigation> {
     return this.#read(from, consistent, (target) => this.#deps.versions.navigate(target, steps));
   }
 
@@ -117,14 +156,20 @@ export class ResolverBackends {
    */
   async #read<T>(
     address: string,
-    consistent: boolean,
+    requested: boolean | undefined,
     work: (target: ConcreteAddress, backend: Backend, freshness: Freshness) => Promise<T>,
     isLocal?: (result: T) => boolean,
   ): Promise<T> {
     const { resolver, exchange } = this.#deps;
     const target = resolver.expand(parseConcrete(address));
     const at = series(target);
-    if (consistent && !resolver.hasVersions({ ...target, temporal: LATEST })) throw builtIn(at);
+    const isFile = resolver.hasVersions({ ...target, temporal: LATEST });
+    if (requested && !isFile) throw builtIn(at);
+    const selected = this.backends.choice.backendFor(at);
+    const isBarePin = target.temporal.form === 'pin' && isBarePinAddress(target);
+    const isOnline = exchange.replicates(at) && !this.backends.isOffline(selected);
+    const consistent = requested ?? (isFile && !isBarePin && isOnline);
+    const mayBeStale = isFile && requested === false && selected === 'real';
     const usesVersions = (): boolean => consistent || !isLocal || resolver.hasVersions(target);
     const read = async (backend: Backend): Promise<T> => {
       let freshness: Freshness = {};
@@ -144,12 +189,13 @@ export class ResolverBackends {
         const isAbsent = code === 'NOT_FOUND' && details.version === undefined;
         // The majority has confirmed the absence, even if this host is behind on other addresses.
         if (freshness.consistent) throw isAbsent ? notFound(target) : thrown;
-        if (consistent && code === 'NO_QUORUM') throw this.#noQuorum(target);
+        if (consistent && code === 'NO_QUORUM') throw this.#noQuorum(`read ${format(target)}`);
         const isUncertain = isAbsent && freshness.caughtUp === false;
         throw withBackendHint(isUncertain ? notFoundUncertain(target) : thrown, target, backend);
       }
     };
-    return this.backends.serve(at, read, isLocal ?? (() => true), consistent ? 'real' : undefined);
+    const backend = consistent ? 'real' : mayBeStale ? 'hybrid' : selected;
+    return this.backends.serve(at, read, isLocal ?? (() => true), backend);
   }
 
   /** Holds back a result, or the news of a deletion, until every later quorum read will include it. */
@@ -163,7 +209,9 @@ export class ResolverBackends {
       await this.#deps.exchange.catchUp
         .writeBack(series(target), quorum)
         .catch((thrown: unknown) => {
-          throw toBzzzError(thrown).code === 'NO_QUORUM' ? this.#noQuorum(target) : thrown;
+          throw toBzzzError(thrown).code === 'NO_QUORUM'
+            ? this.#noQuorum(`read ${format(target)}`)
+            : thrown;
         });
     }
     return result;
@@ -176,7 +224,7 @@ export class ResolverBackends {
     return exchange.antiEntropy.checkForGap(need) && !versions.isStale;
   }
 
-  /** Resolves to false if the quorum read fails or takes too long for an ordinary read. */
+  /** Resolves to false if the quorum read fails or takes too long for a stale read. */
   #tryQuorumRead(at: string): Promise<boolean> {
     const { clock, exchange } = this.#deps;
     const waitMs = GAP_WAIT_MS + Math.min(GAP_WAIT_MS, graceMs(clock));
@@ -202,18 +250,35 @@ export class ResolverBackends {
       : state;
   }
 
-  #noQuorum(target: ConcreteAddress): BzzzError {
-    return new BzzzError('NO_QUORUM', `cannot read ${format(target)}: too few hosts responded`, {
+  #noQuorum(action: string): BzzzError {
+    return new BzzzError('NO_QUORUM', `cannot ${action}: too few hosts responded`, {
       why: `a consistent read requires a majority of the hosts, and ${this.#quorumProblem}`,
-      hint: 'try again or use another host; an ordinary read returns the local copy, which may be out of date',
+      hint: "try again or use another host; to accept this host's copy, which may be out of date, use --stale",
     });
   }
+}
+
+/** @throws CONFLICT if the address leaves open which of several versions it means. */
+async function withoutConflicts(target: ConcreteAddress, opened: Promise<Opened>): Promise<Opened> {
+  if (target.temporal.form !== 'latest' || target.query.siblings) return opened;
+  const { conflicts, version, pin } = await opened.catch((thrown: unknown) => {
+    const { code, details } = toBzzzError(thrown);
+    if (code !== 'GONE' || details.conflicts === undefined) throw thrown;
+    return { conflicts: details.conflicts, version: details.version, pin: null };
+  });
+  if (conflicts === undefined) return opened;
+  const at = series(target);
+  throw new BzzzError('CONFLICT', `${at} has ${counted(conflicts + 1, 'conflicting version')}`, {
+    why: 'they were written independently, such as on both sides of a network partition',
+    hint: `list them with \`bzzz history ${shellQuote(at)}\`, and read one with --at or merge them with \`bzzz edit\``,
+    details: { conflicts, version, pin },
+  });
 }
 
 const builtIn = (at: string): BzzzError =>
   new BzzzError('BAD_REQUEST', `cannot read the built-in record ${at} consistently`, {
     why: 'only files have versions that a majority of the hosts acknowledges',
-    hint: 'use an ordinary read',
+    hint: 'omit --consistent',
   });
 
 /** If another backend could have succeeded, replaces the error with one that names the setting. */

@@ -33,7 +33,7 @@ import { WantList } from '../../ucxl/versions/store/want-list.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
 import { VersionWriter } from '../../ucxl/versions/writer.ts';
 import { DiskRollbacks } from './disk-rollbacks.ts';
-import { MemberBackends } from './member-backends.ts';
+import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';
 
 /** The on-disk state of the version store. */
 export interface VersionStorage {
@@ -93,7 +93,7 @@ export async function openVersionStorage(
   return { kv, store, contents, wantList, purges, ballots, syncState, reserve };
 }
 
-export interface VersionNetworkDeps {
+export interface VersionNetworkDeps extends Pick<MemberBackendsDeps, 'mayFallBack'> {
   /**
    * The initial backend of version replication (the component `sync`): local, networked or hybrid.
    */
@@ -125,14 +125,11 @@ export interface VersionNetworkDeps {
 export function createVersions(deps: VersionNetworkDeps) {
   const { storage, roster, signer, clock, log, direct, roundTrip, emit, refused, peerSpace } = deps;
   const { clusterId } = roster.view;
-  const consequence = {
-    hybrid: 'writes will be replicated later',
-    real: 'writes will fail',
-  };
+  const consequence = { hybrid: 'writes that need a quorum will fail', real: 'writes will fail' };
   const degradedReason = (): string | undefined => versions.quotaError?.message;
   const sync = new MemberBackends(
     { component: 'sync', backend: deps.backend, consequence, degradedReason },
-    { roster, direct, clock, emit },
+    { roster, direct, clock, emit, mayFallBack: deps.mayFallBack },
   );
   const { choice } = sync;
   const voters = () => roster.view.voters;
@@ -154,6 +151,8 @@ export function createVersions(deps: VersionNetworkDeps) {
     roster: () => configurationsOf(roster.chain),
     tags: deps.tags,
     verifyAhead: verifyVersions,
+    isObserver: (peer) =>
+      (roster.view.members.get(peer) ?? roster.view.formerMembers.get(peer))?.role === 'observer',
     mustAbstain: () => deps.isRestored,
     onRollback: (peer) => diskRollbacks.noticed(peer),
     isEnabled: (at) => {

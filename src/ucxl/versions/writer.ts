@@ -10,13 +10,13 @@
  * voters (the members that elect the leader) must choose the version first.
  *
  * A write that requires a quorum first reads the heads of a majority, so that it outranks every
- * earlier one. If that read fails, the version is stored as *stale* and the write fails. A retry
- * signs it again if an earlier write outranks it.
+ * earlier one. If that read fails, nothing is stored, because the version could otherwise outrank a
+ * write that the majority acknowledges later.
  * @module
  */
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
@@ -34,7 +34,6 @@ import type { ProposeOptions } from './conditional/proposer.ts';
 import type { Purges } from './erase/purges.ts';
 import type { Exchange } from './exchange.ts';
 import { type ContentStore, chargeOf } from './store/content-store.ts';
-import { descendsFrom } from './store/mainline.ts';
 import type { Content } from './store/rows.ts';
 import type { VersionStore } from './store/store.ts';
 import {
@@ -63,6 +62,7 @@ export interface VersionWriterDeps {
     | 'isVoteEnough'
     | 'beginWrite'
     | 'promptPeers'
+    | 'syncPeers'
   >;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
@@ -97,15 +97,9 @@ export interface WriteOptions extends Conditions, Pick<ProposeOptions, 'beforeAc
    * it. @default the backend at the time of the call
    */
   readonly isReplicated?: boolean;
-  /** The result of `readMajority`, if the caller has already called it for this request. */
-  readonly view?: View;
+  /** When `readMajority` ended, if the caller has already called it for this request. */
+  readonly readAtMs?: number;
 }
-
-/**
- * This host's view of an address before a write. It is `current` or `stale` if the write must follow
- * all quorum writes, depending on whether a majority could be read. Otherwise it is `local`.
- */
-export type View = 'local' | 'current' | 'stale';
 
 export interface WriteResult extends WriteOutcome {
   readonly version: Version;
@@ -116,8 +110,8 @@ export interface WriteResult extends WriteOutcome {
  * and then on another expect the second host to have the first write. A slow member gets no such time.
  */
 const STRAGGLER_WAIT_MS = 200;
-/** How long to wait for replicas of a stale write, which has already waited for a majority once. */
-const STALE_WAIT_MS = 1_000;
+/** After a longer upload, the quorum read is repeated, because the quorum may be gone. */
+const READ_VALID_MS = 1_000;
 /** How long to keep pushing a version if the roster changed, or a member lacks its parents. */
 const REPEAT_MS = 2_000;
 
@@ -146,27 +140,24 @@ export class VersionWriter {
 
   /**
    * @throws CONFLICT if a condition fails, or if the request id was used for a different write.
-   * @throws NO_QUORUM if too few voters respond to a write with `ifVersion`, or if replication
-   * falls short of `require`. If the details include `version`, the write is kept and replicates
-   * later.
+   * @throws NO_QUORUM if too few hosts respond, or if replication falls short of `require`. If the
+   * details include `version`, the write is kept and replicates later.
    * @throws GONE if the request repeats a write that was purged.
-   * @throws TOO_LARGE if too many members have no space for the write.
-   * @throws BUSY if the quota or the rate limit is exceeded; DISK_FAILED.
+   * @throws TOO_LARGE if this host or too many members have no space for the write.
+   * @throws BUSY if the rate limit is exceeded; DISK_FAILED.
    */
   async write(
     address: Address,
     input: VersionInput,
-    given: WriteOptions = {},
+    options: WriteOptions = {},
   ): Promise<WriteResult> {
     const at = series(address);
-    const isReplicated = given.isReplicated ?? this.#deps.exchange.replicates(at);
-    const options = { ...given, view: given.view ?? (await this.readMajority(address, given)) };
+    const { exchange, clock } = this.#deps;
+    const { isReplicated = exchange.replicates(at), readAtMs, beforeAccept } = options;
+    if (readAtMs === undefined || clock.now() - readAtMs > READ_VALID_MS)
+      await this.readMajority(address, options);
     const needsReservation = options.ifVersion !== undefined && isShared(address);
-    const vote = {
-      isReplicated,
-      sinceMs: this.#deps.clock.now(),
-      beforeAccept: given.beforeAccept,
-    };
+    const vote = { isReplicated, sinceMs: clock.now(), beforeAccept };
     const committed = await this.#queue.run(at, async () => {
       if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
       return needsReservation
@@ -178,27 +169,53 @@ export class VersionWriter {
   }
 
   /**
-   * Fetches the versions that a majority has at a shared address, if the write depends on them.
-   * @throws NO_QUORUM if this host cannot tell whether `ifVersion` is the latest version.
+   * Checks that a quorum is there if the write requires one, and fetches the versions on which the
+   * write depends.
+   * @throws NO_QUORUM.
    */
-  async readMajority(address: Address, options: WriteOptions): Promise<View> {
-    const { exchange, store } = this.#deps;
-    const { ifVersion, require: required } = options;
-    if ((ifVersion === undefined && required !== 'quorum') || !isShared(address)) return 'local';
+  async readMajority(address: Address, options: WriteOptions): Promise<void> {
+    const { exchange, members } = this.#deps;
     const at = series(address);
-    if (!(options.isReplicated ?? exchange.replicates(at))) return 'local';
-    const { quorum } = exchange.catchUp;
-    if (ifVersion === undefined)
-      return (await quorum.readMembers(at)).ofMembers ? 'current' : 'stale';
+    const { ifVersion, require: required, isReplicated = exchange.replicates(at) } = options;
+    if (required === 'quorum') {
+      const connected = isReplicated ? exchange.syncPeers().length : 0;
+      const need = majority(members().length);
+      // Other writes are ordered by the voters or by their only author, so connections are enough.
+      const mustRead = connected + 1 < need || (ifVersion === undefined && isShared(address));
+      const isReached = isReplicated
+        ? !mustRead || (await exchange.catchUp.quorum.readMembers(at)).ofMembers
+        : need === 1;
+      if (!isReached) throw this.#noQuorum(at, isReplicated);
+    }
+    if (ifVersion !== undefined && isShared(address) && isReplicated)
+      await this.#readUpTo(address, ifVersion);
+  }
+
+  #noQuorum(at: string, isReplicated: boolean): BzzzError {
+    const { exchange, members } = this.#deps;
+    const state = isReplicated
+      ? `this host is connected to ${exchange.syncPeers().length} of ${members().length - 1} other hosts`
+      : 'the sync backend of this host is local (BZZZ_SYNC_BACKEND)';
+    return new BzzzError('NO_QUORUM', `cannot write to ${at}: too few hosts responded`, {
+      why: `a write requires a majority of the hosts, and ${state}; nothing was stored`,
+      hint: 'start more hosts or use another host; to work offline, use --ack local',
+      details: { required: 'quorum', stored: false },
+    });
+  }
+
+  /** @throws NO_QUORUM if this host cannot tell whether `ifVersion` is the latest version. */
+  async #readUpTo(address: Address, ifVersion: number): Promise<void> {
+    const { exchange, store } = this.#deps;
+    const at = series(address);
     const seq = (await store.latest(address))?.seq ?? 0;
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
-    if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough)) return 'local';
-    const { ofVoters } = await quorum.read(at);
+    if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough)) return;
+    const { ofVoters } = await exchange.catchUp.quorum.read(at);
     const latest = await store.latest(address);
     const missing = ifVersion - (latest?.seq ?? 0);
     // The client may have read a chosen version on the only host that has stored it so far.
     if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, ifVersion);
-    if (ofVoters || missing <= 0) return 'local';
+    if (ofVoters || missing <= 0) return;
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `this host does not have version ${ifVersion}, and too few voters responded`,
       hint: 'start more voters, or write through another host',
@@ -238,7 +255,9 @@ export class VersionWriter {
       if (isNew) {
         await this.#requireStorable(version, input);
         const proposal = { version, content: input.content };
-        const voters = await exchange.proposer.propose(proposal, vote);
+        const voters = await exchange.proposer
+          .propose(proposal, vote)
+          .catch((thrown: unknown) => this.#explainVote(version, input, thrown));
         if (voters !== undefined) return { version, voters };
         if (!(await store.has(version.id))) continue;
       }
@@ -249,6 +268,14 @@ export class VersionWriter {
       why: 'the voters have versions that this host has not received yet',
       hint: 'try again in a moment, or write through another host',
     });
+  }
+
+  /** A full voter does not accept a proposal, which looks like an outage. */
+  async #explainVote({ seq }: Version, { content }: VersionInput, thrown: unknown): Promise<never> {
+    // Some voters may have accepted the version, and can complete it when the others have room.
+    if (toBzzzError(thrown).code === 'NO_QUORUM')
+      await this.#deps.peerSpace?.recheck(needsOf(content), { version: seq });
+    throw thrown;
   }
 
   /** Checks the quotas before a vote, because a chosen version cannot be refused. */
@@ -266,30 +293,14 @@ export class VersionWriter {
     // Read the heads first. An earlier attempt that arrives in between must not count as a rival.
     const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
     const before = await this.requireSameWrite(input.request, at, input);
-    const replaced = await this.headsToReplace(heads, before, options);
-    if (before !== undefined && replaced.length === 0) return { version: before, isNew: false };
-    requireConditions(at, replaced, options);
+    if (before !== undefined) return { version: before, isNew: false };
+    requireConditions(at, heads, options);
     this.#countWrite();
-    const parents = await this.#withMarkers(at, replaced);
-    return { version: this.#sign(at, input, parents, options.view === 'stale'), isNew: true };
-  }
-
-  /**
-   * Returns the heads that a write replaces. A retry replaces none, unless its earlier attempt was
-   * stale and lost to a write that did not know of it.
-   * @param before the result of `earlierAttempt`.
-   */
-  async headsToReplace(
-    heads: readonly Version[],
-    before: Version | undefined,
-    { view }: WriteOptions,
-  ): Promise<readonly Version[]> {
-    if (before === undefined) return heads;
-    const [latest, other] = heads;
-    if (before.isStale !== true || view !== 'current' || !latest || !other) return [];
-    if (await descendsFrom(this.#deps.store, latest, before)) return [];
-    // The new version supersedes its duplicates anyway. As their child, it could not be a head.
-    return heads.filter((head) => !areDuplicates(head, before));
+    const parents = await this.#withMarkers(at, heads);
+    const { require: required, ifVersion, replaces } = options;
+    // A write with a condition must not lose silently to a concurrent one.
+    const isOrdered = required === 'quorum' && ifVersion === undefined && replaces === undefined;
+    return { version: this.#sign(at, input, parents, isOrdered), isNew: true };
   }
 
   /** Adds the purge markers from which the heads do not descend. The latest version stays first. */
@@ -352,7 +363,7 @@ export class VersionWriter {
     );
   }
 
-  #sign(at: string, input: VersionInput, heads: readonly Version[], isStale: boolean): Version {
+  #sign(at: string, input: VersionInput, heads: readonly Version[], isOrdered: boolean): Version {
     const { signer, clusterId, clock } = this.#deps;
     const { pin, size, type, request, isPurge, by } = input;
     return signVersion(signer, clusterId, {
@@ -366,7 +377,7 @@ export class VersionWriter {
       ...(request === undefined ? {} : { request }),
       ...(isPurge && { isPurge }),
       ...(by && { by }),
-      ...(isStale && { isStale }),
+      ...(isOrdered && { isOrdered }),
     });
   }
 
@@ -392,7 +403,7 @@ export class VersionWriter {
   async #replicate(
     { version, voters }: Committed,
     content: Uint8Array | undefined,
-    { require: required, optimistic, view }: WriteOptions,
+    { require: required, optimistic }: WriteOptions,
     isReplicated: boolean,
   ): Promise<WriteOutcome> {
     const { exchange, signer, clock, members, peerSpace } = this.#deps;
@@ -406,7 +417,6 @@ export class VersionWriter {
       votes.push(signer.peerId);
     }
     const isWon = (): boolean => voters === undefined || votes.length >= majority(voters.length);
-    const isUnordered = view === 'stale' && version.isStale === true;
     const enough = Promise.withResolvers<void>();
     const timer = new Timer(clock);
     const end = (ms: number): void => {
@@ -431,7 +441,7 @@ export class VersionWriter {
       refused.push(refusal);
       onAnswer(refusal.peerId);
     };
-    const mustComplete = required === 'quorum' && !isUnordered;
+    const mustComplete = required === 'quorum';
     const repeat = (): Promise<void> => quorum.complete(version, content, REPEAT_MS, onAck);
     let repeated: Promise<void> | undefined;
     // A slow host's own writes reach some members late. They cannot store a successor before then.
@@ -441,7 +451,6 @@ export class VersionWriter {
     if (isReplicated) {
       const pushed = exchange.pusher.push(version, content, onAck, { onRefusal, onEarly });
       if (optimistic === true && voters === undefined) end(0);
-      if (isUnordered) end(STALE_WAIT_MS);
       await Promise.race([pushed.then(() => repeated), enough.promise]);
       if (mustComplete && quorum.hasRosterChanged) await repeat();
     } else if (exchange.replicates(version.at)) {
@@ -461,17 +470,6 @@ export class VersionWriter {
     });
     if (voters !== undefined && !isWon())
       throw await this.#unconfirmedError(version, votes, voters);
-    if (isUnordered && meets(outcome.ack, 'quorum')) {
-      throw new BzzzError(
-        'NO_QUORUM',
-        `version ${version.seq} was stored, but may not be the latest`,
-        {
-          why: 'too few hosts responded in time when this host asked for their versions',
-          hint: 'repeat the write with the same --request value or Idempotency-Key header',
-          details: { ...outcome, required, version: version.seq },
-        },
-      );
-    }
     if (required === undefined || meets(outcome.ack, required))
       return { ...outcome, ...refusalsField(refusals) };
     throw new BzzzError(

@@ -10,7 +10,7 @@ import { writeVersion } from '../../../src/node/records/sync-backends.ts';
 import { testClock } from '../../support/world.ts';
 
 /** Creates the backends of one of three members. */
-function setup(backend: Backend) {
+function setup(backend: Backend, mayFallBack = false) {
   const others = new Set(['b', 'c'] as PeerId[]);
   const events: string[] = [];
   let changed = (): void => {};
@@ -18,6 +18,7 @@ function setup(backend: Backend) {
     { component: 'sync', backend, consequence: { hybrid: 'later', real: 'never' } },
     {
       clock: testClock(),
+      mayFallBack: () => mayFallBack,
       direct: {
         connected: () => [...others],
         onPeer: (listener) => {
@@ -97,8 +98,13 @@ describe('requests', () => {
 });
 
 describe('writing a version', () => {
-  const write = async (backend: Backend, options: object, isCutOff = false) => {
-    const { backends, lose } = setup(backend);
+  const write = async (
+    backend: Backend,
+    options: object,
+    isCutOff = false,
+    mayFallBack = false,
+  ) => {
+    const { backends, lose } = setup(backend, mayFallBack);
     if (isCutOff) lose();
     const seen: object[] = [];
     await writeVersion(backends, 'ucxl://x', options, async (how) => {
@@ -108,21 +114,19 @@ describe('writing a version', () => {
     return seen;
   };
 
-  it('on dht requires a quorum unless the caller specifies otherwise', async () => {
-    expect(await write('real', {})).toEqual([{ require: 'quorum', isReplicated: true }]);
+  const QUORUM = [{ require: 'quorum', isReplicated: true }];
+
+  it.each(['real', 'hybrid'] as const)('on %s requires a quorum by default', async (backend) => {
+    expect(await write(backend, {}, true)).toEqual(QUORUM);
     for (const options of [{ require: 'local' }, { optimistic: true }]) {
-      expect(await write('real', options, true)).toEqual([{ ...options, isReplicated: true }]);
+      expect(await write(backend, options, true)).toEqual([{ ...options, isReplicated: true }]);
     }
-    expect(await write('hybrid', {}, true)).toEqual([{ isReplicated: true }]);
-    expect(await write('mock', {}, true)).toEqual([{ isReplicated: false }]);
   });
 
-  it('on dht fails up front without a majority, and the error says how to write anyway', async () => {
-    await expect(write('real', {}, true)).rejects.toMatchObject({
-      code: 'NO_QUORUM',
-      exit: 5,
-      why: expect.stringContaining('BZZZ_SYNC_BACKEND'),
-      hint: expect.stringContaining('--ack local'),
-    });
+  it('needs no quorum on a host that is set to work offline', async () => {
+    expect(await write('mock', {}, true)).toEqual([{ isReplicated: false }]);
+    expect(await write('hybrid', {}, true, true)).toEqual([{ isReplicated: true }]);
+    expect(await write('hybrid', {}, false, true)).toEqual(QUORUM);
+    expect(await write('real', {}, true, true)).toEqual(QUORUM);
   });
 });

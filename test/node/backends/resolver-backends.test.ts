@@ -24,6 +24,7 @@ function setup(backend: Backend, isHeard = true) {
     backend,
     clock: testClock(),
     emit: () => {},
+    mayFallBack: () => false,
     versions: {} as never,
     announcements: { has: () => false } as never,
     resolver: resolver as never,
@@ -31,6 +32,8 @@ function setup(backend: Backend, isHeard = true) {
     roster: { status: 'member', view: { members: { size: 5 } }, onChange: () => () => {} } as never,
     exchange: {
       isEnabled: true,
+      replicates: () => true,
+      listing: {} as never,
       antiEntropy: { checkForGap: () => false },
       catchUp: {
         async forRead(at) {
@@ -56,8 +59,7 @@ describe('on dht', () => {
     const { reads, opened } = setup('real', false);
     await expect(reads.open(PAGE)).rejects.toMatchObject({
       code: 'NO_QUORUM',
-      why: expect.stringContaining('BZZZ_RESOLVER_BACKEND'),
-      hint: expect.stringContaining('`bzzz backend set resolver hybrid`'),
+      hint: expect.stringContaining('--stale'),
     });
     expect(opened).toEqual([]);
   });
@@ -67,11 +69,11 @@ it.each([
   ['mock', { localOnly: true }, 'other hosts were not queried'],
   ['hybrid', {}, 'nobody has it'],
 ] as const)(
-  'on %s a read queries no peer first, and NOT_FOUND gives the right reason',
+  'on %s a stale read queries no peer first, and NOT_FOUND gives the right reason',
   async (backend, how, why) => {
     const { reads, asked, opened, found } = setup(backend);
     found.error = new BzzzError('NOT_FOUND', 'nothing', { why: 'nobody has it' });
-    await expect(reads.open(PAGE)).rejects.toMatchObject({
+    await expect(reads.open(PAGE, { consistent: false })).rejects.toMatchObject({
       code: 'NOT_FOUND',
       why: expect.stringContaining(why),
     });

@@ -130,10 +130,20 @@ it('says that a version was stored if hosts refuse it without a forecast', async
     for (let i = 0; i < 5; i++) await put('old', randomBytes(SMALL));
   };
   await expect(writeUntilFull().finally(() => vi.restoreAllMocks())).rejects.toMatchObject({
-    code: 'NO_QUORUM',
-    message: expect.stringMatching(/was stored on this host, but 2 of 3 hosts refused/),
+    code: 'TOO_LARGE',
+    message: expect.stringMatching(/was written, but 2 of 3 hosts refused/),
     why: "the storage or the author's quota for small content on honest, mallory is full",
     details: { version: expect.any(Number) },
+  });
+});
+
+it('does not report voters that are full as an outage', async () => {
+  await setCapacity(TINY, world.honest, world.mallory);
+  const { peerSpace } = world.target.node.records;
+  vi.spyOn(peerSpace, 'admit').mockResolvedValue();
+  const write = put('voted', randomBytes(SMALL), { ifVersion: 0, require: 'quorum' });
+  await expect(write.finally(() => vi.restoreAllMocks())).rejects.toMatchObject({
+    code: 'TOO_LARGE',
   });
 });
 

@@ -1,24 +1,27 @@
-/** Consistent reads, reads after a stall, and conflicts, on three hosts in memory. */
+/** Consistent reads and listings, stale reads, conflicts and observers, on three hosts in memory. */
 import { describe, expect, it } from 'vitest';
 import type { Millis } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { stallCount, watchStalls } from '../../../src/base/stall-detector.ts';
 import type { Backend } from '../../../src/base/switch.ts';
-import { ResolverBackends } from '../../../src/node/records/resolver-backends.ts';
+import { type OpenOptions, ResolverBackends } from '../../../src/node/records/resolver-backends.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
+import { parseSearchPattern } from '../../../src/ucxl/versions/queries/search.ts';
 import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger as log, testClock } from '../../support/world.ts';
 import { MemoryStore, proposalKind, rules } from '../../ucxl/support.ts';
 import { PAGE, putText, TestLan, versionsOf } from '../../ucxl/versions/support.ts';
 
 const CONSISTENT = { consistent: true };
+const STALE = { consistent: false };
+const QUORUM = { require: 'quorum' } as const;
 const BUILT_IN = 'ucxl://shared:notes@lab:handbook/built-in';
 const never = () => new Promise<never>(() => {});
 
 /** Host `a` reads. It has version 1, and has missed version 2 without noticing. */
-async function setup(backend: Backend = 'hybrid') {
+async function setup(backend: Backend = 'hybrid', mayFallBack = false) {
   const lan = new TestLan();
   const { clock } = lan;
   const [a, b, c] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
@@ -45,16 +48,28 @@ async function setup(backend: Backend = 'hybrid') {
     exchange: a.exchange,
     resolver,
     emit: () => {},
+    mayFallBack: () => mayFallBack,
     announcements: { has: () => false } as never,
     direct: { connected: () => a.exchange.syncPeers(), onPeer: () => () => {} },
     roster: { status: 'member', view: { members: { size: 3 } } } as never,
   });
-  const read = (options = {}, at = PAGE) => lan.runUntilSettled(reads.open(at, options));
+  const read = (options: OpenOptions = STALE, at = PAGE) =>
+    lan.runUntilSettled(reads.open(at, options));
+  const list = (options = {}) =>
+    lan.runUntilSettled(
+      reads.list(options, async (writeBack) => {
+        const { entries } = await versions.discover(
+          parseSearchPattern('ucxl://any:any@any:any/**'),
+        );
+        await writeBack?.(entries);
+        return entries;
+      }),
+    );
   const stall = (): void => {
     watchStalls(clock);
     clock.skew(500);
   };
-  return { lan, a, b, c, store, versions, resolver, reads, read, apart, stall };
+  return { lan, a, b, c, store, versions, resolver, reads, read, list, apart, stall };
 }
 
 describe('a consistent read', () => {
@@ -133,7 +148,7 @@ describe('a consistent read', () => {
     const first = PAGE.replace('handbook/', 'handbook/*~1/');
     const pinned = PAGE.replace('handbook/', `handbook/*=${latest}/`);
     const lost = { message: expect.stringContaining('is lost'), details: { lost: true } };
-    for (const options of [{}, CONSISTENT]) {
+    for (const options of [STALE, CONSISTENT]) {
       for (const at of [PAGE, first])
         await expect(read(options, at)).rejects.toMatchObject({ code: 'GONE', ...lost });
       await expect(read(options, pinned)).rejects.toMatchObject({ code: 'NOT_FOUND', ...lost });
@@ -146,7 +161,7 @@ describe('a consistent read', () => {
         [latest, 1],
       ]),
     );
-    await expect(read({}, first)).rejects.toThrow('has been pruned');
+    await expect(read(STALE, first)).rejects.toThrow('has been pruned');
     await expect(read()).rejects.toMatchObject(lost);
     lan.cut = (_from, to) => to === c.signer.peerId;
     await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND', details: { certain: false } });
@@ -159,7 +174,164 @@ describe('a consistent read', () => {
   });
 });
 
-describe('an ordinary read', () => {
+describe('by default', () => {
+  it('a read and a listing are current, or fail', async () => {
+    for (const how of ['read', 'list'] as const) {
+      const hosts = await setup();
+      const seq = async (options = {}) =>
+        how === 'read' ? (await hosts.read(options)).version : (await hosts.list(options))[0]?.seq;
+      hosts.lan.cut = () => true;
+      await expect(seq()).rejects.toMatchObject({
+        code: 'NO_QUORUM',
+        hint: expect.stringContaining('--stale'),
+      });
+      expect(await seq(STALE)).toBe(1);
+      hosts.lan.cut = () => false;
+      expect(await seq()).toBe(2);
+    }
+  });
+
+  it.each([
+    ['mock', false],
+    ['hybrid', true],
+  ] as const)(
+    'a host that is set to work offline reads its copy (%s)',
+    async (backend, mayFallBack) => {
+      const { lan, read, list } = await setup(backend, mayFallBack);
+      lan.cut = () => true;
+      expect(await read({})).toMatchObject({ version: 1, stale: true });
+      expect(await list()).toMatchObject([{ seq: 1 }]);
+      await expect(list(CONSISTENT)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    },
+  );
+
+  it('a listing shows a version only once a quorum has it', async () => {
+    const { lan, a, b, list, apart } = await setup();
+    await lan.syncAll();
+    await apart(() => putText(a, 'own'));
+    lan.cut = (_from, _to, topic) => topic === TOPICS.push;
+    await expect(list()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    lan.cut = () => false;
+    expect(await list()).toMatchObject([{ seq: 3 }]);
+    expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3 });
+  });
+
+  it('a listing reads only the new part of a feed, and none if the hosts agree', async () => {
+    const { lan, b, c, list, apart } = await setup();
+    await apart(async () => {
+      for (let i = 0; i < 100; i++) await putText(b, 'x', { at: `${PAGE}${i}` });
+    });
+    expect(await list()).toHaveLength(101);
+    lan.bytes.clear();
+    await list();
+    expect([...lan.bytes.keys()]).toEqual([TOPICS.ids]);
+    await apart(() => putText(b, 'x', { at: `${PAGE}x` }));
+    lan.latency = async (to) => (to === c.signer.peerId ? never() : undefined);
+    expect(await list()).toHaveLength(102);
+    expect(lan.bytes.get(TOPICS.feed)).toBeLessThan(500);
+  });
+
+  it('the content of a file with conflicts is read only by naming a version', async () => {
+    const { lan, a, b, read, list, apart } = await setup();
+    const content = { isForContent: true };
+    const refusal = { code: 'CONFLICT', details: { conflicts: 1 } };
+    await apart(() => putText(a, 'rival'));
+    await expect(read(content)).rejects.toMatchObject(refusal);
+    expect(await list()).toMatchObject([{ conflicts: 1 }]);
+    for (const at of [PAGE.replace('/page', '/*~2/page'), `${PAGE}?siblings`])
+      expect(await read(content, at)).toMatchObject({ version: 2 });
+    expect(await read({ ...content, ...STALE })).toMatchObject({ conflicts: 1 });
+    await apart(async () => {
+      await putText(a, 'again');
+      for (const _ of [1, 2])
+        await b.writer.write(parseSeries(PAGE), { pin: null, size: 0, type: 'text/plain' });
+    });
+    await lan.syncAll();
+    await expect(read(content)).rejects.toMatchObject(refusal);
+  });
+
+  it('concurrent quorum writes do not conflict, and the last one wins', async () => {
+    const { lan, a, b, read } = await setup();
+    await lan.syncAll();
+    await lan.runUntilSettled(Promise.all([putText(a, 'x', QUORUM), putText(b, 'y', QUORUM)]));
+    expect(await a.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3, open: 2 });
+    expect(await read({ isForContent: true })).not.toHaveProperty('conflicts');
+  });
+});
+
+describe('a write that finds no quorum', () => {
+  it.each([PAGE, PAGE.replace('shared', 'self')])('stores nothing at %s', async (at) => {
+    const { lan, a, versions, resolver } = await setup();
+    await lan.runUntilSettled(versions.put(resolver, at, utf8Bytes('first'), QUORUM));
+    const { end } = a.store;
+    lan.cut = () => true;
+    for (const write of [
+      () => versions.put(resolver, at, utf8Bytes('lone'), QUORUM),
+      () => versions.put(resolver, at, utf8Bytes('lone'), { ...QUORUM, ifVersion: 1 }),
+      () => versions.remove(resolver, at, QUORUM),
+      () => versions.purge(resolver.writable(at), QUORUM),
+    ]) {
+      await expect(lan.runUntilSettled<unknown>(write())).rejects.toMatchObject({
+        code: 'NO_QUORUM',
+        details: { stored: false },
+      });
+    }
+    expect(a.store.end).toBe(end);
+  });
+
+  it('stores nothing if the quorum is lost during the upload', async () => {
+    const { lan, a, versions, resolver } = await setup();
+    await lan.syncAll();
+    async function* upload() {
+      lan.cut = () => true;
+      await new Promise<void>((done) => lan.clock.after(2_000, done));
+      yield utf8Bytes('late');
+    }
+    const put = lan.runUntilSettled(versions.put(resolver, PAGE, upload(), QUORUM));
+    await expect(put).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    expect(a.store.end).toBe(2);
+  });
+});
+
+describe('an observer', () => {
+  it('can write only its own files', async () => {
+    const { lan, a, versions, resolver } = await setup();
+    lan.observers.add(a.signer.peerId);
+    const refusal = { code: 'REFUSED_BY_POLICY' };
+    await expect(versions.put(resolver, PAGE, utf8Bytes('x'), {})).rejects.toMatchObject(refusal);
+    await expect(versions.remove(resolver, PAGE, {})).rejects.toMatchObject(refusal);
+    await expect(versions.purge(resolver.writable(PAGE), {})).rejects.toMatchObject(refusal);
+    const own = versions.put(resolver, PAGE.replace('shared', 'self'), utf8Bytes('x'), QUORUM);
+    expect(await lan.runUntilSettled(own)).toMatchObject({ ack: 'quorum' });
+  });
+
+  it('is refused by the other hosts if it skips its own check', async () => {
+    const { lan, a, b, c } = await setup();
+    await lan.syncAll();
+    lan.observers.add(a.signer.peerId);
+    const conditional = lan.runUntilSettled(putText(a, 'voted', { ifVersion: 2 }));
+    await expect(conditional).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    expect(await lan.runUntilSettled(putText(a, 'pushed'))).toMatchObject({ ack: 'local' });
+    await lan.syncAll();
+    expect([b.store.end, c.store.end]).toEqual([2, 2]);
+  });
+
+  it('keeps the versions that a member has already stored, which still replicate', async () => {
+    const { lan, a, b, c } = await setup();
+    await lan.syncAll();
+    lan.cut = (from, to) => [from, to].includes(c.signer.peerId);
+    await lan.runUntilSettled(putText(a, 'before the upgrade'));
+    await lan.runUntilSettled(putText(b, 'its child'));
+    lan.observers.add(a.signer.peerId);
+    lan.cut = () => false;
+    const { signal } = new AbortController();
+    expect(await c.exchange.antiEntropy.pullAll(a.signer.peerId, signal)).toBe(false);
+    await lan.syncAll();
+    expect(await c.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 4 });
+  });
+});
+
+describe('a stale read', () => {
   it('is current after a stall, and local again after the syncs that it starts', async () => {
     const { lan, read, stall } = await setup();
     stall();
@@ -174,7 +346,7 @@ describe('an ordinary read', () => {
     stall();
     lan.latency = never;
     expect(await read()).toMatchObject({ version: 1, stale: true });
-    await expect(read({}, `${PAGE}x`)).rejects.toMatchObject({ details: { certain: false } });
+    await expect(read(STALE, `${PAGE}x`)).rejects.toMatchObject({ details: { certain: false } });
   });
 
   it('does not rely on a sync that began before the stall', async () => {
@@ -224,7 +396,7 @@ describe('an ordinary read', () => {
     await apart(() => putText(a, 'rival'));
     await lan.syncAll();
     expect(await read()).toMatchObject({ version: 2, conflicts: 1 });
-    expect(await read({}, PAGE.replace('/page', '/*~1/page'))).not.toHaveProperty('conflicts');
+    expect(await read(STALE, PAGE.replace('/page', '/*~1/page'))).not.toHaveProperty('conflicts');
   });
 
   it('counts the conflicts of a deletion', async () => {

@@ -60,7 +60,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/writer.ts',
-        snippet: '(await quorum.readMembers(at)).ofMembers',
+        snippet: '(await exchange.catchUp.quorum.readMembers(at)).ofMembers',
         replacement: 'true',
       },
     ],

@@ -128,6 +128,7 @@ export class Process implements DiskUser {
       clock,
       log,
       isEnabled: () => true,
+      isObserver: () => false,
       roundTrip: () => null,
       mustAbstain: () => false,
       onRollback: () => {},

@@ -124,7 +124,7 @@ describe('conditional writes on the same version', () => {
     const other = await lan.add('other');
     await lan.add('third');
     await expect(putText(full, 'no room', { ifVersion: 0 })).rejects.toMatchObject({
-      code: 'BUSY',
+      code: 'TOO_LARGE',
     });
     expect((await putText(other, 'room', { ifVersion: 0 })).version.seq).toBe(1);
   });

@@ -220,7 +220,7 @@ describe('A12: a quorum write', () => {
     expect(await headsOf(c)).toEqual(['later']);
   });
 
-  it('that was stored without a majority wins when it is retried', async () => {
+  it('that found no majority leaves nothing behind, and can be retried', async () => {
     const { lan, a, c, isolate } = await behind();
     for (const text of ['later', 'abandoned']) {
       const options = text === 'later' ? quorum : { require: quorum.require };
@@ -228,6 +228,7 @@ describe('A12: a quorum write', () => {
     }
     isolate();
     await lan.syncAll();
+    expect(await headsOf(c)).toEqual(['3']);
     const { version } = await putText(a, 'later', quorum);
     expect(await headsOf(c)).toEqual(['later']);
     expect((await putText(c, 'later', quorum)).version.id).toBe(version.id);
@@ -236,7 +237,7 @@ describe('A12: a quorum write', () => {
   it('fails if it reaches a majority that it could not read', async () => {
     const { lan, a } = await behind();
     lan.cut = (_from, _to, topic) => topic === TOPICS.ids;
-    await expect(putText(a, 'later', quorum)).rejects.toThrow('may not be the latest');
+    await expect(putText(a, 'later', quorum)).rejects.toMatchObject({ details: { stored: false } });
   });
 
   it('asks one peer, and turns to the other if that one hangs', async () => {

@@ -169,8 +169,8 @@ describe('a large content', () => {
     expect((await put(large(1))).holders).toEqual([AUTHOR]);
   });
 
-  it('states the rate of a slow transfer if its version misses the quorum too', async () => {
-    const { lan, put } = await writer({ ack: 'local', bytesPerSecond: 2 * KIB });
+  it('states the rate of a slow transfer if its version misses the quorum', async () => {
+    const { lan, put } = await writer({ ack: 'quorum', bytesPerSecond: 2 * KIB });
     await lan.add('b');
     lan.cut = (_from, _to, topic) => topic === TOPICS.push;
     await expect(put(large(1), { require: 'quorum' })).rejects.toMatchObject({
@@ -181,14 +181,14 @@ describe('a large content', () => {
     });
   });
 
-  it('gets its version even if its blocks miss the quorum', async () => {
-    const { host, pins, put } = await writer({ ack: 'local' });
+  it('gets no version if its blocks miss the quorum', async () => {
+    const { host, put } = await writer({ ack: 'local' });
     const error = await errorOf(() => put(large(1), { require: 'quorum' }));
     expect([error.code, error.details]).toEqual([
       'NO_QUORUM',
-      expect.objectContaining({ ack: 'local', version: 1 }),
+      expect.objectContaining({ stored: false }),
     ]);
-    expect([host.store.end, pins.size]).toEqual([1, 1]);
+    expect(host.store.end).toBe(0);
   });
 });
 
@@ -259,7 +259,7 @@ describe('the quota for small contents', () => {
     const [full, other] = [await lan.add('full', { maxContentBytes: 0 }), await lan.add('other')];
     const error = await errorOf(() => putText(full, 'text'));
     expect([error.code, error.message]).toEqual([
-      'BUSY',
+      'TOO_LARGE',
       expect.stringMatching(
         /reached its quota of half of the small content store|small content store on this host is full/,
       ),

@@ -168,7 +168,7 @@ describe('within one commit', () => {
     const codes = results.map((result) =>
       result.status === 'rejected' ? result.reason.code : 'ok',
     );
-    expect(codes).toEqual(['ok', 'ok', 'BUSY', 'ok']);
+    expect(codes).toEqual(['ok', 'ok', 'TOO_LARGE', 'ok']);
     expect([host.store.end, await host.contents.get(pinOf('3'))]).toEqual([3, undefined]);
     await expectUsage(host, 2 * (1 + 256));
   });

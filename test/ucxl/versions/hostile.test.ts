@@ -41,7 +41,7 @@ describe('a member that writes endlessly', () => {
     const results = await Promise.allSettled(Array.from({ length: 40 }, (_, n) => write(n)));
     const refused = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
     expect(refused[0]).toMatchObject({
-      code: 'BUSY',
+      code: 'TOO_LARGE',
       message: expect.stringContaining('version storage quota'),
     });
     expect(greedy.store.end).toBeGreaterThan(5);
@@ -75,7 +75,7 @@ describe('a member that writes endlessly', () => {
     const greedy = await lan.add('greedy', { maxBytes: () => maxBytes });
     for (let n = 0; greedy.store.usage.part < 1; n++) await putText(greedy, `${n}`);
     await expect(putText(greedy, 'more')).rejects.toMatchObject({
-      code: 'BUSY',
+      code: 'TOO_LARGE',
       why: expect.stringMatching(/4 KiB.*never deleted/),
       hint: expect.stringMatching(/bzzz config set storage\.capacity SIZE.* on every host/),
     });

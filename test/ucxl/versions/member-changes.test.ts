@@ -362,7 +362,7 @@ describe('a consistent read', () => {
     const [a, b] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost];
     await lan.write(a, 'old', QUORUM);
     lan.down.add(idOf(a));
-    expect(await lan.write(a, 'new', QUORUM)).toBe('NO_QUORUM');
+    await lan.write(a, 'new', { require: 'local' });
     lan.down.clear();
     expect(await lan.read(a)).toBe(2);
     lan.down.add(idOf(a));

@@ -117,6 +117,7 @@ export class TestLan {
   latency: (to: PeerId) => Promise<void> = async () => {};
   /** Identities that are not in the roster. */
   readonly nonMembers = new Set<PeerId>();
+  readonly observers = new Set<PeerId>();
   /** The peers that all hosts judge to be slow. */
   readonly slow = new Set<PeerId>();
   #starts = 0;
@@ -192,6 +193,7 @@ export class TestLan {
       refused: (_peer, reason) => refused.push(reason),
       onRollback: (peer) => rollbacks.push(peer),
       mustAbstain,
+      isObserver: (peer) => this.observers.has(peer),
       verifyAhead: verifyVersions,
       direct: {
         handle: (topic, handler) => void this.#handlers.set(`${self}/${topic}`, handler),

@@ -66,8 +66,8 @@ it.skipIf(oldReleaseMissing())(
     const a = await new TestLan().add('a');
     const { id, envelope } = await write(a);
     const script = `
-    import { openVersion } from './src/ucxl/versions/version.ts';
-    import { readLatestRow } from './src/ucxl/versions/admission.ts';
+    import { openVersion } from './src/ucxl/versions/store/version.ts';
+    import { readLatestRow } from './src/ucxl/versions/store/admission.ts';
     console.log(openVersion('${CLUSTER}', Uint8Array.of(${[...envelope]})).id);
     console.log(readLatestRow(Uint8Array.of(${[...((await a.kv.get(rowKeys.address(page))) ?? [])]})).id);`;
     const ran = await run(process.execPath, ['--input-type=module', '-e', script], { cwd: root });

@@ -12,7 +12,7 @@ import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { comparableName } from '../../../ca/x509/names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
-import { collectChunks, streamContent, withPin } from '../content/read.ts';
+import { collectChunks, streamContent, withPin, withStaleReads } from '../content/read.ts';
 import { MAX_FILE_BYTES } from './x509-files.ts';
 
 /** A token needs `write:` for this pattern to update the copies. */
@@ -37,7 +37,8 @@ export interface CopyState<List> {
 }
 
 export class ClusterCopy {
-  readonly #client: ControlClient;
+  #client: ControlClient;
+  #isOffline = false;
   readonly #address: string;
 
   /** A key has a separate list for each of its names. */
@@ -90,7 +91,11 @@ export class ClusterCopy {
   async write(list: Uint8Array, heads: readonly Version[]): Promise<readonly string[]> {
     // An attempt that fails with NO_QUORUM may still be applied, so all attempts share a key.
     const request = toHex(randomBytes(16));
-    const put = (condition: { ifVersion?: number; replaces?: string }): Promise<unknown> => {
+    const put = (condition: {
+      ifVersion?: number;
+      replaces?: string;
+      ack?: 'local';
+    }): Promise<unknown> => {
       const query = { address: this.#address, type: 'application/pkix-crl', request, ...condition };
       return this.#client.invoke('POST /v1/records/put', { query, octets: list });
     };
@@ -105,7 +110,7 @@ export class ClusterCopy {
     }
     if (error === undefined) return [];
     if (error.code === 'NO_QUORUM') {
-      if (isUnwritten()) error = await failureOf(put({ replaces }));
+      if (isUnwritten()) error = await failureOf(put({ replaces, ack: 'local' }));
       if (error === undefined || error.code === 'NO_QUORUM') {
         return [
           'a majority of the voters did not confirm the list, so it may lack revocations from unreachable hosts and repeat their CRL number; renew it when they are back',
@@ -127,6 +132,12 @@ export class ClusterCopy {
       return [{ version: version ?? 0, pin, size }, ...siblings];
     } catch (thrown) {
       const { code, details, hint } = toBzzzError(thrown);
+      if (code === 'NO_QUORUM' && !this.#isOffline) {
+        // A revocation must not wait for a quorum. `write` reports that it had none.
+        this.#isOffline = true;
+        this.#client = withStaleReads(this.#client);
+        return this.#heads();
+      }
       // If this host merely has not heard of the copy, the conditional write fails.
       if (code === 'NOT_FOUND' || code === 'NO_QUORUM') return [];
       // The daemon suggests `read:`, but the copy is also updated. A user's `write:` includes both.

@@ -20,9 +20,9 @@ import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-argume
 import { namesOrIds, userVia } from '../../terminal/host-names.ts';
 import type { Side } from '../../terminal/merge.ts';
 import { mebibytes, visible } from '../../terminal/text.ts';
-import { withFileArgument } from './directories.ts';
+import { fileAt, withFileArgument } from './directories.ts';
 import { findVersion, VERSION_FORMS, type Version } from './find-version.ts';
-import { readVersion } from './read.ts';
+import { conflictError, type ReadFlags, readingClient, readVersion, STALE } from './read.ts';
 
 /** Larger versions are not downloaded. */
 const MAX_COMPARED_BYTES = 8 * 1_048_576;
@@ -33,7 +33,7 @@ interface Comparison {
   readonly patch?: Buffer;
 }
 
-interface DiffFlags {
+interface DiffFlags extends ReadFlags {
   readonly from?: string;
   readonly to?: string;
 }
@@ -44,7 +44,11 @@ async function diff(
   address: string,
   flags: DiffFlags,
 ): Promise<void> {
-  const { version: to, entry } = await findVersion(client, address, '--to', flags.to ?? 'latest');
+  const { version: to } = await findVersion(client, address, '--to', flags.to ?? 'latest');
+  if ((flags.to ?? 'latest') === 'latest') {
+    const { conflicts } = (await fileAt(client, address, { removed: true })) ?? {};
+    if (conflicts !== undefined) throw conflictError(address, conflicts, '--to');
+  }
   const from =
     flags.from === undefined
       ? await parentOf(client, address, to)
@@ -67,17 +71,12 @@ async function diff(
     const document = { address, ...versions, result, diff: patch?.toString() ?? null };
     return context.result(withPath(document), () => '');
   }
-  if (flags.to === undefined && entry.siblings.length > 0) context.io.err.write(CONFLICT_WARNING);
   const both = `${versionText(from)} and ${versionText(to)}`;
   if (patch !== undefined) context.data(context.io.out.isTTY === true ? forTerminal(patch) : patch);
   else if (result === 'binary') context.data(`binary files differ: ${both}\n`);
   else if (result === 'same') context.inform('no differences');
   else context.data(`files over ${mebibytes(MAX_COMPARED_BYTES)} are not compared: ${both}\n`);
 }
-
-const CONFLICT_WARNING = `warning: the latest version conflicts with another version
-try: run \`bzzz history\` to list them, and \`bzzz edit\` to merge them
-`;
 
 /** Drops the conflicting versions from a version that is also a history entry. */
 const metadataOf = (one: Version): object => ({ ...one, siblings: undefined });
@@ -155,6 +154,7 @@ export function addDiff(program: Command, act: Act): void {
     .argument('<path>', FILE_ARGUMENT)
     .option('--from <version>', `Older version: ${VERSION_FORMS} (default: the one before --to)`)
     .option('--to <version>', 'Newer version (default: latest)')
+    .option(...STALE)
     .addHelpText(
       'after',
       `
@@ -163,7 +163,7 @@ and files over 8 MiB, it prints only the sizes.`,
     )
     .action(
       act<DiffFlags>(async (context, options, [path = '']) => {
-        const client = await context.client({ waitForStart: true });
+        const client = await readingClient(context, options);
         await withFileArgument(client, path, (address) => diff(context, client, address, options));
       }),
     );

@@ -25,7 +25,7 @@ import { commaList, parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
 import { onlyDirectory } from './directories.ts';
-import { loadEncryption } from './read.ts';
+import { loadEncryption, type ReadFlags, readingClient, STALE } from './read.ts';
 import { listUnderReplicated } from './under-replicated.ts';
 import { listUnreadable } from './unreadable.ts';
 import { ExecQueue } from './watch-program.ts';
@@ -34,12 +34,12 @@ const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 
 /** Formats one page of results. Only the first page has a heading. */
 function foundText({ found }: DiscoverResponse, nameOf: NameLookup, isFirst: boolean): string {
-  const rows = found.map(({ address, version, pin, time, writer, by }) => [
+  const rows = found.map(({ address, version, pin, time, writer, by, conflicts }) => [
     time,
     `${version ?? ''}`.padEnd('VERSION'.length),
     userVia(by, nameOf(writer)),
     address,
-    pin === null ? 'removed' : '',
+    conflicts ? 'conflict' : pin === null ? 'removed' : '',
   ]);
   // Addresses are never shortened, so that they can be copied.
   return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);
@@ -50,7 +50,7 @@ why: this host cannot reach a majority of the cluster, or is still catching up
 try: run \`bzzz peers\` to see which hosts are offline
 `;
 
-interface DiscoverFlags {
+interface DiscoverFlags extends ReadFlags {
   readonly removed?: boolean;
   readonly since?: string;
 }
@@ -86,7 +86,7 @@ async function pageReader(
 }
 
 async function discover(context: Context, pattern: string, options: DiscoverFlags): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, options);
   const read = await pageReader(context, client, pattern, options);
   const nameOf = await namesOrIds(context, client);
   await printPages(context, read, (page, isFirst) => foundText(page, nameOf, isFirst), PARTIAL);
@@ -107,15 +107,16 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
     '--only-for': onlyFor,
   }).flatMap(([flag, value]) => (value === undefined ? [] : flag));
   if (report !== undefined) {
-    if (prefix === '' && !options.removed && options.since === undefined && other === undefined)
+    const hasFilter = prefix !== '' || options.removed || options.since !== undefined;
+    if (!hasFilter && !options.stale && other === undefined)
       return underReplicated
         ? listUnderReplicated(context)
         : listUnreadable(context, onlyFor ?? []);
     throw new BzzzError('BAD_USAGE', `${report} cannot be combined with a filter`, {
-      hint: `omit ${other ?? 'the directory, --removed and --since'}`,
+      hint: `omit ${other ?? 'the directory, --removed, --since and --stale'}`,
     });
   }
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, options);
   const address = isPlainPath(prefix) ? undefined : await patternArgument(client, prefix);
   const directory = address && (await onlyDirectory(client, address));
   const read = await pageReader(
@@ -159,7 +160,7 @@ function listText(found: readonly Listed[], nameOf: NameLookup): string {
   const line = (time: string, version: string, author: string, path: string): string =>
     `${time.padEnd(TIME_WIDTH)}  ${version.padEnd('VERSION'.length)}  ${author.padEnd(width)}  ${path}\n`;
   const rows = found.map((one) => {
-    const path = `${printable(one)}${one.pin === null ? '  (removed)' : ''}`;
+    const path = `${printable(one)}${one.pin === null ? '  (removed)' : ''}${one.conflicts ? '  (conflict)' : ''}`;
     return line(one.time, `${one.version ?? ''}`, userVia(one.by, nameOf(one.writer)), path);
   });
   return line('TIME', 'VERSION', 'AUTHOR', 'PATH') + rows.join('');
@@ -167,7 +168,7 @@ function listText(found: readonly Listed[], nameOf: NameLookup): string {
 
 const TIME_WIDTH = '2026-01-31T08:00:00.000Z'.length;
 
-interface WatchFlags {
+interface WatchFlags extends ReadFlags {
   readonly from?: string;
   readonly exec?: string;
   readonly retry?: string;
@@ -177,14 +178,18 @@ async function watch(
   context: Context,
   pattern: string,
   args: readonly string[],
-  { from, exec, retry }: WatchFlags,
+  { from, exec, retry, stale }: WatchFlags,
 ): Promise<void> {
-  if (exec === undefined && (args.length > 0 || retry !== undefined)) {
-    throw new BzzzError('BAD_USAGE', `${args[0] ?? '--retry'} requires --exec`, {
-      hint: 'specify the program to run with --exec',
-    });
+  if (exec === undefined && (args.length > 0 || retry !== undefined || stale)) {
+    throw new BzzzError(
+      'BAD_USAGE',
+      `${args[0] ?? (stale ? '--stale' : '--retry')} requires --exec`,
+      {
+        hint: 'specify the program to run with --exec',
+      },
+    );
   }
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, { stale: stale === true });
   const address = await searchArgument(context, client, pattern);
   const unknown = unknownHostIn(address);
   if (unknown !== undefined) {
@@ -245,6 +250,7 @@ export function addFinding(program: Command, act: Act): void {
     .argument('[prefix]', 'Directory to list, including its subdirectories (default: all files)')
     .option('--removed', 'Include deleted files')
     .option(...SINCE)
+    .option(...STALE)
     .option('--under-replicated', 'List the large files on this host that have too few replicas')
     .option('--unreadable', 'List the encrypted files that no member can read')
     .option(
@@ -263,6 +269,7 @@ export function addFinding(program: Command, act: Act): void {
     )
     .option('--removed', 'Include addresses whose content was deleted')
     .option(...SINCE)
+    .option(...STALE)
     .action(
       act<DiscoverFlags>((context, options, [pattern = '']) => discover(context, pattern, options)),
     );
@@ -282,6 +289,7 @@ export function addFinding(program: Command, act: Act): void {
     )
     .option('--exec <program>', 'Program to run for each new version, with the content on stdin')
     .option('--retry <duration>', 'Delay before the program is retried after a failure')
+    .option('--stale', "Run the --exec program with this host's copy, even without a quorum")
     .addHelpText(
       'after',
       `

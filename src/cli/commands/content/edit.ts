@@ -27,7 +27,7 @@ import { directoryName, onlyDirectory, withFileArgument } from './directories.ts
 import { putKeepingReaders, putText } from './put.ts';
 import { readVersion } from './read.ts';
 import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
-import { ACK, type WriteFlags, writeQuery } from './versions.ts';
+import { ACK, type WriteFlags, writeQuery, writingClient } from './versions.ts';
 
 /** The current state of an address. */
 interface Snapshot extends Merged {
@@ -258,7 +258,7 @@ try: run \`bzzz history ${shellQuote(displayName(address))}\` to list the versio
 `;
 
 async function edit(context: Context, file: string, flags: WriteFlags): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const client = await writingClient(context, flags);
   const given = await withFileArgument(client, file, async (address) => address);
   // Release 0.3 creates a file at the path of a directory, so that is not an error.
   const directory = isPlainPath(file) ? await onlyDirectory(client, file) : undefined;
@@ -312,10 +312,10 @@ function withFileHint(thrown: unknown, file: string): BzzzError {
     ? 'the write may have been applied, so check the file first; '
     : '';
   const reason = why === undefined ? {} : { why };
-  // The daemon's hint for NO_QUORUM suggests an option that only `put` has, so replace it.
+  // An edit is a conditional write, which needs the voters whatever its --ack.
   const advice =
-    code === 'NO_QUORUM' && details.required === undefined
-      ? 'bring more voters online, or store the file with `bzzz put`, which does not require a quorum'
+    code === 'NO_QUORUM' && details.version === undefined
+      ? 'bring more voters online, or store the file with `bzzz put --ack local`, which needs no quorum'
       : hint;
   const options = {
     ...reason,

@@ -10,7 +10,7 @@ import type { HistoryEntryView } from '../../../schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { withSelector } from '../../terminal/file-arguments.ts';
 import { parseTime } from '../../terminal/input.ts';
-import { consistentQuery, type ReadFlags, withPin } from './read.ts';
+import { withPin } from './read.ts';
 
 export type Version = Omit<HistoryEntryView, 'siblings'>;
 
@@ -77,7 +77,6 @@ export async function findVersion(
   address: string,
   option: string,
   text: string,
-  flags: ReadFlags = {},
 ): Promise<FoundVersion> {
   const { number, pick } = parseVersion(option, text);
   if (!/^ucxl:\/\/[^/]*(?:$|\/(?![*~^%]))/i.test(address)) {
@@ -90,7 +89,7 @@ export async function findVersion(
   const limit = number === undefined && text !== 'latest' ? HISTORY_PAGE : 1;
   let before = number === undefined ? undefined : number + 1;
   do {
-    const query = { address, limit, before, ...consistentQuery(flags) };
+    const query = { address, limit, before };
     const page = await client.invoke('GET /v1/records/history', { query });
     for (const entry of page.toReversed()) {
       const [version, ...others] = (number ?? entry.version) === entry.version ? pick(entry) : [];
@@ -115,10 +114,9 @@ export async function addressAt(
   client: ControlClient,
   address: string,
   at: string | undefined,
-  flags: ReadFlags = {},
 ): Promise<string> {
-  if (at === undefined) return address;
-  const { version, entry } = await findVersion(client, address, '--at', at, flags);
+  if (at === undefined || at === 'latest') return address;
+  const { version, entry } = await findVersion(client, address, '--at', at);
   if (version.pin === null) {
     throw new BzzzError('GONE', `version ${version.version} of ${address} is a deletion`, {
       hint: `run \`bzzz history ${shellQuote(address)}\` and choose a version that has content`,

@@ -26,9 +26,16 @@ import {
 } from './directories.ts';
 import { findVersion, timeOption } from './find-version.ts';
 import { contentHashOf, localPath, unreadable } from './local-files.ts';
-import { isSameStream, openContent, withPin } from './read.ts';
+import {
+  conflictError,
+  isSameStream,
+  openContent,
+  type ReadFlags,
+  withPin,
+  withStaleReads,
+} from './read.ts';
 
-interface TreeOptions {
+interface TreeOptions extends ReadFlags {
   readonly out: string;
   readonly at?: string;
   readonly sealed?: boolean;
@@ -36,7 +43,10 @@ interface TreeOptions {
 
 interface Source {
   readonly address: string;
-  readonly pin: string;
+  /** Null for a deletion that has conflicts. */
+  readonly pin: string | null;
+  /** Set if the latest version was requested, and is ambiguous. */
+  readonly conflicts?: number | undefined;
 }
 
 interface Item extends Source {
@@ -53,11 +63,18 @@ export async function getTree(
 ): Promise<void> {
   const { out } = options;
   const time = options.at === undefined ? undefined : timeOption('--at', options.at);
-  const listing = await filesBelow(client, directory, { removed: time !== undefined });
-  if (listing.files.length === 0) throw await missingDirectory(client, directory);
+  const listing = await filesBelow(client, directory, { removed: true });
+  const sources =
+    time === undefined
+      ? latestSources(listing.files, options)
+      : await sourcesAt(client, listing.files, time);
+  if ((time === undefined ? sources : listing.files).length === 0)
+    throw await missingDirectory(client, directory);
+  // The listing has chosen each content by its hash, so reading it needs no quorum.
+  const reader = withStaleReads(client);
   const items: Item[] = [];
   const skipped: Problem[] = [];
-  for (const source of await sourcesAt(client, listing.files, time)) {
+  for (const source of sources) {
     const relative = pathBelow(directory, source.address);
     if (relative !== undefined) items.push({ ...source, relative });
     else skipped.push({ file: source.address, reason: 'has no valid file name' });
@@ -81,10 +98,12 @@ export async function getTree(
       'DISK_FAILED',
     ],
     async work(item) {
-      if (directories.has(item.relative)) throw bothError(item.address);
+      const { address, pin, conflicts = 0 } = item;
+      if (pin === null || conflicts > 0) throw conflictError(address, conflicts, '--at');
+      if (directories.has(item.relative)) throw bothError(address);
       const file = localPath(out, item.relative);
-      const isWritten = await download(context, client, item, file, options.sealed);
-      return isWritten ? { pin: item.pin, file } : undefined;
+      const isWritten = await download(context, reader, { address, pin }, file, options.sealed);
+      return isWritten ? { pin, file } : undefined;
     },
   });
 }
@@ -105,17 +124,22 @@ const bothError = (address: string): BzzzError =>
     hint: 'rename the file with `bzzz put NEW --copy OLD` and `bzzz rm OLD`',
   });
 
-/** Returns the content that each file has now, or had at `time`. */
+const latestSources = (files: readonly StoredFile[], { stale }: ReadFlags): readonly Source[] =>
+  files
+    .map(({ address, pin, conflicts }) => ({ address, pin, ...(!stale && { conflicts }) }))
+    .filter(({ pin, conflicts }) => pin !== null || conflicts !== undefined);
+
+/** Returns the content that each file had at `time`. */
 async function sourcesAt(
   client: ControlClient,
   files: readonly StoredFile[],
-  time: string | undefined,
+  time: string,
 ): Promise<Source[]> {
   const sources: Source[] = [];
   await forEachConcurrently(files, WORKERS, async (latest) => {
     const { address } = latest;
     try {
-      const isCurrent = time === undefined || latest.time <= time;
+      const isCurrent = latest.time <= time;
       const { pin } = isCurrent
         ? latest
         : (await findVersion(client, address, '--at', time)).version;
@@ -170,7 +194,7 @@ function obstacle(info: Stats, wanted: Kind): string | undefined {
 async function download(
   context: Context,
   client: ControlClient,
-  { address, pin }: Source,
+  { address, pin }: { readonly address: string; readonly pin: string },
   file: string,
   sealed = false,
 ): Promise<boolean> {

@@ -21,14 +21,7 @@ import {
   withFileArgument,
 } from './directories.ts';
 import { addressAt } from './find-version.ts';
-import {
-  consistentQuery,
-  explainOldDaemon,
-  openContent,
-  type ReadFlags,
-  readRecord,
-  reportConflicts,
-} from './read.ts';
+import { openContent, type ReadFlags, readingClient, readRecord, reportConflicts } from './read.ts';
 import { isLocalDirectory } from './upload.ts';
 
 export interface GetOptions extends ReadFlags {
@@ -46,13 +39,13 @@ export async function get(context: Context, path: string, options: GetOptions): 
     });
   }
   if (out === '') throw new BzzzError('BAD_USAGE', '--out is empty');
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, options);
   if (out === undefined) {
     const hint = (quoted: string): string => `copy it with \`bzzz get ${quoted} --out DIR\``;
     return withFileArgument(
       client,
       path,
-      (address) => getFile(context, client, address, options, out).catch(explainOldDaemon),
+      (address) => getFile(context, client, address, options, out),
       hint,
     );
   }
@@ -60,12 +53,6 @@ export async function get(context: Context, path: string, options: GetOptions): 
     ? await directoryArgument(client, path)
     : await saveFile(context, client, path, options, out);
   if (directory === undefined) return;
-  if (options.consistent === true) {
-    throw new BzzzError('BAD_USAGE', `--consistent cannot be used with the directory ${path}`, {
-      why: 'a consistent read covers one file, and a directory is listed from the local copy',
-      hint: 'read each file with --consistent, or omit the option',
-    });
-  }
   const { getTree } = await import('./get-tree.ts');
   await getTree(context, client, directory, { ...options, out });
 }
@@ -84,7 +71,7 @@ async function saveFile(
   const address = await addressArgument(client, path);
   const keepsName = out.endsWith('/') || (await isLocalDirectory(out));
   try {
-    await getFile(context, client, address, options, out, keepsName).catch(explainOldDaemon);
+    await getFile(context, client, address, options, out, keepsName);
   } catch (thrown) {
     const removed = options.at !== undefined;
     const directory = mayBeDirectory(thrown)
@@ -117,12 +104,8 @@ async function getFile(
   out: string | undefined,
   keepsName = false,
 ): Promise<void> {
-  const address = await addressAt(client, file, options.at, options);
-  const query = {
-    address,
-    fast: options.fast === true ? 'true' : undefined,
-    ...consistentQuery(options),
-  };
+  const address = await addressAt(client, file, options.at);
+  const query = { address, fast: options.fast === true ? 'true' : undefined };
   if (context.json && out === undefined) {
     const record = await readRecord(client, query, options.sealed);
     const reported = reportConflicts(context, file, record.conflicts);

@@ -192,9 +192,10 @@ async function compare(
   client: ControlClient,
   { type, readers }: TreeUpload,
   { file, size }: Item,
-  { address, pin }: StoredFile,
+  { address, pin, conflicts }: StoredFile,
   warnings: Set<string>,
 ): Promise<'same' | 'different' | 'encrypted'> {
+  if (conflicts !== undefined) return 'different';
   const encrypts = Array.isArray(readers);
   const isSameHash = !encrypts && (await contentHashOf(file, signal)) === pin;
   if (isSameHash && size > LIMITS.contentBytes) {

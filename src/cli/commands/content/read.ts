@@ -7,48 +7,65 @@ import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { counted } from '../../../base/counted.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import { pinSelector } from '../../../base/pinned-address.ts';
-import {
-  conflictWarning,
-  noConsistentReads,
-  rejectsConsistent,
-} from '../../../client/consistent-reads.ts';
-import {
-  CONFLICTS_HEADER,
-  CONSISTENT_HEADER,
-  SIZE_HEADER,
-  TYPE_HEADER,
-} from '../../../frontends/http/body.ts';
+import { CONFLICTS_HEADER, SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { withSelector } from '../../terminal/file-arguments.ts';
+import { displayName, withSelector } from '../../terminal/file-arguments.ts';
 import type { ClientCall } from '../../terminal/routes.ts';
 
 export interface ContentQuery {
   readonly address: string;
   readonly fast?: string | undefined;
-  readonly consistent?: 'true' | undefined;
 }
 
 export interface ReadFlags {
+  readonly stale?: boolean;
   readonly consistent?: boolean;
 }
 
-export const CONSISTENT = [
-  '--consistent',
-  'Include every write that a majority has acknowledged, or fail',
+export const STALE = [
+  '--stale',
+  "Accept this host's copy, which needs no quorum and may be out of date",
 ] as const;
 
-export const consistentQuery = ({ consistent }: ReadFlags): { readonly consistent?: 'true' } =>
-  consistent === true ? { consistent: 'true' } : {};
+export const CONSISTENT = [
+  '--consistent',
+  'Require a quorum even if the host is set to work offline',
+] as const;
 
-/** Rethrows the error of a read, as NOT_SUPPORTED if the daemon is too old for `--consistent`. */
-export function explainOldDaemon(thrown: unknown): never {
-  throw rejectsConsistent(toBzzzError(thrown)) ? noConsistentReads() : thrown;
+export const withStaleReads = (client: ControlClient): ControlClient =>
+  client.withReadQuery({ stale: 'true' });
+
+/** Returns a client whose reads of files obey the flags. @throws BAD_USAGE. */
+export async function readingClient(
+  context: Context,
+  { stale, consistent }: ReadFlags,
+): Promise<ControlClient> {
+  if (stale && consistent) {
+    throw new BzzzError('BAD_USAGE', '--stale cannot be used with --consistent', {
+      hint: 'remove one of them',
+    });
+  }
+  const client = await context.client({ waitForStart: true });
+  if (stale) return withStaleReads(client);
+  return consistent ? client.withReadQuery({ consistent: 'true' }) : client;
 }
+
+/** For a command that finds conflicts in a listing. The daemon refuses the read of a single file. */
+export const conflictError = (address: string, conflicts: number, option: string): BzzzError =>
+  new BzzzError(
+    'CONFLICT',
+    `${displayName(address)} has ${counted(conflicts + 1, 'conflicting version')}`,
+    {
+      hint: `list them with \`bzzz history\`, and choose one with ${option} or merge them with \`bzzz edit\``,
+      details: { conflicts },
+    },
+  );
 
 /**
  * Warns if the version that was read has conflicting versions.
@@ -61,7 +78,7 @@ export function reportConflicts(
 ): { readonly conflicts?: number; readonly warnings?: readonly string[] } {
   if (conflicts === undefined) return {};
   const warnings = [
-    `${conflictWarning(address, conflicts)}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`,
+    `${address} has ${counted(conflicts, 'conflicting version')}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`,
   ];
   context.warn(warnings);
   return { conflicts, warnings };
@@ -85,8 +102,6 @@ export async function* streamContent(
 ): AsyncGenerator<Uint8Array> {
   yield* (await openContent(client, query, asStored)).parts;
 }
-
-const ABSENT = ['NOT_FOUND', 'GONE', 'TEMPORAL_OUT_OF_RANGE'];
 
 interface OpenContent {
   /** The media type of the stored bytes. */
@@ -114,14 +129,12 @@ export async function openContent(
   let type: string | undefined;
   let total: number | undefined;
   let conflicts: number | undefined;
-  let isConsistent = false;
   const call: ClientCall = {
     query: { ...query },
     onHeaders: (headers) => {
       type = headers[TYPE_HEADER]?.toString();
       total = Number(headers[SIZE_HEADER]) || undefined;
       conflicts = Number(headers[CONFLICTS_HEADER]) || undefined;
-      isConsistent = headers[CONSISTENT_HEADER] === 'true';
     },
   };
   async function* stored(): AsyncGenerator<Uint8Array> {
@@ -135,17 +148,7 @@ export async function openContent(
   }
   const content = new ChunkReader(stored());
   // The headers, which carry the type, arrive before the first byte.
-  await content.peek(1).catch(async (thrown: unknown) => {
-    const { address, consistent } = query;
-    // A daemon before 0.6 ignores the parameter on this route, but rejects it on the others.
-    if (consistent && ABSENT.includes(toBzzzError(thrown).code))
-      await client.invoke('GET /v1/records/resolve', { query: { address, consistent } });
-    throw thrown;
-  });
-  if (query.consistent && !isConsistent) {
-    await content.close();
-    throw noConsistentReads();
-  }
+  await content.peek(1);
   const isEncrypted = type === ENCRYPTED_TYPE;
   const parts =
     asStored || !isEncrypted

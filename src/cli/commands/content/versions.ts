@@ -10,6 +10,7 @@ import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import { requestIdOf } from '../../../schemas/idempotency-key.ts';
 import type { VersionResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
@@ -18,7 +19,7 @@ import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
-import { CONSISTENT, consistentQuery, explainOldDaemon, type ReadFlags } from './read.ts';
+import { CONSISTENT, type ReadFlags, readingClient, STALE } from './read.ts';
 
 /** The default media type, which is not worth displaying. */
 const ANY_BYTES = 'application/octet-stream';
@@ -33,7 +34,7 @@ export interface WriteFlags {
 
 export const ACK = [
   '--ack <level>',
-  'Required acknowledgment level: local, one or quorum',
+  'Required acknowledgment level: local, one or quorum (default: quorum)',
 ] as const;
 export const IF_VERSION = [
   '--if-version <n>',
@@ -44,6 +45,13 @@ export const REQUEST = [
   '--request <text>',
   'Idempotency key; a write that is repeated with the same key, on any host, is applied once',
 ] as const;
+
+/** A command whose writes need no quorum does not need one for the reads before them either. */
+export const writingClient = (
+  context: Context,
+  { ack, optimistic }: WriteFlags,
+): Promise<ControlClient> =>
+  readingClient(context, { stale: ack === undefined ? optimistic === true : ack !== 'quorum' });
 
 /** @throws BAD_USAGE for the options that identify a single write. */
 export function requireTreeFlags({ ifVersion, request }: WriteFlags): void {
@@ -79,7 +87,7 @@ export function withRetryHint(
   const { code, message, reason: why, details } = error;
   const again = `to retry safely, repeat the command with --request ${request}`;
   const check = `the write may have been applied, or may appear later in \`bzzz history ${shellQuote(address)}\`; ${again}`;
-  const advice = details.version === undefined ? check : again;
+  const advice = details.version === undefined && details.stored !== false ? check : again;
   const hint = code === 'TIMEOUT' ? advice : `${error.hint}; ${advice}`;
   return new BzzzError(code, message, { why, hint, details });
 }
@@ -120,17 +128,15 @@ export async function removeVersion(
 }
 
 async function history(context: Context, path: string, options: HistoryFlags): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const client = await readingClient(context, options);
   const limit =
     options.limit === undefined ? undefined : `${parseInteger('--limit', options.limit)}`;
   const before =
     options.before === undefined ? undefined : `${parseInteger('--before', options.before)}`;
   const found = await withFileArgument(client, path, (address) =>
-    client
-      .invoke('GET /v1/records/history', {
-        query: { address, limit, before, ...consistentQuery(options) },
-      })
-      .catch(explainOldDaemon),
+    client.invoke('GET /v1/records/history', {
+      query: { address, limit, before },
+    }),
   );
   const nameOf = await namesOrIds(context, client);
   context.result(
@@ -180,6 +186,7 @@ export function addVersions(program: Command, act: Act): void {
     .argument('<path>', FILE_ARGUMENT)
     .option('--limit <n>', 'Maximum number of versions to show (up to 1000)')
     .option('--before <n>', 'Show only versions before version n')
+    .option(...STALE)
     .option(...CONSISTENT)
     .addHelpText(
       'after',

@@ -6,6 +6,7 @@
 import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { observerError } from '../../agents.ts';
 import type { Origin } from '../store/quota.ts';
 import type { VersionStore } from '../store/store.ts';
 import { openVersion } from '../store/version.ts';
@@ -17,6 +18,7 @@ export interface ProposalDeps {
   readonly store: Pick<VersionStore, 'check'>;
   /** Fetches versions and their ancestors from a peer, with a short timeout. */
   readonly backfill: (peer: PeerId, ids: readonly VersionId[]) => Promise<void>;
+  readonly isObserver: (peer: PeerId) => boolean;
 }
 
 export const toWire = ({ version, content }: Proposal): WireProposal => ({
@@ -26,15 +28,16 @@ export const toWire = ({ version, content }: Proposal): WireProposal => ({
 
 /**
  * @param origin selects the quota.
- * @throws BAD_MESSAGE; BUSY if this host cannot store the version now; DISK_FAILED.
+ * @throws BAD_MESSAGE, REFUSED_BY_POLICY; BUSY or TOO_LARGE if this host cannot store it now; DISK_FAILED.
  */
 export async function openProposal(
-  { clusterId, store, backfill }: ProposalDeps,
+  { clusterId, store, backfill, isObserver }: ProposalDeps,
   from: PeerId,
   { version: envelope, content }: WireProposal,
   origin: Origin = 'author',
 ): Promise<Proposal> {
   const version = openVersion(clusterId, envelope);
+  if (isObserver(version.author) && isObserver(from)) throw observerError(version.at);
   if (content !== undefined && contentPin(content) !== version.pin)
     throw new BzzzError('BAD_MESSAGE', 'the proposed content does not match its version');
   let admission = await store.check(version, origin);

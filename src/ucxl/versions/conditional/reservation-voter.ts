@@ -260,7 +260,7 @@ export class ReservationVoter {
       await this.#queue.run(at, merge);
     } catch (thrown) {
       // An author beyond its limits must not block every transfer. Bare promises are evicted anyway.
-      if (toBzzzError(thrown).code !== 'BUSY') throw thrown;
+      if (!['BUSY', 'TOO_LARGE'].includes(toBzzzError(thrown).code)) throw thrown;
     }
   }
 

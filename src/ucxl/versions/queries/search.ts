@@ -24,9 +24,11 @@ export interface SearchOptions {
    * field.
    */
   readonly withUsers?: boolean;
+  /** Receives each match, including the deleted addresses that the page leaves out. */
+  readonly onMatch?: ((entry: LatestEntry) => void) | undefined;
 }
 
-type SearchEntry = LatestEntry & { readonly request?: string };
+type SearchEntry = LatestEntry & { readonly request?: string; readonly conflicts?: number };
 
 export interface SearchPage {
   readonly entries: readonly SearchEntry[];
@@ -84,7 +86,7 @@ async function searchIndex(
   store: Pick<VersionStore, 'latest' | 'scanAddresses'>,
   pattern: Address,
   nextTurn: () => Promise<void>,
-  { after, removed = false, isVisible = () => true }: SearchOptions,
+  { after, removed = false, isVisible = () => true, onMatch }: SearchOptions,
 ): Promise<SearchPage> {
   const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
     entry !== undefined && (removed || entry.pin !== null);
@@ -92,6 +94,7 @@ async function searchIndex(
   const last = after === undefined ? undefined : rowKeys.address(parseSeries(after));
   if (prefix === rowKeys.address(pattern)) {
     const entry = isVisible(pattern) ? await store.latest(pattern) : undefined;
+    if (entry !== undefined) onMatch?.(entry);
     return { entries: [entry].filter(isIncluded), next: undefined };
   }
   const entries: LatestEntry[] = [];
@@ -100,6 +103,7 @@ async function searchIndex(
     if (key === last) continue;
     const address = addressAt(key);
     const entry = matchesPattern(pattern, address) && isVisible(address) ? read() : undefined;
+    if (entry !== undefined) onMatch?.(entry);
     if (isIncluded(entry)) entries.push(entry);
     rows++;
     if (entries.length === PAGE_SIZE || (rows >= MAX_SCANNED_ROWS && isVisible(address)))

@@ -56,6 +56,12 @@ export interface ReadResult extends Majorities {
   holdersOf(id: VersionId): Responders;
 }
 
+/** The hosts that have responded, with what they sent. */
+export interface Gathered<R> extends Majorities {
+  /** Returns the peers whose responses pass a test. */
+  respondersWith(test: (response: R) => boolean): Responders;
+}
+
 /**
  * The heads are enough to find the `latest` version. The `history` also has branches that end in a
  * copy of a retried write, and a peer must scan the address to list those.
@@ -100,13 +106,26 @@ export class QuorumReader {
   }
 
   async #read(at: string, scope: ReadScope, votersWaitMs: number): Promise<ReadResult> {
+    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope);
+    const { respondersWith, ...reached } = await this.gather(fetch, votersWaitMs);
+    return { ...reached, holdersOf: (id) => respondersWith(({ ids }) => ids.includes(id)) };
+  }
+
+  /**
+   * Asks peers until both majorities have responded, no more peers can, or 5 s have passed.
+   * @param fetch resolves to undefined if the peer does not count. It must not reject.
+   */
+  async gather<R extends Pick<ListResponse, 'status'>>(
+    fetch: (peer: PeerId) => Promise<R | undefined>,
+    votersWaitMs: number = TIMEOUT_MS,
+  ): Promise<Gathered<R>> {
     const { self, roster, status, clock, direct, speed, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
     const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
     const synced = new Map<PeerId, SyncStatus | undefined>();
-    const heads = new Map<PeerId, readonly VersionId[]>();
-    const holdersOf = (id: VersionId): Responders =>
-      new Map([...synced].filter(([peer]) => heads.get(peer)?.includes(id)));
+    const responses = new Map<PeerId, R>();
+    const respondersWith = (test: (response: R) => boolean): Responders =>
+      new Map([...responses].flatMap(([peer, one]) => (test(one) ? [[peer, one.status]] : [])));
     const asked = new Set<PeerId>();
     const pending = new Set<PeerId>();
     let wake = (): void => {};
@@ -114,10 +133,10 @@ export class QuorumReader {
       if (asked.has(peer)) return;
       asked.add(peer);
       pending.add(peer);
-      const response = await this.#fetch(peer, at, scope);
+      const response = await fetch(peer);
       if (response !== undefined) {
         synced.set(peer, response.status);
-        heads.set(peer, response.ids);
+        responses.set(peer, response);
       }
       pending.delete(peer);
       wake();
@@ -129,7 +148,7 @@ export class QuorumReader {
     for (;;) {
       const elapsedMs = clock.now() - startMs;
       const counted = notAhead(roster(), synced.set(self, status()));
-      const reached = { ...this.#majoritiesIn(counted), holdersOf };
+      const reached = { ...this.#majoritiesIn(counted), respondersWith };
       if (reached.ofMembers && reached.ofVoters) {
         if (!isNew) {
           this.#fastest = new Set(counted.keys());

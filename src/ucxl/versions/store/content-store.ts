@@ -338,7 +338,7 @@ export class ContentStore {
       2 * own > this.#maxBytes
         ? 'this host has reached its quota of half of the small content store'
         : 'the small content store on this host is full';
-    return new BzzzError('BUSY', message, {
+    return new BzzzError('TOO_LARGE', message, {
       why: `${this.usage.largest?.author ?? author} uses the most space`,
       hint: 'raise storage.capacity, or set versions.keep, for example to 100, to prune the content of old versions on this host',
     });

@@ -124,14 +124,14 @@ export function recordQuotaError(
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
   if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
-    return new BzzzError('BUSY', 'the version store on this host is full', {
+    return new BzzzError('TOO_LARGE', 'the version store on this host is full', {
       why: `all hosts together can use ${sizeText(maxBytes)} for version records; ${RECORDS_STAY}`,
       hint: RAISE_CAPACITY,
     });
   }
   const shares = origin === 'others' ? members * TOTAL_LIMIT.author : TOTAL_LIMIT[origin];
   if ((used.get(author) ?? 0) < shares * share) return undefined;
-  return new BzzzError('BUSY', `${author} has reached its version storage quota`, {
+  return new BzzzError('TOO_LARGE', `${author} has reached its version storage quota`, {
     why: `a single host can use ${sizeText(share)} for version records; ${RECORDS_STAY}`,
     hint: `${RAISE_CAPACITY}; until then, write shared files through another host`,
   });

@@ -139,8 +139,12 @@ export class VersionStore {
 
   #newDuplicates(): Duplicates {
     const { kv, nextTurn } = this.#deps;
-    const settled = (): Promise<unknown> => Promise.allSettled([this.#transaction]);
-    return new Duplicates({ kv, nextTurn, settled, store: this });
+    return new Duplicates({ kv, nextTurn, settled: () => this.committed(), store: this });
+  }
+
+  /** Waits for the current group commit. Until then, its rows can be ahead of the digests. */
+  committed(): Promise<unknown> {
+    return Promise.allSettled([this.#transaction]);
   }
 
   /**
@@ -543,6 +547,16 @@ export class VersionStore {
       if (newest.length === limit) break;
     }
     return newest;
+  }
+
+  /**
+   * Counts the versions that conflict with the latest one. Concurrent quorum writes do not, because
+   * their ranks are a valid order: the last write wins, as if they had been made in turn.
+   */
+  async conflictsOf({ at, open }: LatestEntry): Promise<number> {
+    if (open === 1) return 0;
+    for await (const { isOrdered } of this.heads(at)) if (isOrdered !== true) return open - 1;
+    return 0;
   }
 
   /** Yields all versions of an address that have this sequence number, up to feed offset `end`. */

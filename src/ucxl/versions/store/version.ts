@@ -3,7 +3,7 @@
  *
  * ```
  * envelope("bzzz/<clusterId>/version/1",
- *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?, by?, stale?})   DAG-CBOR
+ *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?, by?, ordered?})   DAG-CBOR
  * ```
  *
  * Versions form a Merkle DAG, like Git commits. A version's id is a hash of its author and payload,
@@ -55,10 +55,10 @@ export interface VersionBody {
    */
   readonly by?: string;
   /**
-   * Set on a quorum write whose author could not read a majority, so that an earlier write may
-   * outrank it. It affects only how a retry is handled (writer.ts).
+   * Set on an unconditional write whose author first read a quorum. Its rank then puts it after
+   * every write that was acknowledged before it began, so two such versions never conflict.
    */
-  readonly isStale?: true;
+  readonly isOrdered?: true;
 }
 
 export interface Version extends VersionBody {
@@ -96,7 +96,7 @@ const schema = wireObject({
   // Release 0.3 accepts any value in these fields, and all hosts must accept the same versions.
   purge: z.unknown().optional(),
   by: z.unknown().optional(),
-  stale: z.unknown().optional(),
+  ordered: z.unknown().optional(),
 });
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
@@ -110,7 +110,7 @@ export const areDuplicates = (a: Version, b: Version): boolean =>
 
 /** @throws BAD_MESSAGE if the record is too large. */
 export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
-  const { at, seq, parents, timeMs, pin, size, type, request, isPurge, by, isStale } = body;
+  const { at, seq, parents, timeMs, pin, size, type, request, isPurge, by, isOrdered } = body;
   const payload = encode({
     v: 1,
     at,
@@ -123,7 +123,7 @@ export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionB
     ...(request === undefined ? {} : { request: fromHex(request) }),
     ...(isPurge && { purge: true }),
     ...(by === undefined ? {} : { by }),
-    ...(isStale && { stale: true }),
+    ...(isOrdered && { ordered: true }),
   });
   return read(signer.seal(domainOf(clusterId), payload), { signer: signer.peerId, payload });
 }
@@ -154,7 +154,7 @@ function read(
   id = taggedHashHex(ID_TAG, signer, payload) as VersionId,
 ): Version {
   const body = decode('version', schema, payload, LIMITS.versionBytes);
-  const { at, seq, size, type, time, pin, parents, request, purge, by, stale } = body;
+  const { at, seq, size, type, time, pin, parents, request, purge, by, ordered } = body;
   return {
     id,
     author: signer,
@@ -169,6 +169,6 @@ function read(
     ...(request === undefined ? {} : { request: toHex(request) }),
     ...(purge === true && pin === null && { isPurge: true as const }),
     ...(typeof by === 'string' && LOGIN_NAME.test(by) && { by }),
-    ...(stale === true && { isStale: true as const }),
+    ...(ordered === true && { isOrdered: true as const }),
   };
 }

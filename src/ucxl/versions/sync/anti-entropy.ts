@@ -227,6 +227,11 @@ export class VersionAntiEntropy {
     return !(await this.#replicator.hasGapsOf(peer));
   }
 
+  /** See {@link PullReplicator.quotaErrorFor}. */
+  quotaErrorFor(peer: PeerId): BzzzError | undefined {
+    return this.#replicator.quotaErrorFor(peer);
+  }
+
   async #sync(peer: PeerId): Promise<boolean> {
     const { clock, store, syncPeers } = this.#deps;
     if (this.#isStopped || !syncPeers().includes(peer)) return false;

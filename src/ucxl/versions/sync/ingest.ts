@@ -9,7 +9,8 @@ import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { errorText, isBadMessage } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/ports.ts';
-import type { Admission } from '../store/admission.ts';
+import { isShared, observerError } from '../../agents.ts';
+import { type Admission, tryParseAddress } from '../store/admission.ts';
 import type { Demand } from '../store/disk-gate.ts';
 import type { AddResult, VersionStore } from '../store/store.ts';
 import {
@@ -24,7 +25,9 @@ import { MAX_WANTS, type Push, type PushStatus } from './wire.ts';
 
 export interface IngesterDeps {
   readonly clusterId: ClusterId;
-  readonly store: Pick<VersionStore, 'add'>;
+  readonly store: Pick<VersionStore, 'add' | 'has'>;
+  /** Whether a present or former member has the role `observer`. */
+  readonly isObserver: (peer: PeerId) => boolean;
   readonly log: Logger;
   /**
    * Whether this host votes to confirm the version as the winner of a conditional
@@ -140,7 +143,8 @@ export class Ingester {
     contents?: ReadonlyMap<string, Uint8Array>,
   ): Promise<readonly (Arrival & { readonly admission: AddResult })[]> {
     const { store, refused, forked } = this.#deps;
-    const sorted = [...versions].sort((a, b) => a.seq - b.seq);
+    const forbidden = await this.#forbidden(versions, from);
+    const sorted = versions.filter((one) => !forbidden.has(one)).sort((a, b) => a.seq - b.seq);
     const admissions: AddResult[] = [];
     // Store in chunks, so that local writes can run in between.
     for (let at = 0; at < sorted.length; at += MAX_WANTS) {
@@ -149,6 +153,8 @@ export class Ingester {
       admissions.push(...(await store.add(chunk, originOf, contents, demand)));
     }
     const found = new Map(sorted.map((version, i) => [version.id, admissions[i]]));
+    for (const { id, at } of forbidden)
+      found.set(id, { state: 'refused', reason: observerError(at) });
     return versions.map((version) => {
       const admission = found.get(version.id) ?? { state: 'known' };
       if (admission.state === 'refused' && isBadMessage(admission.reason)) {
@@ -160,6 +166,20 @@ export class Ingester {
       if (admission.state === 'added') this.received++;
       return { version, admission };
     });
+  }
+
+  /**
+   * Returns the new shared versions that an observer wrote and an observer sent. A signature does not
+   * prove its time, so an older one is recognized by its sender: another member has stored it.
+   */
+  async #forbidden(versions: readonly Version[], from: PeerId): Promise<ReadonlySet<Version>> {
+    const { store, isObserver } = this.#deps;
+    const forbidden = new Set<Version>();
+    for (const version of isObserver(from) ? versions : []) {
+      const address = isObserver(version.author) ? tryParseAddress(version.at) : undefined;
+      if (address && isShared(address) && !(await store.has(version.id))) forbidden.add(version);
+    }
+    return forbidden;
   }
 }
 

@@ -236,11 +236,14 @@ export class PullReplicator {
     // Take the key first. If the quota is raised during the write, the refusals no longer apply.
     const feed = this.#feedOf(client);
     const arrivals = await this.#deps.add(versions, client.peer);
-    for (const { admission } of arrivals) {
-      if (admission.state === 'refused' && admission.reason.code === 'BUSY')
-        this.#overQuota.set(client.peer, { feed, reason: admission.reason });
-    }
     const delivered = new Set(versions.map(({ id }) => id));
+    for (const { version, admission } of arrivals) {
+      if (admission.state !== 'refused') continue;
+      const { reason } = admission;
+      if (reason.code === 'TOO_LARGE') this.#overQuota.set(client.peer, { feed, reason });
+      // An observer's version may be part of an old history, which another member must deliver.
+      if (reason.code === 'REFUSED_BY_POLICY') delivered.delete(version.id);
+    }
     const gaps = ids.filter((id) => !delivered.has(id));
     const earlier = this.#undelivered.get(client.peer) ?? [];
     if (gaps.length > 0)

@@ -1,0 +1,129 @@
+/**
+ * Quorum reads of all addresses at once, for listings. As in ABD, the read phase fetches what a
+ * majority has, and the write-back phase ensures that a majority has what the listing shows.
+ *
+ * Both phases compare range digests, so hosts with the same versions exchange one small message.
+ * Otherwise the cost depends on the number of recent writes, and never on the size of the store.
+ * This does not use anti-entropy's syncs, because they take turns and also fetch contents.
+ * @module
+ */
+import { BoundedMap } from '../../../base/bounded-map.ts';
+import type { PeerId, VersionId } from '../../../base/brands.ts';
+import { BzzzError, errorText } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { differingRanges } from '../../../base/reconciliation.ts';
+import { forEachConcurrently } from '../../../base/worker-pool.ts';
+import { currentOf } from '../../../roster/quorums.ts';
+import type { Cursor } from '../store/incarnations.ts';
+import type { VersionStore } from '../store/store.ts';
+import type { Version } from '../store/version.ts';
+import type { VersionAntiEntropy } from '../sync/anti-entropy.ts';
+import type { SyncDeps } from '../sync/sync-client.ts';
+import {
+  decodeFeedPage,
+  decodeListResponse,
+  encodeFeedRequest,
+  encodeListRequest,
+  type ListResponse,
+  TOPICS,
+} from '../sync/wire.ts';
+import type { CatchUp } from './catch-up.ts';
+import { hasAll } from './quorum-read.ts';
+import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
+
+export interface QuorumListingDeps
+  extends Omit<QuorumWriteDeps, 'direct'>,
+    Pick<SyncDeps, 'direct' | 'log' | 'isEnabled'> {
+  readonly store: VersionStore;
+  readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle'>;
+  readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor'>;
+}
+
+/** Waits until a quorum has these latest versions. @throws NO_QUORUM; DISK_FAILED. */
+export type WriteBack = (latest: readonly Pick<Version, 'at' | 'id'>[]) => Promise<void>;
+
+const TIMEOUT_MS = LIMITS.directRequestMs;
+const WRITE_BACK_WORKERS = 16;
+
+export class QuorumListing {
+  readonly #deps: QuorumListingDeps;
+  /** How far listings have read each peer's feed. Anti-entropy's cursor can be minutes behind. */
+  readonly #cursors = new BoundedMap<PeerId, Cursor>(LIMITS.rosterMembers);
+
+  constructor(deps: QuorumListingDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Fetches every version that a majority has acknowledged.
+   * @throws NO_QUORUM; TOO_LARGE if this host has no space for some of them.
+   */
+  async read(): Promise<WriteBack> {
+    const { store, catchUp, antiEntropy, direct, roster, isEnabled } = this.#deps;
+    if (!isEnabled() && currentOf(roster()).members.length > 1) throw noQuorum();
+    const { ofMembers, ofVoters, respondersWith } = await catchUp.quorum.gather((peer) =>
+      this.#fetch(peer),
+    );
+    if (!ofMembers || !ofVoters) {
+      const errors = direct.connected().map((peer) => antiEntropy.quotaErrorFor(peer));
+      throw errors.find((error) => error !== undefined) ?? noQuorum();
+    }
+    return async (latest) => {
+      await store.committed();
+      const unconfirmed = [...Map.groupBy(latest, ({ id }) => id.slice(0, 2))].filter(([range]) => {
+        const own = store.digests.get(range)?.total;
+        const holders = respondersWith(({ sums }) => sums.get(range)?.total === own);
+        return !new QuorumWrite(this.#deps, holders).isComplete;
+      });
+      const versions = unconfirmed.flatMap(([, inRange]) => inRange);
+      await forEachConcurrently(versions, WRITE_BACK_WORKERS, async ({ at }) => {
+        if (!(await catchUp.settle(at))) throw noQuorum();
+      });
+    };
+  }
+
+  /** @returns the peer's range digests, if all of its versions are now stored here. */
+  async #fetch(peer: PeerId): Promise<ListResponse | undefined> {
+    const { store, direct, antiEntropy, log } = this.#deps;
+    try {
+      const body = encodeListRequest({ bytes: [], after: null });
+      const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
+      if (differingRanges(response.sums, store.digests).length === 0) return response;
+      // Anti-entropy's cursor has passed the versions that exceeded a quota.
+      const hasSkipped = antiEntropy.quotaErrorFor(peer) !== undefined;
+      return !hasSkipped && (await this.#follow(peer)) ? response : undefined;
+    } catch (thrown) {
+      log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
+      return undefined;
+    }
+  }
+
+  /** Reads a peer's feed up to its present end. @returns false if a version is still missing. */
+  async #follow(peer: PeerId): Promise<boolean> {
+    const { store, direct, catchUp, clock } = this.#deps;
+    const endMs = clock.now() + TIMEOUT_MS;
+    const [stored, own] = [await store.cursorFor(peer), this.#cursors.get(peer)];
+    let cursor = own && (!stored || (own.life === stored.life && own.n > stored.n)) ? own : stored;
+    let end: number | undefined;
+    while (clock.now() < endMs) {
+      const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: store.hash };
+      const body = encodeFeedRequest(request);
+      const page = decodeFeedPage(await direct.request(peer, TOPICS.feed, body, TIMEOUT_MS));
+      const unknown: VersionId[] = [];
+      for (const id of page.ids) if (!(await store.has(id))) unknown.push(id);
+      if (unknown.length > 0) await catchUp.backfillFrom(peer, unknown, endMs - clock.now());
+      if (!(await hasAll(store, unknown))) return false;
+      // A page is empty at the end of the feed, or if both hosts have the same versions.
+      cursor = {
+        life: page.life,
+        n: page.ids.length === 0 ? page.end : page.from + page.ids.length,
+      };
+      this.#cursors.set(peer, cursor);
+      end ??= page.end;
+      if (cursor.n >= end) return true;
+    }
+    return false;
+  }
+}
+
+const noQuorum = (): BzzzError => new BzzzError('NO_QUORUM', 'too few hosts responded');
