@@ -18,6 +18,7 @@ import { nextTurn } from '../system/system.ts';
 import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
 import { admitCaller } from './core/admission.ts';
 import { type DaemonContext, requireNode } from './core/context.ts';
+import { refuseContradiction, refuseEmpty } from './core/input-rules.ts';
 import type { Call, Operation } from './core/operation.ts';
 import { operationIdOf } from './core/operation-id.ts';
 import { LoadShedder } from './load-shedder.ts';
@@ -44,7 +45,7 @@ export interface ApiRequest extends MeteredRequest {
   readonly idempotencyKey?: string | undefined;
   readonly onProgress?: Call['onProgress'];
   /** Throws if the request is malformed in the front end's protocol. Runs after the scope check. */
-  checkSyntax?(): void;
+  checkSyntax?(): void | Promise<void>;
   /**
    * Reads the body, within the operation's size limit. It is called only for operations that have a
    * body, and only after the scope check, so an unauthorized client cannot make the daemon buffer a
@@ -154,8 +155,9 @@ export class Api {
     const token = typeof grant === 'string' ? undefined : grant;
     // The scope comes first, so that a refusal reveals nothing about the rest of the request.
     const scope = admit(operation, request);
-    request.checkSyntax?.();
+    await request.checkSyntax?.();
     const query = validate('query', operation.query ?? NO_QUERY, request.query ?? {});
+    refuseEmpty('query', query);
 
     progress.body = {};
     if (operation.body !== undefined) progress.body = (await request.readBody?.()) ?? {};
@@ -181,6 +183,10 @@ export class Api {
       caller: callerOf(grant, request.identity),
       users: usersOf(grant, request.identity),
     };
+    if (call.body !== undefined) {
+      refuseEmpty('body', value);
+      refuseContradiction(request.query ?? {}, query, value);
+    }
     progress.call = call;
 
     // An upload can take minutes, and the token may have been revoked meanwhile.

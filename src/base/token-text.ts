@@ -77,6 +77,9 @@ export const idOfBearer = (bearer: string): string => bearer.slice(0, bearer.ind
  */
 export const QUEUED_BY_HEADER = 'x-bzzz-queued-by';
 
+/** A request header that reduces a local client's rights to some scopes, such as `read,approve`. */
+export const RESTRICT_HEADER = 'x-bzzz-may';
+
 /** Request headers in which a client names its Unix user and its program, for the audit log. */
 export const USER_HEADER = 'x-bzzz-user';
 export const CLIENT_HEADER = 'x-bzzz-client';

@@ -1,10 +1,12 @@
 /** Every HTTP route, with its responses, scopes and errors. */
 import { userInfo } from 'node:os';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { ageIdentity } from '../../src/formats/age-key.ts';
+import { RAW_ROUTES } from '../../src/frontends/http/raw-routes.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { failure } from '../../src/schemas/schemas.ts';
 import {
@@ -266,6 +268,83 @@ describe('the route table', () => {
     expect(paths).toHaveProperty(['/v1/records/watch']);
     expect(paths).toHaveProperty(['/readyz']);
     expect(paths).toHaveProperty(['/metrics']);
+  });
+});
+
+describe('a route refuses what it would ignore, names it, and does nothing', () => {
+  const RAW_QUERIES: Record<string, string> = {
+    '/v1/records/watch': `?address=${ADDRESS}`,
+    '/v1/records/content': `?address=${ADDRESS}`,
+    '/v1/channels/subscribe': '?channel=deploy',
+  };
+  const DATA = /^(?:message|bytes|plaintext|shown|label|associatedData|value|pass)$/;
+  const FREE_TEXT = /^(?:reason|meta|purpose|prefix|after)$/;
+  const mayBeEmpty = (name: string): boolean => DATA.test(name) || FREE_TEXT.test(name);
+
+  function fieldsOf(schema: z.ZodType | undefined) {
+    const json = schema && z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
+    return Object.entries(json?.properties ?? {}) as [string, { enum?: unknown[] }][];
+  }
+
+  it.each([...ROUTES, ...RAW_ROUTES].map((route) => [route.name, route] as const))(
+    '%s',
+    async (name, { path: template, operation }) => {
+      const [method = ''] = name.split(' ');
+      const [valid, body] = VALID_REQUESTS[name] ?? [template + (RAW_QUERIES[template] ?? '')];
+      const [path, search] = valid.split('?');
+      const withQuery = (key: string, ...values: string[]): string => {
+        const query = new URLSearchParams(search);
+        query.delete(key);
+        for (const value of values) query.append(key, value);
+        return `${path}?${query}`;
+      };
+      async function refused(named: string, target: string, sent = body, headers = {}) {
+        const length = { 'content-length': `${JSON.stringify(sent)?.length ?? 0}` };
+        const { status, text } = await h.call(method, target, sent, { ...length, ...headers });
+        expect([status, text], JSON.stringify([target, sent, headers])).toEqual([
+          400,
+          expect.stringContaining(named),
+        ]);
+      }
+
+      await refused('tpyo', withQuery('tpyo', '1'));
+      await refused('tpyo', valid, { ...Object(body), tpyo: 1 });
+      const repeats = ['always', 'with-key'].includes(operation.retry) ? [] : ['idempotency-key'];
+      for (const header of ['x-bzzz-tpyo', 'if-match', ...repeats])
+        await refused(header, valid, body, { [header]: '"1"' });
+      for (const [key, schema] of fieldsOf(operation.query)) {
+        // A flag is true without a value.
+        if (!mayBeEmpty(key) && !schema.enum?.includes('')) await refused(key, withQuery(key, ''));
+        if (schema.enum) await refused(key, withQuery(key, 'neither'));
+        await refused(key, withQuery(key, '0', '1'));
+      }
+      for (const [key] of fieldsOf(operation.body)) {
+        if (!mayBeEmpty(key)) await refused(key, valid, { ...Object(body), [key]: '' });
+        await refused(key, valid, { ...Object(body), [key]: [[]] });
+      }
+      expect(h.node.calls).toEqual([]);
+    },
+  );
+
+  it.each([
+    ['requesters', '/v1/keys', { ...KEYS, requesters: [] }],
+    ['names.0', '/v1/ca', { name: 'tls', names: [''] }],
+    ['key', '/v1/sign?key=other', { key: 'release', message: '00' }],
+    ['fresh', '/v1/sign?fresh', { key: 'release', message: '00', fresh: false }],
+    [
+      'ifVersion',
+      '/v1/records/put?ifVersion=1',
+      { address: 'ucxl://a:b@c:d/x', bytes: '', ifVersion: 2 },
+    ],
+  ])('%s in POST %s', async (field, path, body) => {
+    const { status, text } = await h.call('POST', path, body);
+    expect([status, text, h.node.calls]).toEqual([400, expect.stringContaining(field), []]);
+  });
+
+  it('but accepts an empty body, and the same value twice', async () => {
+    expect((await h.call('POST', '/v1/keys/release/stop', {})).status).toBe(200);
+    const body = { key: 'release', message: '', fresh: true };
+    expect((await h.call('POST', '/v1/sign?key=release&fresh', body)).status).toBe(200);
   });
 });
 

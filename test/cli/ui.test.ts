@@ -80,7 +80,8 @@ describe('the proxy', () => {
   });
 
   it('lets the owner list tokens, but not change them', async () => {
-    expect(statuses(await send('GET /v1/tokens', counted(SHUTDOWN)))).toEqual([200]);
+    expect(statuses(await send('GET /v1/tokens', '\r\n'))).toEqual([200]);
+    expect(statuses(await send('GET /v1/tokens', counted(SHUTDOWN)))).toEqual([400]);
     for (const target of [
       'POST /v1/tokens',
       'DELETE /v1/tokens/ci',

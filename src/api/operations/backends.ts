@@ -89,7 +89,6 @@ export const getPrometheusMetrics = operation({
   budget: API_BUDGETS.read,
   retry: 'always',
   trust: { oneHost: 'ownState' },
-  query: z.object({}),
   run: ({ node, settings }) => {
     requireMetrics(settings.effective.config);
     return prometheusText(metricsInput(node));

@@ -21,7 +21,7 @@ export function redactEvent(grant: Grant, event: NodeEvent): NodeEvent {
 }
 
 /** An event must match every filter that is given. */
-export const eventQuery = z.object({
+export const eventQuery = z.strictObject({
   /** A prefix of the event kind, such as `session.`. */
   kind: text(64).optional(),
   /** A session id or a prefix of one. */

@@ -406,13 +406,13 @@ export const getReadiness = operation({
   retry: 'always',
   trust: { oneHost: 'ownState' },
   needs: 'daemon',
-  query: z.object({ verbose: z.string().optional() }),
+  query: z.strictObject({ verbose: flagParam }),
   response: s.readiness,
   run: async ({ node }, { grant, query }) => {
     const reasons = node === undefined ? [NO_CLUSTER] : unreadyReasons(node);
     const ready = reasons.length === 0;
     if (grant === 'anyone' || limitedReader(grant)) return { ready };
-    if (query.verbose === undefined) return { ready, reasons };
+    if (!query.verbose) return { ready, reasons };
     return { ready, reasons, components: await probeHealth(node) };
   },
 });
@@ -424,7 +424,14 @@ export const followEvents = operation({
   retry: 'always',
   trust: { oneHost: 'ownState' },
   needs: 'daemon',
-  query: eventQuery,
+  query: eventQuery.extend({
+    /** The front end reads it, as it does `Last-Event-ID`. */
+    after: z
+      .string()
+      .regex(/^\w+\.\d+$/, 'the ID of an event')
+      .optional(),
+    follow: z.enum(['0', '1']).default('1'),
+  }),
   run: ({ node, events }, { grant, query }) => {
     // Roles are looked up for each event, because they can change while the client listens.
     const matches = eventFilter(
@@ -432,7 +439,7 @@ export const followEvents = operation({
       (peerId = node?.roster.self) => node?.roster.view.members.get(peerId as PeerId)?.role,
     );
     const select = (event: NodeEvent) => (matches(event) ? redactEvent(grant, event) : undefined);
-    return { events, select };
+    return { events, select, follow: query.follow === '1' };
   },
 });
 

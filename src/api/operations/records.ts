@@ -8,7 +8,7 @@
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
 import { allows, checkPath, loginOf } from '../../auth/scope.ts';
-import { countParam, decodeField, flagParam, validate } from '../../base/api-input.ts';
+import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -435,16 +435,15 @@ export const readContent = operation({
   retry: 'always',
   trust: { oneHost: 'files' },
   auditRead: 'record.get',
-  query: z.object({
+  query: z.strictObject({
     address: z.string().optional(),
-    fast: z.string().optional(),
+    fast: flagParam,
     ...consistencyParams,
   }),
   isExpensive: true,
   run: ({ addresses }, { query, signal }) => {
     if (query.address === undefined) throw new BzzzError('BAD_REQUEST', 'no address specified');
-    const fast = validate('query parameter fast', flagParam, query.fast);
-    return addresses.read(query.address, signal, { fast, ...consistencyOf(query) });
+    return addresses.read(query.address, signal, { fast: query.fast, ...consistencyOf(query) });
   },
 });
 

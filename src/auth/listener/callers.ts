@@ -17,7 +17,7 @@ import {
   TOKEN_NOTICE_HEADER,
   type TokenNotice,
 } from '../../base/token-notice.ts';
-import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
+import { QUEUED_BY_HEADER, RESTRICT_HEADER } from '../../base/token-text.ts';
 import type { Grant, TokenGrant } from '../scope.ts';
 import { tokenStatus } from '../token-lifecycle.ts';
 import { tokenOfGrant } from '../token-store.ts';
@@ -49,11 +49,6 @@ export interface NetworkCallers extends Pick<ListenerDeps, 'caSites'> {
   readonly hostsDigest?: (() => string | undefined) | undefined;
 }
 
-/**
- * With this header, a local client can reduce its rights to a list of scopes, such as
- * `read,approve`.
- */
-const RESTRICT_HEADER = 'x-bzzz-may';
 const PLAIN_SCOPES = ['read', 'approve', 'replace', 'operate'] as const;
 
 type PlainScope = (typeof PLAIN_SCOPES)[number];

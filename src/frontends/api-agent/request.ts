@@ -9,12 +9,19 @@ import { writeFile } from 'node:fs/promises';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { OPERATION_HEADER, OPERATION_ID } from '../../base/token-text.ts';
+import {
+  OPERATION_HEADER,
+  OPERATION_ID,
+  QUEUED_BY_HEADER,
+  RESTRICT_HEADER,
+} from '../../base/token-text.ts';
+import { retryOf } from '../../client/declarations.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../client/key-selection.ts';
 import { queryText } from '../../client/responses.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
-import { checkUrl, type HttpContext, parseBody } from '../http/request.ts';
+import { type HttpContext, parseBody } from '../http/request.ts';
+import { checkRequest } from '../http/strict-request.ts';
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -35,6 +42,8 @@ const FORWARDED_HEADERS = new Set([
   ...['accept', 'last-event-id', 'x-request-id'],
   ...[IDEMPOTENCY_HEADER, KEY_NAME_HEADER, PUBLIC_KEY_HEADER],
 ]);
+/** These restrict the rights of a host's own clients. */
+const HOST_HEADERS = [RESTRICT_HEADER, QUEUED_BY_HEADER];
 /** Larger uploads are spooled to disk. */
 const MEMORY_BYTES = 1_048_576;
 
@@ -74,7 +83,13 @@ export async function readRequest(
   route: string,
   newFile: () => string,
 ): Promise<AgentRequest> {
-  checkUrl(c);
+  const accepts = BINDINGS[route]?.body;
+  const facts = { name: route, retry: retryOf(route), hasBody: accepts !== undefined };
+  await checkRequest(c, c.env.incoming, facts);
+  for (const name of HOST_HEADERS) {
+    if (c.req.header(name) === undefined) continue;
+    throw new BzzzError('BAD_REQUEST', `the agent does not support the header ${name}`);
+  }
   const path: Texts = c.req.param();
   // A host would resolve a dot segment, and serve another route.
   if (Object.values(path).some((value) => /^\.{0,2}$/.test(value)))
@@ -87,7 +102,6 @@ export async function readRequest(
   const closed = new AbortController();
   c.env.outgoing.once('close', () => closed.abort());
   const head = { route, path, query: c.req.query(), headers, signal: closed.signal };
-  const accepts = BINDINGS[route]?.body;
   if (accepts === undefined) return head;
   const { value, bytes, stream } = await parseBody(
     { budget: API_BUDGETS.work, ...(accepts !== 'json' && { binary: accepts }) },

@@ -18,6 +18,7 @@ import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
 import { contentBody, messageBody, readBody } from './body.ts';
 import { withHeaderKey } from './key-header.ts';
+import { checkRequest } from './strict-request.ts';
 
 export interface HttpEnv {
   Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
@@ -71,22 +72,21 @@ export function senderOf(c: HttpContext): string {
   return typeof grant === 'string' ? grant : (grant.sender ?? grant.actor);
 }
 
-/**
- * Rejects a URL if Hono would silently drop part of it: everything after a `#`, or all but the
- * first value of a repeated `address` parameter.
- */
-export function checkUrl(c: HttpContext): void {
-  if (c.req.url.includes('#')) {
-    throw new BzzzError('BAD_REQUEST', 'the request URL contains "#"', {
-      hint: 'percent-encode the values of query parameters',
-    });
-  }
-  if (new Set(c.req.queries('address')).size > 1) {
-    throw new BzzzError('BAD_REQUEST', 'the query specifies more than one address', {
-      hint: 'specify the address only once',
-    });
-  }
-}
+/** Like {@link apiRequest}, for a route of the native API, which refuses what it would ignore. */
+export const nativeRequest = (
+  c: HttpContext,
+  name: string,
+  operation: Operation,
+  clock: Clock,
+): ApiRequest => ({
+  ...apiRequest(c, name, operation, clock),
+  checkSyntax: () =>
+    checkRequest(c, c.env.incoming, {
+      name,
+      retry: operation.retry,
+      hasBody: operation.body !== undefined,
+    }),
+});
 
 /**
  * Returns a signal that aborts if the connection closes before the response is sent, or if the

@@ -15,6 +15,7 @@ import { isUnavailable } from '../../client/retry-policy.ts';
 import { readBody } from '../http/body.ts';
 import { errorHeaders } from '../http/envelopes.ts';
 import { parseJson } from '../http/request.ts';
+import { checkTransitHeaders } from '../http/strict-request.ts';
 import type { Backend } from '../transit/backend.ts';
 import { transitError, transitStatus } from '../transit/protocol.ts';
 import { transitRoute, unknownTransitRoute } from '../transit/routes.ts';
@@ -48,6 +49,7 @@ function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: 
       return bytes.length === 0 ? null : parseJson(bytes, limit);
     },
     async invoke({ name, key = '', predecessors = [], ...call }, respond) {
+      checkTransitHeaders(c);
       call.checkSyntax?.();
       const body = (await call.readBody?.()) ?? {};
       return respond(await calls[name]({ ...request, key, predecessors, body }));

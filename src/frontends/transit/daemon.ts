@@ -27,6 +27,7 @@ export interface TransitDeps extends Pick<Backend, 'clock' | 'errorHeaders'> {
   readonly api: Api;
   /** Translates the request for `Api.invoke`. Call it only after authentication. */
   apiRequest(name: string, operation: Operation): ApiRequest;
+  checkHeaders(): void;
   readJson(limit: Operation['budget']['request']): Promise<unknown>;
 }
 
@@ -85,7 +86,10 @@ export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint 
             ...(call.predecessors?.length && { predecessors: call.predecessors.join() }),
           },
           query: {},
-          checkSyntax: () => call.checkSyntax?.(),
+          checkSyntax() {
+            deps.checkHeaders();
+            call.checkSyntax?.();
+          },
           readBody: async () => ({ value: await call.readBody?.() }),
           peekBody: async () => undefined,
         };

@@ -8,7 +8,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Backend, BackendCall, CallName, Results } from './backend.ts';
 import type { Verb } from './calls.ts';
 import { type Fields, type Items, itemsOf } from './fields.ts';
-import { envelope, refuseWrapping, transitError, transitStatus } from './protocol.ts';
+import { checkVaultHeaders, envelope, transitError, transitStatus } from './protocol.ts';
 
 interface EngineRoute {
   readonly verb: Verb;
@@ -63,14 +63,14 @@ export async function serveEngine(
     return fields;
   }
   function checkSyntax(): void {
-    refuseWrapping(c);
+    checkVaultHeaders(c);
     validate('query', NO_QUERY, c.req.query());
   }
   const first = await invoke(readFirst, { checkSyntax });
   if (batch !== undefined)
     return sendBatch(backend, c, verb, batch, [first, ...(await Promise.all(others))]);
   if ('error' in first) throw first.error;
-  return c.json(envelope(c, 'transit', first.data));
+  return c.json(envelope('transit', first.data));
 }
 
 function sendBatch(
@@ -91,7 +91,7 @@ function sendBatch(
       : { ...verb.batch?.failed, error: transitError(outcome.error) }),
     reference: references[i],
   }));
-  const body = envelope(c, 'transit', { batch_results: results });
+  const body = envelope('transit', { batch_results: results });
   if (error === undefined || !verb.batch?.setsStatus) return c.json(body);
   if (hasSuccess && partialStatus !== undefined) return c.json(body, partialStatus as 200);
   // Errors of the client take precedence, because a retry cannot resolve them.

@@ -12,8 +12,15 @@ import { BzzzError } from '../../base/errors.ts';
 export const READ = ['GET', 'HEAD'];
 export const WRITE = ['PUT', 'POST'];
 
-/** @throws BAD_REQUEST if the client wants a single-use token in place of the response. */
-export function refuseWrapping(c: Context): void {
+/** @throws BAD_REQUEST if a header asks for a feature of Vault that bzzz lacks. */
+export function checkVaultHeaders(c: Context): void {
+  // Without namespaces, tenants would share each key of the same name.
+  for (const name of ['X-Vault-Namespace', 'X-Vault-MFA']) {
+    if (/^(?:root)?\/?$/.test(c.req.header(name) ?? '')) continue;
+    throw new BzzzError('BAD_REQUEST', `the header ${name} is not supported`, {
+      hint: 'omit -namespace and -mfa, and unset VAULT_NAMESPACE and VAULT_MFA',
+    });
+  }
   if (/^(0+[smh]?)?$/.test(c.req.header('x-vault-wrap-ttl') ?? '')) return;
   throw new BzzzError('BAD_REQUEST', 'response wrapping is not supported', {
     why: 'the request has the header X-Vault-Wrap-TTL, and its response would not be wrapped',
@@ -21,12 +28,7 @@ export function refuseWrapping(c: Context): void {
   });
 }
 
-/** Vault's community edition ignores these too. */
-const IGNORED_HEADERS = ['X-Vault-Namespace', 'X-Vault-MFA'];
-
-export function envelope(c: Context, mount: 'transit' | 'token', data: object): object {
-  const ignored = IGNORED_HEADERS.filter((name) => c.req.header(name));
-  const all = ignored.map((name) => `the header ${name} was ignored`);
+export function envelope(mount: 'transit' | 'token', data: object): object {
   return {
     request_id: randomUUID(),
     lease_id: '',
@@ -34,7 +36,7 @@ export function envelope(c: Context, mount: 'transit' | 'token', data: object): 
     lease_duration: 0,
     data,
     wrap_info: null,
-    warnings: all.length === 0 ? null : all,
+    warnings: null,
     auth: null,
     mount_type: mount,
   };

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { countParam, validate } from '../../base/api-input.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { CallName, Results, TransitRoute } from './backend.ts';
-import { envelope, READ, refuseWrapping, WRITE } from './protocol.ts';
+import { checkVaultHeaders, envelope, READ, WRITE } from './protocol.ts';
 
 type TokenInfo = Results['lookUpToken'];
 
@@ -110,7 +110,7 @@ const route = <Name extends CallName>(
   call: name,
   isPublic: name === 'getState',
   serve: (backend, c) =>
-    backend.invoke({ name, checkSyntax: () => refuseWrapping(c) }, (result) =>
+    backend.invoke({ name, checkSyntax: () => checkVaultHeaders(c) }, (result) =>
       respond(result, c, backend.clock.wallMs()),
     ),
 });
@@ -119,7 +119,7 @@ export const SYSTEM_ROUTES: ReadonlyMap<string, SystemRoute> = new Map([
   [
     '/v1/auth/token/lookup-self',
     route(READ, 'lookUpToken', (token, c, nowMs) =>
-      c.json(envelope(c, 'token', tokenData(token, c, nowMs))),
+      c.json(envelope('token', tokenData(token, c, nowMs))),
     ),
   ],
   ['/v1/auth/token/renew-self', route(WRITE, 'lookUpToken', refuseRenewal)],

@@ -259,6 +259,7 @@ export const DIFFERENCES: readonly Difference[] = [
     put('prod/db/encrypt/data', plaintext),
     put('rewrap/encrypt/data', plaintext),
   ),
+  differ('Namespaces and MFA', '200, 400', ...withHeader('x-vault-namespace', 'team')),
   differ('Response wrapping', '200, 400', ...withHeader('x-vault-wrap-ttl', '60s'), {
     ...LOOKUP,
     headers: { 'x-vault-wrap-ttl': '1m' },
@@ -316,7 +317,6 @@ export const DIFFERENCES: readonly Difference[] = [
   differ(
     'Warnings',
     'warnings',
-    ...withHeader('x-vault-namespace', 'team'),
     ...each('encrypt/data', plaintext, { unknown: null }, { name: 'data' }),
     put('verify/ed', { ...signed, name: 'ed' }),
     put('decrypt/data', { ...ciphertext, key_version: 1 }),
