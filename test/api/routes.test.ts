@@ -341,6 +341,19 @@ describe('a route refuses what it would ignore, names it, and does nothing', () 
     expect([status, text, h.node.calls]).toEqual([400, expect.stringContaining(field), []]);
   });
 
+  it.each(['x-vault-namespace', 'x-vault-mfa', 'x-bzzz-key', 'idempotency-key'])(
+    'the header %s in the transit API',
+    async (name) => {
+      const path = '/v1/transit/sign/release';
+      const { status, text } = await h.call('PUT', path, { input: 'aGk=' }, { [name]: 'a' });
+      expect([status, text.toLowerCase(), h.node.calls]).toEqual([
+        400,
+        expect.stringContaining(name),
+        [],
+      ]);
+    },
+  );
+
   it('but accepts an empty body, and the same value twice', async () => {
     expect((await h.call('POST', '/v1/keys/release/stop', {})).status).toBe(200);
     const body = { key: 'release', message: '', fresh: true };

@@ -145,12 +145,12 @@ describe('issue', () => {
       expect((await succeeds(command)).stderr).toContain('belongs to a revoked certificate');
   });
 
-  it('accepts the options of an unmanaged key', async () => {
-    const { succeeds, file } = await setUp();
+  it('accepts the options of an unmanaged key if it can honor them', async () => {
+    const { succeeds, fails, file } = await setUp();
     writeFileSync(`${file}.crt`, ca.root());
-    const result = await succeeds(`${ISSUE} --days 2 --ca-cert FILE.crt --crl-url http://old.lab/`);
+    const result = await succeeds(`${ISSUE} --days 2 --ca-cert FILE.crt`);
     expect(daysOf(printed(result))).toBe(2);
-    expect(result.stderr).toContain('--crl-url was ignored');
+    await fails(`${ISSUE} --crl-url http://old.lab/`, '--crl-url cannot');
   });
 
   it('ends with the CA certificate', async () => {

@@ -203,8 +203,9 @@ describe('cert revoke', () => {
     const { ca, a, list, file, revoke, revoked, claimSuccess } = await setUp();
     const crl = file('tls.crl', list(['0a'], Date.UTC(2020, 0)));
     claimSuccess(a.lists.newest!.encoded);
-    const { warnings } = await revoke({ crl, caCert: 'tls.crt', days: 30 });
-    expect(warnings).toEqual([expect.stringContaining('--days was ignored')]);
+    await expect(revoke({ crl, days: 30 })).rejects.toThrow('valid for 7 days');
+    await expect(revoke({ crl, caCert: 'none.crt' })).rejects.toThrow('none.crt not found');
+    await revoke({ crl, days: 7 });
     expect(revoked()).toEqual(['0a']);
     expect(readList(ca.format, readFileSync(crl))?.id).toBe(a.lists.newest?.id);
   });

@@ -11,7 +11,6 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, nameLookup, namesOrIds } from '../terminal/host-names.ts';
-import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table } from '../terminal/text.ts';
 import { programWords } from '../terminal/user-program.ts';
 
@@ -91,7 +90,6 @@ export function addLeader(program: Command, act: Act): void {
         options.history === true ? history(context) : leader(context),
       ),
     );
-  command.hook('preSubcommand', () => refuseOptions(command.opts(), 'with a subcommand'));
   command
     .command('transfer')
     .description('Transfer leadership to another voter')

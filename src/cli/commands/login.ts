@@ -50,6 +50,8 @@ async function whoami(context: Context): Promise<void> {
     context.inform('to act as the user who is logged in, add --login or set BZZZ_LOGIN=1');
 }
 
+const NO_BROWSER = ['sshKey', 'tokenCommand', 'out'];
+
 export function addLogin(program: Command, act: Act): void {
   const credential = (flags: string, description: string, conflicts: string | string[]): Option =>
     new Option(flags, description).conflicts(conflicts);
@@ -69,11 +71,20 @@ export function addLogin(program: Command, act: Act): void {
     .addOption(credential('--browser', 'Sign in at the identity provider', 'sshKey'))
     .addOption(credential('--issuer <url>', 'Sign in at this identity provider', 'sshKey'))
     .addOption(credential('--client <id>', 'Client ID at the identity provider', 'sshKey'))
-    .option(
-      '--redirect-uri <url>',
-      'Loopback URL registered at the provider; sent as typed, with a free port if it has none',
+    .addOption(
+      credential(
+        '--redirect-uri <url>',
+        'Loopback URL registered at the provider; sent as typed, with a free port if it has none',
+        NO_BROWSER,
+      ),
     )
-    .option('--client-secret-file <file>', 'File with the client secret, if the provider needs one')
+    .addOption(
+      credential(
+        '--client-secret-file <file>',
+        'File with the client secret, if the provider needs one',
+        NO_BROWSER,
+      ),
+    )
     .addOption(
       credential(
         '--token-command <command>',

@@ -36,6 +36,15 @@ function valueError(option: Option, text: string, isList: boolean): BzzzError | 
   return usage(`${long} ${text} has no unit`, `add a unit, as in ${text}s, ${text}m or ${text}d`);
 }
 
+/** Commander accepts a command's options before its subcommand too. */
+function checkParentOptions({ parent }: Command): void {
+  // `audit` and `backup` pass some on, and check the others themselves.
+  if (!parent?.parent || ['audit', 'backup'].includes(parent.name())) return;
+  const { long } =
+    parent.options.find((one) => parent.getOptionValueSource(one.attributeName()) === 'cli') ?? {};
+  if (long !== undefined) throw usage(`${long} cannot be used with a subcommand`, `remove ${long}`);
+}
+
 function checkGlobalOptions(command: Command): void {
   const { socket, endpoint, tokenFile, login, dataDir, config } =
     command.optsWithGlobals<SharedOptions>();
@@ -49,7 +58,7 @@ function checkGlobalOptions(command: Command): void {
 
 /**
  * Makes `program` refuse empty values, durations without a unit, an option that is given two values,
- * and global options that do not apply.
+ * and options of a parent command that do not apply.
  */
 export function enforceOptionRules(program: Command): void {
   let mistake: BzzzError | undefined;
@@ -79,6 +88,7 @@ export function enforceOptionRules(program: Command): void {
       if (!MAY_BE_EMPTY.has(argument.name()) && [command.processedArgs[i]].flat().includes(''))
         throw empty(`the argument ${argument.name().toUpperCase()}`);
     }
+    checkParentOptions(command);
     checkGlobalOptions(command);
   });
 }

@@ -16,6 +16,7 @@ const SHARED: ReadonlySet<SettingKey> = new Set(['dataDir', 'configFile', 'contr
 export function settingOptions<C extends Command>(command: C, only?: readonly SettingKey[]): C {
   for (const [key, setting] of SETTING_LIST) {
     if (SHARED.has(key) || (only !== undefined && !only.includes(key))) continue;
+    if (setting.clientOnly && command.name() === 'daemon') continue;
     const text = `${setting.doc} [${setting.env}, default: ${setting.defaultText}]`;
     command.addOption(new SettingOption(key, setting.flag, text).hideHelp(setting.clientOnly));
   }

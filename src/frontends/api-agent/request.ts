@@ -6,6 +6,7 @@
  */
 import { openAsBlob } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { NO_QUERY, validate } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -90,6 +91,8 @@ export async function readRequest(
     if (c.req.header(name) === undefined) continue;
     throw new BzzzError('BAD_REQUEST', `the agent does not support the header ${name}`);
   }
+  // These have no parameters, and the agent may answer them without passing the query on.
+  if (accepts === 'json' || route === 'GET /v1/leader') validate('query', NO_QUERY, c.req.query());
   const path: Texts = c.req.param();
   // A host would resolve a dot segment, and serve another route.
   if (Object.values(path).some((value) => /^\.{0,2}$/.test(value)))

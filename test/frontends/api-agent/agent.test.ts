@@ -107,6 +107,20 @@ it.each([
   expect(sent).toEqual([]);
 });
 
+it.each([
+  ['GET /v1/leader?tpyo=1', undefined, {}, 'tpyo'],
+  ['POST /v1/keys?guard=0', '{"name":"a"}', {}, 'guard'],
+  ['GET /v1/keys?prefix=a&prefix=b', undefined, {}, 'prefix'],
+  ['POST /v1/leave', '{"force":true}', {}, 'force'],
+  ['POST /v1/sign', '{}', { 'idempotency-key': 'a' }, 'idempotency-key'],
+  ['POST /v1/records/put', '{}', { 'if-match': '"1"' }, 'if-match'],
+  ['GET /v1/status', undefined, { 'x-bzzz-may': 'read' }, 'x-bzzz-may'],
+])('refuses %s %s %o instead of dropping a part of it', async (line, body, headers, name) => {
+  const { ask, sent } = await start(() => json({}));
+  const { status, text } = await ask(line, body, headers);
+  expect([status, text, sent]).toEqual([400, expect.stringContaining(name), []]);
+});
+
 it("relays a host's error unchanged, but neither the agent's token nor a redirect", async () => {
   const error = { error: { code: 'CONFLICT', message: 'no', cause: 'detail' } };
   const { ask, sent } = await start(() => json(error, 409, { 'retry-after': '3', location: '/' }));

@@ -92,6 +92,12 @@ async function managedDraft(
 ): Promise<Draft> {
   const { days, caCert, crlUrl } = options;
   const key = x509KeyOf(ca);
+  if (crlUrl !== undefined && crlUrl !== crlUrlOf(key)) {
+    throw new BzzzError('BAD_USAGE', `--crl-url cannot be changed for managed CA ${key.name}`, {
+      why: `its certificates have ${crlUrlOf(key) ?? 'no URL'}`,
+      hint: 'remove --crl-url',
+    });
+  }
   const request = {
     ...content,
     extensions: leafExtensions(content),
@@ -111,16 +117,13 @@ async function managedDraft(
     ...chain.warnings,
     ...(await revokedKeyWarnings(ca, draft.message)),
   ]);
-  if (crlUrl !== undefined && crlUrl !== crlUrlOf(key))
-    warnings.add(`--crl-url was ignored, because CA ${key.name} uses ${crlUrlOf(key) ?? 'no URL'}`);
   return { ...draft, intermediates: chain.intermediates, warnings: [...warnings] };
 }
 
 export async function issue(context: Context, options: IssueOptions): Promise<void> {
   const { csr, purpose } = options;
   const request = readCsr(await readBytes(context, csr, 'certificate signing request'), csr);
-  for (const name of purpose?.length === 0 ? [''] : (purpose ?? []))
-    oneOf('--purpose', LEAF_PURPOSES)(name);
+  for (const name of purpose ?? []) oneOf('--purpose', LEAF_PURPOSES)(name);
   const content = requestedContent(request, options);
   const parsed =
     options.crlUrl === undefined ? options : { ...options, crlUrl: parseCrlUrl(options.crlUrl) };

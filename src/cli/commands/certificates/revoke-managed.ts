@@ -16,9 +16,11 @@ import { findCertificates, type Listing } from '../../../client/certificates/inv
 import { reportedCas, searchProblems, targetOf } from '../../../client/certificates/revoker.ts';
 import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { findCaKey } from './ca-key.ts';
+import { findAuthority } from './issuer.ts';
 import { asManagedCa, findManagedCa, type ManagedCa } from './managed.ts';
 import { type CertificateFile, namedTargets, readCertificateFile } from './managed-serials.ts';
 import { checkListFile, type RevokeOptions, readListFile, revokeUnmanaged } from './revoke.ts';
@@ -101,6 +103,11 @@ async function revokeManaged(
   const { crl, meta, days = DAYS } = options;
   const reason = ROUTINE_REASONS.find((one) => one === options.reason);
   if (options.reset) throw usage('a managed CA cannot discard revocations', 'remove --reset');
+  if (days !== DAYS)
+    throw usage(
+      `the list of a managed CA is valid for ${DAYS} days`,
+      'remove --days, and update the file daily',
+    );
   const named = await namedTargets(ca, files, options.serial ?? []);
   const listings = await search(ca, options);
   const found = listings.flatMap(({ entries }) => entries);
@@ -136,9 +143,6 @@ async function revokeManaged(
         (serial) =>
           `serial number ${serial} is not in the inventory; check that it is complete and in ${ca.format.x509 ? 'hex' : 'decimal'}`,
       ),
-    ...(days > DAYS
-      ? [`--days was ignored: this list expires at ${timeText(list.until)}, so update it daily`]
-      : []),
     ...(Date.now() - list.from > WARN_AT.listAgeDays * DAY_MS
       ? [
           `the list was not renewed since ${timeText(list.from)}, and expires at ${timeText(list.until)}; run \`bzzz doctor\` on the holders`,
@@ -212,6 +216,9 @@ export async function revokeCommand(
       throw usage(`key ${key} is not a managed CA`, 'remove --reason');
     return revokeUnmanaged(context, found, paths, { days: DAYS, ...options, ca: found.name, crl });
   }
+  if (found === undefined) refuseOptions({ caCert: options.caCert }, 'without --ca');
+  else if (options.caCert !== undefined)
+    await findAuthority(context, { ...options, ca: found.name }, 'cRLSign', found);
   const files: CertificateFile[] = [];
   for (const path of paths)
     files.push(await readCertificateFile(context, path).catch(explainMissing));

@@ -5,7 +5,6 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { stat } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { parseJsonText } from '../../../base/json-text.ts';
@@ -35,8 +34,6 @@ interface TokenOptions extends MessageOptions, FileOptions {
 const MAX_CLAIMS_BYTES = 48_000;
 /** As seconds, this is in the year 5138. A larger `exp` was meant as milliseconds. */
 const MAX_EXP = 1e11;
-/** A token is a credential, so only its owner may read a new file. */
-const TOKEN_MODE = 0o600;
 
 const invalidClaims = (why: string, hint: string): BzzzError =>
   new BzzzError('BAD_USAGE', 'invalid claims', { why, hint });
@@ -157,12 +154,7 @@ export async function signToken(
       () => [token],
     );
   }
-  await writeOutput(context, out, line, { mode: TOKEN_MODE });
-  // An existing file keeps its mode, because a service may depend on it.
-  const written = await stat(out);
-  if (written.isFile() && (written.mode & 0o004) !== 0) {
-    context.warn([`the token in ${out} is readable by all users`]);
-  }
+  await writeOutput(context, out, line, { secret: true });
   context.result(
     { ...response, format: 'jws', file: out },
     ({ file }) => `written to ${visible(file)}\n`,

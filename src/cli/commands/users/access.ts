@@ -18,6 +18,7 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { commaList, parseInteger } from '../../terminal/input.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import { connectOne, listRequest } from './connect.ts';
 import { type ApplyOptions, applyFile, cosign, setQuorum } from './edits.ts';
 import { fileInstallation, firstInstallation, type Installation, type Target } from './install.ts';
@@ -64,6 +65,7 @@ async function readInstallation(
     const text = await readText(context, from);
     return (target) => fileInstallation(target, text, sourceName(from), restore);
   }
+  refuseOptions({ restore }, 'without --from');
   if (name === undefined || sshKey === undefined) {
     throw usage(
       "the first administrator's name and SSH public key are required",
