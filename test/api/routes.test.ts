@@ -307,7 +307,8 @@ describe('a route refuses what it would ignore, names it, and does nothing', () 
         ]);
       }
 
-      await refused('tpyo', withQuery('tpyo', '1'));
+      // The query of a CA's public file only serves to get past caches.
+      if (!template.startsWith('/ca/')) await refused('tpyo', withQuery('tpyo', '1'));
       await refused('tpyo', valid, { ...Object(body), tpyo: 1 });
       const repeats = ['always', 'with-key'].includes(operation.retry) ? [] : ['idempotency-key'];
       for (const header of ['x-bzzz-tpyo', 'if-match', ...repeats])

@@ -3,6 +3,7 @@
  * list. Paths have the key's id, so a client cannot discover CAs by guessing names.
  * @module
  */
+import { z } from 'zod';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
@@ -23,6 +24,8 @@ const download = (
     budget: API_BUDGETS.caFile,
     retry: 'always',
     trust: { oneHost: 'otherProtocol' },
+    // Clients add a query to get past caches, and must still get their revocation list.
+    query: z.object({}),
     async run({ node }, { params }) {
       const { state } = await node.authorities.get(params.keyId as KeyId);
       const bytes = state.key.ca.kind === kind ? read(state) : undefined;
