@@ -10,7 +10,7 @@ import { protect } from '../support/recovery.ts';
 let cluster: Cluster;
 afterAll(() => cluster?.stop());
 
-it('keeps the TLS key of a proven seal that is in doubt, and warns with its pin', async () => {
+it('restores the TLS key of a seal that is in doubt only with --no-strict', async () => {
   cluster = await Cluster.start(2);
   const a = cluster.founder;
   const file = (name: string): string => join(cluster.home, name);
@@ -33,8 +33,10 @@ it('keeps the TLS key of a proven seal that is in doubt, and warns with its pin'
   const { code, stderr } = await bzzz(`${line} --recovery-list hosts.txt`);
   expect(code).toBe(0);
   expect(stderr).toContain('API tokens may be forged');
-  expect(stderr).toContain(`the TLS key with pin ${pin} may be forged`);
-  expect(stderr).toContain('delete http.key');
+  expect(stderr).toContain(`the TLS key with pin ${pin} may be forged, and is not restored`);
+  expect(existsSync(join(dataDir, 'http.key'))).toBe(false);
+  const again = await bzzz(`${line} --recovery-list hosts.txt --force --no-strict --yes lab`);
+  expect(again.stderr).toContain('delete http.key');
   expect((await loadTlsIdentity({ dataDir })).pin).toBe(pin);
 
   writeFileSync(file('attic.pem'), authority);

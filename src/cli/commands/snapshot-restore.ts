@@ -229,8 +229,8 @@ export function checkRestore(
   { recoveryList: listFile, strict = true }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
   const self = state.peerId;
-  // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone
-  // only causes a warning, because a genuine snapshot is in doubt while the recovery list changes.
+  // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone does
+  // not refuse the seal, because a genuine snapshot is in doubt while the recovery list changes.
   const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
   const trusted = isDisputed ? identityOnly(state) : state;
   const access = planAccess(snapshot, trusted);
@@ -257,9 +257,11 @@ export function checkRestore(
       },
     );
   }
+  const { tlsKey } = trusted;
+  if (isInDoubt && tlsKey !== null) warnings.push(tlsKeyWarning(tlsKey, strict));
   return {
     snapshot,
-    state: trusted,
+    state: isInDoubt && strict ? { ...trusted, tlsKey: null } : trusted,
     access,
     isInDoubt,
     warnings,
@@ -269,16 +271,17 @@ export function checkRestore(
   };
 }
 
-/** Unlike the tokens, which are suspended, the TLS key is in use as soon as the daemon starts. */
-function tlsKeyWarning(pem: Uint8Array): string {
-  let pin: string;
+/** Unlike the tokens, which are suspended, the TLS key would be in use as soon as the daemon starts. */
+function tlsKeyWarning(pem: Uint8Array, isLeftOut: boolean): string {
+  let key: string;
   try {
-    pin = pinOf(createPrivateKey(Buffer.from(pem.buffer, pem.byteOffset, pem.length)));
+    key = `the TLS key with pin ${pinOf(createPrivateKey(Buffer.from(pem.buffer, pem.byteOffset, pem.length)))}`;
   } catch {
-    // The parser's message may quote the key.
-    return 'the TLS key is invalid and may be forged; delete http.key in the data directory before you start the daemon';
+    key = 'the invalid TLS key'; // The parser's message may quote the key.
   }
-  return `the TLS key with pin ${pin} may be forged; unless you recognize the digest or the pin, delete http.key in the data directory before you start the daemon, and give each API client a new token and certificate`;
+  return isLeftOut
+    ? `${key} may be forged, and is not restored; give each client a new link or certificate, or if you recognize the pin, repeat the command with --force --no-strict`
+    : `${key} may be forged; unless you recognize the pin, delete http.key in the data directory before you start the daemon`;
 }
 
 function clusterWarnings({ snapshot: { manifest }, hosts }: SnapshotRestore): readonly string[] {
@@ -312,7 +315,6 @@ export function hostWarnings({
     proof === 'proven' &&
       isOutdated &&
       'the host seal is outdated, so it may contain tokens that were revoked before the snapshot',
-    isInDoubt && state.tlsKey !== null && tlsKeyWarning(state.tlsKey),
     ...access.warnings,
     (isInDoubt || proof === 'unproven') &&
       access.chain.length > 0 &&
