@@ -1,5 +1,5 @@
 /** One host saves snapshots by itself, which ends the backup warnings on the others. */
-import { mkdirSync, readdirSync } from 'node:fs';
+import { globSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { DiagnosisResponse } from '../../src/schemas/schemas.ts';
@@ -11,6 +11,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_KEEP: '1', BZZZ_HTTP_LISTEN: '127.0.0.1:0' });
+  for (const node of cluster.nodes) await node.json(['config', 'set', 'snapshot.dir', 'off']);
   await protect(cluster);
 });
 afterAll(() => cluster?.stop());
@@ -54,4 +55,11 @@ it('`doctor` has the checklist of all hosts, and does not miss a snapshot that i
   const { code, stdout } = await saver.cli(['doctor']);
   expect([code, stdout.includes('[no-access-list]')], stdout).toEqual([0, false]);
   expect(stdout).toContain('[key-unguarded]');
+}, 120_000);
+
+it('saves snapshots in the data directory by default, because it has a recovery list', async () => {
+  const node = cluster.node(2);
+  await node.json(['config', 'set', 'snapshot.dir', 'auto']);
+  const saved = () => globSync('snapshots/*.snap', { cwd: node.dataDir });
+  await expect.poll(saved, WAIT).toHaveLength(1);
 }, 120_000);
