@@ -33,7 +33,9 @@ async function setUp() {
   function init(options: string, actual: object, existing: object[] = []) {
     for (const host of hosts)
       host.serve = ({ path, body }) =>
-        body.length === 0 && path === '/v1/ca' ? existing : { ...view, ...actual };
+        body.length === 0 && path === '/v1/ca'
+          ? existing
+          : { ...view, ...actual, members: view.parties };
     return cert(`init staff --principals deploy --out ${file} ${options}`);
   }
   return { a, b, c, names: link.hosts.map(({ name }) => name), hosts, file, view, cert, init };
@@ -47,6 +49,12 @@ describe('cert init', () => {
     const named = await init(`--participants ${a},${b},${STRANGER}`, heldBy(a, b, STRANGER));
     expect(named.code, named.stderr).toBe(0);
     expect(named.stdout).toMatch(/bzzz-ssh-revoked fetch \S+\/ca\/\w{64}\/revoked .*RevokedKeys/s);
+  });
+
+  it('refuses default holders of which the serving host is indispensable', async () => {
+    const { a, b, init } = await setUp();
+    expect((await init('', heldBy(a, b))).stderr).toContain('needs all of its holders');
+    expect((await init('--parties 2', heldBy(a, b))).code).toBe(0);
   });
 
   it('refuses other holders, requesters or a lower threshold, and a changed key', async () => {

@@ -11,16 +11,29 @@ import type { Serial } from '../../ca/types.ts';
 import { decodeCertificates } from '../../ca/x509/pem.ts';
 import { verifiedPath } from '../../ca/x509/profile.ts';
 import { isX509Key } from '../../ca/x509/templates.ts';
+import { MAX_HOLDERS } from '../../mpc/composition.ts';
 import { confirmedStatus, managedCaOf } from '../certificates/confirmed-ca.ts';
 import { confirmedList } from '../certificates/confirmed-list.ts';
 import { confirmedKey } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
-import type { RouteInput, Routes } from '../types.ts';
+import type { Key, RouteInput, Routes } from '../types.ts';
 import { falseResult } from './key-change.ts';
+import { persistentHosts } from './key-defaults.ts';
 import { confirmNewKey, create, trustedHosts, withPeerIds } from './new-key.ts';
 
 /** The daemon's default. */
 const REVOKE_MS = 60_000;
+
+/** The serving host chooses the default holders, and could choose so few that it is indispensable. */
+async function lacksSpare(
+  client: HostClient,
+  { parties, participants, composition }: Routes['POST /v1/ca']['body'],
+  { threshold, parties: holders }: Key,
+): Promise<boolean> {
+  if ((parties ?? participants ?? composition) !== undefined || threshold < holders.length)
+    return false;
+  return holders.length < Math.min(MAX_HOLDERS, (await persistentHosts(client)).length);
+}
 
 export async function createCa(
   client: HostClient,
@@ -41,6 +54,10 @@ export async function createCa(
   const field = differingField(created, { ...plan, name });
   if (field !== undefined)
     throw falseResult(`CA ${name} differs from the request in: ${field}`, 'do not use this CA');
+  if (await lacksSpare(client, body, view)) {
+    const problem = `CA ${name} needs all of its holders, although the cluster has more persistent hosts`;
+    throw falseResult(problem, 'do not use this CA');
+  }
   const key = managedCaOf(client, view)?.key;
   if (chain && key && isX509Key(key)) {
     const all = decodeCertificates(Buffer.from(chain.pem), `the chain of CA ${name}`);

@@ -10,6 +10,15 @@ import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
 import { trustedHosts } from './new-key.ts';
 
+/** @throws the errors of {@link quorumRead}. */
+export function persistentHosts(client: HostClient): Promise<readonly string[]> {
+  const read = async (host: HostClient) =>
+    (await host.unchecked('GET /v1/roster')).members
+      .flatMap(({ peerId, role }) => (role === 'persistent' ? peerId : []))
+      .sort();
+  return quorumRead(client, read, (ids) => ids);
+}
+
 /**
  * Chooses up to five persistent hosts. A login leaves out those that are not in its link, because
  * one voter may have admitted them.
@@ -18,11 +27,7 @@ import { trustedHosts } from './new-key.ts';
 async function defaultHolders(
   client: HostClient,
 ): Promise<{ readonly parties: number; readonly participants?: string[] }> {
-  const read = async (host: HostClient) =>
-    (await host.unchecked('GET /v1/roster')).members
-      .flatMap(({ peerId, role }) => (role === 'persistent' ? peerId : []))
-      .sort();
-  const persistent = await quorumRead(client, read, (ids) => ids);
+  const persistent = await persistentHosts(client);
   const trusted = await trustedHosts(client);
   const usable = persistent.filter((id) => trusted?.some(({ peerId }) => peerId === id) ?? true);
   const others = persistent.length - usable.length;
