@@ -94,7 +94,7 @@ export class Abstention {
   get #remedy(): string {
     if (this.#stage === 'demoted') return 'restart the daemon to re-enable voting';
     const demote = `\`bzzz roster demote ${this.#self}\``;
-    return `run ${demote} on another voter, then restart this daemon (if all voters were restored, see docs/how-to/recover.md)`;
+    return `run ${demote} on two hosts, then restart this daemon (if all voters were restored, see docs/how-to/recover.md)`;
   }
 }
 
@@ -129,7 +129,7 @@ export async function loadAbstention({
   log.warn(
     {
       from,
-      hint: 'demote this host by running `bzzz roster demote HOST` on another voter, then restart this daemon',
+      hint: 'demote this host by running `bzzz roster demote HOST` on two hosts, then restart this daemon',
     },
     'this host was salvaged or restored from a backup; voting is disabled until it has been demoted',
   );

@@ -74,7 +74,7 @@ const stateSchema = z.object({
   omittedTokens: field.uint,
   /** The whole list and not just its hash, so that the writer of a snapshot cannot withhold it. */
   accessList: signedList.exactOptional(),
-  /** See roster-anchor.ts. Absent in an ordinary cluster, and in the seals of 0.5 and earlier. */
+  /** See roster-anchor.ts. Absent before the hardening, and in the seals of 0.5 and earlier. */
   rosterAnchor: z.object({ epoch: field.epoch, head: field.bytes(32) }).exactOptional(),
 });
 

@@ -20,7 +20,7 @@ import { lastHandover } from '../roster/handovers.ts';
 
 /**
  * Returns the later of a host's admission and the last handover (handovers.ts). Unlike the head, it
- * rarely changes, and survives most rollbacks. An ordinary cluster has none: it trusts each voter.
+ * rarely changes, and survives most rollbacks. There is none before the hardening.
  */
 export function anchorOf(chain: Chain, self: PeerId): Checkpoint | undefined {
   const { hardenedAt, members } = chain.view;

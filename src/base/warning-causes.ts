@@ -187,7 +187,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'key-unverified':
     'A key or CA was created with hosts that left before the cluster was hardened, so one compromised host may have forged it.',
   'key-unguarded':
-    'A key or CA has no guard. In a hardened cluster, a terminal shows it as a warning, and it has `"level": "warning"`, because one compromised host can use the key. The exit code stays the same. If you chose `--no-guard`, add the ID to `node.ignore_warnings`, which silences it for all keys.',
+    'A key or CA has no guard. In a cluster with users, a terminal shows it as a warning, and it has `"level": "warning"`, because one compromised host can use the key. The exit code stays the same. If you chose `--no-guard`, add the ID to `node.ignore_warnings`, which silences it for all keys.',
   'no-recovery-keys':
     'A host has no recovery list, so snapshots lack its shares and its keys are not protected. See docs/how-to/back-up.md.',
   'key-needs-refresh':

@@ -1,6 +1,6 @@
 /**
  * Opens the components that decide on membership changes: the election with the leader's tasks, and
- * the endorsements that a hardened cluster requires. Each consults the other.
+ * the endorsements that each change requires. Each consults the other.
  * @module
  */
 import { isInChain } from '../access/replication/replica.ts';

@@ -64,7 +64,7 @@ export interface EntryBody {
    * in at most one entry.
    */
   readonly invitationId?: Uint8Array;
-  /** Only in a hardened cluster (endorsement.ts). */
+  /** Absent before the hardening (endorsement.ts). */
   readonly endorsements?: readonly Uint8Array[];
   /** The proposer's wall-clock time in ms, for display only. */
   readonly time: number;

@@ -22,7 +22,7 @@ export class ExclusionRecorder {
   constructor(roster: RosterService, { clock, log }: Pick<Env, 'clock' | 'log'>) {
     this.#roster = roster;
     let failures = 0;
-    /** In a hardened cluster, the hosts that no second endorser has excluded yet. */
+    /** The hosts that no second endorser has excluded yet. */
     const postponed = new Set<PeerId>();
     /** Returns the delay until the next attempt, or undefined if there is nothing to propose. */
     const proposeNext = async (): Promise<number | undefined> => {

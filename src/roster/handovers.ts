@@ -14,7 +14,7 @@ import type { Chain } from './chain.ts';
 import { endorsersOf } from './endorsement.ts';
 import { applyChange, membershipOf, mutableCopy } from './membership.ts';
 
-/** Returns the epoch of the last handover, or 0 in an ordinary cluster, which has none. */
+/** Returns the epoch of the last handover, or 0 before the hardening. */
 export function lastHandover({ genesis, links }: Chain): number {
   const membership = mutableCopy(membershipOf(genesis));
   let last = 0;

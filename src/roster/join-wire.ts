@@ -88,7 +88,7 @@ export interface LeaveRequest {
    */
   readonly since: Epoch;
   readonly have: Epoch;
-  /** The peer's endorsement of its own removal, in a hardened cluster. */
+  /** The peer's endorsement of its own removal. Absent before the hardening. */
   readonly endorsement?: Uint8Array;
 }
 

@@ -11,7 +11,9 @@
  */
 
 import type { Epoch, PeerId } from '../base/brands.ts';
+import { equalBytes } from '../base/bytes.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import { pause } from '../base/pause.ts';
 import type { Signer } from '../base/ports.ts';
 import { signEndorsement } from './endorsement.ts';
@@ -56,6 +58,10 @@ export const INVITATION_TOPIC = 'roster/invitation';
 /** How long to wait for a leader. The requester waits 8 s in all, and one response may take 5 s. */
 const LEADER_WAIT_MS = 3_000;
 const POLL_MS = 200;
+/** How long an entry that the leader already has may take to reach this host. */
+const ENTRY_MS = 2_000;
+/** All hosts of an invitation may leave at once, when their pool is scaled down. */
+const LEAVE_ROUNDS = LIMITS.invitationHosts;
 
 /**
  * The errors that a host sees right after its removal, and how long the host then waits for the
@@ -168,7 +174,7 @@ export class MembershipRequests {
    * NO_LEADER.
    */
   async leave(): Promise<Epoch> {
-    const { roster, signer, handOver } = this.#deps;
+    const { roster, handOver } = this.#deps;
     const { view, self } = roster;
     const member = view.members.get(self);
     if (member === undefined)
@@ -177,18 +183,27 @@ export class MembershipRequests {
     if (roster.canCertify && view.voters.length === 1)
       return (await roster.propose(change)).body.epoch;
     if (roster.canCertify) await handOver?.();
-    const { since } = member;
-    const { clusterId, hardenedAt, head: prev } = roster.view;
-    const request = encodeLeave(clusterId, signer, {
-      since,
-      have: view.epoch,
-      ...(hardenedAt && { endorsement: signEndorsement(clusterId, signer, { prev, change }) }),
-    });
-    return this.#untilLeft(async () => {
+    return this.#untilLeft(() => this.#requestLeave(member.since));
+  }
+
+  /** Signs the request again whenever another entry has come first, and voided its endorsement. */
+  async #requestLeave(since: Epoch): Promise<Epoch> {
+    const { roster, signer, clock } = this.#deps;
+    const change = { kind: 'remove', peer: roster.self, reason: 'left' } as const;
+    for (let round = 1; ; round++) {
+      const { clusterId, hardenedAt, head: prev, epoch: have } = roster.view;
+      const request = encodeLeave(clusterId, signer, {
+        since,
+        have,
+        ...(hardenedAt && { endorsement: signEndorsement(clusterId, signer, { prev, change }) }),
+      });
       const response = await this.#decideOrForward(request, undefined);
-      if (!response.ok) throw BzzzError.fromShape(response.error);
-      return response.epoch;
-    });
+      if (response.ok) return response.epoch;
+      const isSameHead = (): boolean => equalBytes(prev, roster.view.head);
+      const until = clock.now() + (response.error.code === 'BAD_MESSAGE' ? ENTRY_MS : 0);
+      while (isSameHead() && clock.now() < until) await pause(clock, POLL_MS);
+      if (isSameHead() || round === LEAVE_ROUNDS) throw BzzzError.fromShape(response.error);
+    }
   }
 
   /**

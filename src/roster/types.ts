@@ -58,11 +58,11 @@ export interface RosterView {
   readonly voters: readonly PeerId[];
   /** Epochs at which an operator replaced the voters (`roster recover`), oldest first. */
   readonly recoveries: readonly Epoch[];
-  /** The epoch since which changes need endorsements (endorsement.ts). Absent in an ordinary cluster. */
+  /** The epoch since which changes need endorsements (endorsement.ts). Absent before `harden`. */
   readonly hardenedAt?: Epoch | undefined;
   /**
    * The hosts that were members at or after the hardening, even if they have left, without observers.
-   * Two hosts have endorsed each of them. Absent in an ordinary cluster.
+   * Two hosts have endorsed each of them. Absent before `harden`.
    */
   readonly endorsedHosts?: ReadonlySet<PeerId> | undefined;
   statusOf(peer: PeerId): MemberStatus;

@@ -208,7 +208,7 @@ const setupRecovery = recoveryListRequest.shape.hosts.min(1).optional();
 export const initRequest = z.strictObject({
   cluster: text(LIMITS.nameBytes).optional(),
   nodeName: text(LIMITS.nameBytes).optional(),
-  /** Only for the daemon's owner. Creates a hardened cluster. `sshKeys` has fingerprints. */
+  /** Only for the daemon's owner. `sshKeys` has fingerprints. */
   admins: z
     .array(z.strictObject({ name: text(256), sshKeys: z.array(text(256)).min(1).max(256) }))
     .min(1)

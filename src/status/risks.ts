@@ -173,7 +173,7 @@ function restoredHosts({ hosts }: RiskFacts): readonly Warning[] {
   return single.flatMap(({ name, isSelf, isVoter, restored, hasOlderDisk }): readonly Warning[] => {
     const host = isSelf ? 'this host' : name;
     const older = `${host} is running from an older copy of its disk`;
-    const demote = run(`bzzz roster demote ${name}`, ' on another voter');
+    const demote = run(`bzzz roster demote ${name}`, ' on two hosts');
     if (restored === undefined) {
       const text = `${older} and may have lost its voting history`;
       return hasOlderDisk ? [warning('restored', text, demote)] : [];

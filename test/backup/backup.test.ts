@@ -266,7 +266,7 @@ describe('a restored voter', () => {
     const { store, look, change } = setup([self, other]);
     await markRestored(store, 0);
     const abstention = await look();
-    const demote = `run \`bzzz roster demote ${self}\` on another voter, then restart this daemon`;
+    const demote = `run \`bzzz roster demote ${self}\` on two hosts, then restart this daemon`;
     expect(abstention?.stage).toBe('voter');
     const stages: unknown[] = [];
     abstention?.onDemoted(() => stages.push(abstention.stage));

@@ -264,7 +264,8 @@ describe('--json prints the responses of the control API', () => {
 
   it('invite, invite ls, invite revoke, roster remove, leave', async () => {
     const args = ['invite', '--role', 'observer', '--no-voter', '--ttl', '2h'];
-    expect(await json(args)).toMatchObject({ invitation: 'bzzz1abc' });
+    const invited = await run([...args, '--json']);
+    expect(JSON.parse(invited.stdout)).toMatchObject({ invitation: 'bzzz1abc' });
     expect(await json(['invite', 'ls'])).toMatchObject([{ id: 'aa', state: 'open' }]);
     expect(await json(['invite', 'revoke', 'aa'])).toEqual({ revoked: 'aa' });
     expect(await json(['roster', 'remove', PEER_B])).toEqual({
@@ -419,9 +420,10 @@ describe('join', () => {
 });
 
 describe('invite', () => {
-  it('prints only the invitation', async () => {
+  it('prints only the invitation, and warns of an open one', async () => {
     const ran = await run(['invite']);
-    expect(ran).toMatchObject({ code: 0, stdout: 'bzzz1abc\n', stderr: '' });
+    expect(ran).toMatchObject({ code: 0, stdout: 'bzzz1abc\n' });
+    expect(ran.stderr).toMatch(/^warning: invitation aa is still open.*\n$/);
     expect(h.node.calls).toEqual([
       ['invite', { role: 'persistent', noVoter: false, ttlMs: 3_600_000, hosts: 1 }],
     ]);

@@ -121,7 +121,6 @@ describe('the choices for a new cluster', () => {
       ['attic', [...INIT, '--admin', `ada=${at('hosts.txt')}`], /hosts.txt/],
       ['attic', [...INIT, '--admin', `Ada!=${FINGERPRINT}`], /Ada!/],
       ['attic', [...INIT, ...ADMIN, '--admin', `max=${FINGERPRINT}`], /ada|max/],
-      ['attic', [...INIT, ...list()], /requires --admin/],
       ['attic', [...INIT, ...ADMIN, ...list('cut.txt')], /line 3/],
       ['attic', [...INIT, ...ADMIN, ...list('keys/attic.key')], /private key/],
       ['shed', [...INIT, ...ADMIN, ...list()], /no line for this host, shed/],
@@ -136,7 +135,7 @@ describe('the choices for a new cluster', () => {
 
   it('init can be repeated, but not with other choices', async () => {
     const first = await as('attic', 'attic', ...INIT, ...ADMIN, ...list());
-    expect(first.stdout).toMatch(/^administrators +ada$.*`bzzz invite` once for each other host/ms);
+    expect(first.stdout).toMatch(/^administrators +ada$.*`bzzz invite` to add another host/ms);
     const stored = await pending('attic');
     expect(stored?.admins).toEqual([{ name: 'ada', sshKeys: [FINGERPRINT] }]);
     expect((await as('attic', 'attic', ...INIT, ...ADMIN, ...list())).code).toBe(0);
@@ -145,17 +144,17 @@ describe('the choices for a new cluster', () => {
     expect(await pending('attic')).toEqual(stored);
   });
 
-  it('init does not pretend to harden an ordinary cluster', async () => {
+  it('init does not pretend to add an administrator to an existing cluster', async () => {
     await as('attic', 'plain', ...INIT);
     const ran = await as('attic', 'plain', ...INIT, ...ADMIN);
-    expectFailure(ran, 8, /bzzz harden/, 'ALREADY_INITIALISED');
+    expectFailure(ran, 8, /bzzz access init/, 'ALREADY_INITIALISED');
   });
 
   it('the choices of an interrupted init do not apply to the next one', async () => {
     await as('attic', 'crashed', ...INIT, ...ADMIN);
     await rm(at('crashed/identity.key'));
     expect((await as('attic', 'crashed', ...INIT)).code).toBe(0);
-    expect(await pending('crashed')).toBeUndefined();
+    expect(await pending('crashed')).toMatchObject({ admins: [], recovery: [] });
   });
 
   it('join can correct its list until the host is admitted', async () => {

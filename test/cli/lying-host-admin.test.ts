@@ -271,12 +271,6 @@ describe('an earlier invitation', () => {
     const { stderr } = await bzzz('invite', TERMINAL);
     expect(stderr.match(/\w+ has already joined|Revoke/g)).toEqual(['b has already joined']);
   });
-
-  it('is ignored in an ordinary cluster', async () => {
-    const { hosts, roster, override, bzzz } = await setUp(false);
-    for (const host of hosts) override(host, { '/v1/roster': { ...roster, hardened: false } });
-    expect(await bzzz('invite')).toMatchObject({ code: 0, stderr: '' });
-  });
 });
 
 it('warns before the confirmation of a recovery with one voter', async () => {

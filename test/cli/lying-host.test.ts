@@ -93,7 +93,7 @@ describe('facts about a key', () => {
     { hardened: true, terminal: true, flags: ['--endpoint', 'a'], isNoted: true },
     { hardened: true, terminal: true, flags: [], isNoted: false },
     { hardened: true, terminal: false, flags: ['--endpoint', 'a'], isNoted: false },
-    { hardened: false, terminal: true, flags: ['--endpoint', 'a'], isNoted: false },
+    { hardened: false, terminal: true, flags: ['--endpoint', 'a'], isNoted: true },
   ])(
     'have a note if one host vouches for them: %j',
     async ({ hardened, terminal, flags, isNoted }) => {

@@ -199,7 +199,7 @@ it('a restore causes one warning, which clears after the recommended steps', asy
     degraded: node === shed ? ['election'] : [],
     logs: node === shed ? [/restored from a backup/] : [],
   });
-  await stage('restored', restored(/`bzzz roster demote n3` on two other hosts, then restart/));
+  await stage('restored', restored(/`bzzz roster demote n3` on two hosts, then restart/));
   // A new leader asks the restored host for jobs, which it does not have.
   const { leader } = await attic.get<StatusResponse>('/v1/status');
   const next = leader?.peerId === attic.peerId ? cellar : attic;

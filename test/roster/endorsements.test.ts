@@ -1,7 +1,7 @@
-/** The rule of hardened clusters, on real roster services that share a voter who signs anything. */
+/** Endorsements, on real roster services that share a voter who signs anything. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { BzzzError } from '../../src/base/errors.ts';
+import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { joinPort } from '../../src/net/members/ports.ts';
 import { type Chain, extendChain, withRollback } from '../../src/roster/chain.ts';
@@ -11,8 +11,15 @@ import { Endorsements, endorseRpc } from '../../src/roster/endorsements.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Invitation } from '../../src/roster/invitation.ts';
 import { encodeReply } from '../../src/roster/invitation-wire.ts';
-import { INVITATION_TOPIC } from '../../src/roster/join.ts';
-import { type Anchors, encodeJoin } from '../../src/roster/join-wire.ts';
+import { INVITATION_TOPIC, MembershipRequests } from '../../src/roster/join.ts';
+import { MembershipDecider } from '../../src/roster/join-decider.ts';
+import {
+  type Anchors,
+  decodeMembershipRequest,
+  encodeJoin,
+  encodeMembershipResponse,
+  type LeaveRequest,
+} from '../../src/roster/join-wire.ts';
 import { placeholderId } from '../../src/roster/membership.ts';
 import { pendingText } from '../../src/roster/pending-change.ts';
 import { RosterService } from '../../src/roster/service.ts';
@@ -503,6 +510,27 @@ describe('a host', () => {
       );
       expect((await refusalOf(a.endorsements.approveInvitation(id, limits))).code).toBe('CONFLICT');
     });
+  });
+
+  it('leaves although another entry has voided its first endorsement', async () => {
+    const { a, b, c, clock } = await setUp();
+    const env = { clock, log: quietLogger, invitations: {} as never };
+    const decider = new MembershipDecider({ ...env, roster: a.roster });
+    const other = { kind: 'remove', peer: dov.peerId } as const;
+    await waits(a.endorsements.approve(other));
+    const requests = new MembershipRequests({
+      ...env,
+      roster: c.roster,
+      signer: cyd,
+      async forward(_, bytes) {
+        if (b.roster.view.members.has(dov.peerId)) await b.endorsements.approve(other);
+        const request = decodeMembershipRequest(a.roster.view.clusterId, bytes) as LeaveRequest;
+        const refusal = (thrown: unknown) =>
+          ({ ok: false, error: toBzzzError(thrown).toShape() }) as const;
+        return encodeMembershipResponse(await decider.decide(request, bytes).catch(refusal));
+      },
+    });
+    expect(await requests.leave()).toBe(HARDENED.view.epoch + 2);
   });
 
   it('hardens a cluster that has lost a member, which it could not remove before', async () => {

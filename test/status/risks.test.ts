@@ -209,7 +209,7 @@ describe('a restored voter', () => {
 
   it('causes one warning that lists the remaining steps', () => {
     expect(remedies({ shed: { restored: 'voter', hasOlderDisk: true } })).toEqual([
-      'run `bzzz roster demote shed` on another voter, then restart the daemon on shed',
+      'run `bzzz roster demote shed` on two hosts, then restart the daemon on shed',
     ]);
     const restart = ['restart the daemon on shed'];
     expect(remedies({ shed: { restored: 'voter', isVoter: false } })).toEqual(restart);
@@ -243,7 +243,7 @@ describe('a restored voter', () => {
 
   it('needs no restart if only its data directory was rolled back', () => {
     expect(remedies({ shed: { hasOlderDisk: true } })).toEqual([
-      'run `bzzz roster demote shed` on another voter',
+      'run `bzzz roster demote shed` on two hosts',
     ]);
   });
 });

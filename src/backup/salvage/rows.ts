@@ -120,7 +120,7 @@ async function trimRoster(kv: KeyValue, { self, genesis }: SalvagedHost): Promis
     return [
       'this host is the only voter in the salvaged roster; if the cluster has other voters, do not start it, but restore or replace it',
     ];
-  const demote = `if the other hosts list this host as a voter, it could vote twice; run \`bzzz roster demote ${self}\` on another voter before you start it`;
+  const demote = `if the other hosts list this host as a voter, it could vote twice; run \`bzzz roster demote ${self}\` on two hosts before you start it`;
   if (members.has(self)) return [demote];
   return [
     demote,

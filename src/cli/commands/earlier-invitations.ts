@@ -1,5 +1,5 @@
 /**
- * Checks for spare invitations in a hardened cluster. The issuer endorses any host that presents an
+ * Checks for spare invitations. The issuer endorses any host that presents an
  * open invitation, so a new member that obtained two could admit a second machine on its own.
  * A failed check only warns, because scripts must keep working and one host must not block the others.
  * @module
@@ -22,7 +22,7 @@ interface Issued {
 /** Bounds one host's report, which could otherwise bury those of the others. */
 const MAX_PER_HOST = 32;
 
-/** Returns the open and the used invitations that have not expired. Empty in an ordinary cluster. */
+/** Returns the open and the used invitations that have not expired. */
 async function unexpired(context: Context, client: ControlClient): Promise<readonly Issued[]> {
   const hosts = client.login ? await allHosts(context) : [client];
   const { responses, failures } = await askEach(hosts, async (issuer) => {
@@ -33,9 +33,6 @@ async function unexpired(context: Context, client: ControlClient): Promise<reado
     const used = all.filter(
       ({ usedBy, expiresAt }) => usedBy && Date.parse(expiresAt) > Date.now(),
     );
-    if (open.length + used.length === 0) return [];
-    if (!client.login?.link.hardened && !(await issuer.invoke('GET /v1/roster')).hardened)
-      return [];
     const series = [...new Map(open.map((one) => [seriesOf(one.id), one])).values()];
     return [series, used]
       .flatMap((list) => list.slice(-MAX_PER_HOST))
@@ -96,7 +93,7 @@ export async function reviewInvitations(context: Context, client: ControlClient)
     io.err.write(`Revoke ${open.length === 1 ? 'it' : 'them'} first? [Y/n] `);
     if (!/^no?$/i.test(await readLine(io.stdin))) {
       await Promise.all(open.map((one) => revoke(context, one)));
-      await (await import('./unused-approvals.ts')).remindOfApprovals(context, client);
+      (await import('./unused-approvals.ts')).remindOfApprovals(context);
       return;
     }
   }

@@ -113,7 +113,7 @@ async function authenticate(
   const client = new ControlClient({ socketPath: '', failover, timeoutMs, signal });
   const readIsAdmin = async (host: ControlClient): Promise<boolean> =>
     (await host.invoke('GET /v1/whoami')).user?.admin === true;
-  // In an ordinary cluster, only one host may have installed the access list so far.
+  // Before the hardening, only one host may have installed the access list so far.
   const [isAdmin] = link.hardened
     ? (await bestEffortRead(client, readIsAdmin)).responses
     : [await readIsAdmin(client)];

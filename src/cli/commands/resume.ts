@@ -125,7 +125,7 @@ async function resume(
   );
   if (chosen.some(({ kind }) => kind === 'access'))
     context.inform(
-      'if the addresses have changed, users need a new link from `bzzz access link`; in a hardened cluster, from two hosts',
+      'if the addresses have changed, users need new links from `bzzz access link` on two hosts',
     );
   if (!list) context.inform('next: run `bzzz status`, which lists any remaining steps');
 }

@@ -119,7 +119,7 @@ export async function rollBack(context: Context, options: RollbackOptions): Prom
   context.result(result, () => resultText(context, result));
 }
 
-/** In a hardened cluster, only the voters of a recovery remain endorsers. */
+/** Only the voters of a recovery remain endorsers. */
 export function warnOfSoleEndorser(context: Context, voters: readonly string[]): void {
   if (new Set(voters).size > 1) return;
   context.warnAlways([

@@ -536,7 +536,7 @@ Both hosts must be online for each join.`,
         context.result(done, (d) =>
           fields([[d.isApprovalOnly ? 'approval withdrawn' : 'revoked', d.revoked]]),
         );
-        await (await import('./unused-approvals.ts')).remindOfApprovals(context, client);
+        (await import('./unused-approvals.ts')).remindOfApprovals(context);
         if (done.usedBy === undefined || context.json) return;
         const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');
         context.warn([`revoking does not remove the hosts that already joined with it: ${hosts}`]);

@@ -320,7 +320,7 @@ export function hostWarnings({
       access.chain.length > 0 &&
       "the access list may be forged; check the administrators' SSH keys in `bzzz resume --list`",
     abstains &&
-      `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
+      `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on two hosts and restart this daemon`,
   ].filter((text) => text !== false);
 }
 

@@ -41,13 +41,8 @@ export async function warnOfUnusedApprovals(
 }
 
 /** Follows a revocation. The inviter does not know which peers the other hosts have approved. */
-export async function remindOfApprovals(context: Context, client: ControlClient): Promise<void> {
+export function remindOfApprovals(context: Context): void {
   if (!context.showsProgress) return;
-  // The revocation has succeeded, so a failed request must not fail the command.
-  const isHardened =
-    client.login?.link.hardened ||
-    (await askEach([client], (host) => host.invoke('GET /v1/roster'))).responses[0]?.value.hardened;
-  if (!isHardened) return;
   context.inform(
     'if you approved a host that did not join, run `bzzz roster deny PEER-ID` wherever you approved it, before you pass on another invitation',
   );

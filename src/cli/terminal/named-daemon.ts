@@ -93,7 +93,7 @@ export async function checkSameCluster(
     `you are logged in to cluster ${describe(link)}, but ${daemon} belongs to cluster ${describe(named)}`,
     {
       why: `this command would use the login, although ${settings.origins.get(key)?.label} selects that daemon`,
-      hint: `to act on the login's cluster, ${toLogin}; to act on the daemon's, log in with the link that \`bzzz access link\` prints there, and a second host's if that cluster is hardened`,
+      hint: `to act on the login's cluster, ${toLogin}; to act on the daemon's, log in with the link that \`bzzz access link\` prints there, and a second host's`,
     },
   );
 }

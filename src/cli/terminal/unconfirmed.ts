@@ -10,14 +10,17 @@ async function isUnconfirmed(client: ControlClient): Promise<boolean> {
   try {
     // A quorum read has its own warning if only one witness responds.
     if ((await client.witnesses()) !== undefined) return false;
-    return client.login?.link.hardened || (await client.invoke('GET /v1/whoami')).hardened === true;
+    // Without users, there is no login with which two hosts could confirm it.
+    return (
+      client.login !== undefined || typeof (await client.invoke('GET /v1/access')).list === 'string'
+    );
   } catch (thrown) {
     if (toBzzzError(thrown).code === 'INTERRUPTED') throw thrown;
     return false; // The result is already written, so missing advice must not fail the command.
   }
 }
 
-/** Call this after writing a trust anchor. It prints only on a terminal, in a hardened cluster. */
+/** Call this after writing a trust anchor. It prints only on a terminal, in a cluster with users. */
 export async function noteIfUnconfirmed(context: Context, client: ControlClient): Promise<void> {
   if (!context.showsProgress || !(await isUnconfirmed(client))) return;
   context.inform(

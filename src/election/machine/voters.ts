@@ -11,8 +11,8 @@
  *
  * - spare: a connected non-voter that joined as a persistent member, has not opted out of voting,
  *   and has the latest epoch (version) of the membership log. With an even number of voters the
- *   previous epoch suffices, since the second change is urgent. A host that the recovery of a
- *   hardened cluster left out is no spare: it may be compromised, and would endorse again.
+ *   previous epoch suffices, since the second change is urgent. A host that a recovery
+ *   left out is no spare: it may be compromised, and would endorse again.
  * - lost: a voter that has been disconnected for longer than `graceMs`.
  * - goal: the largest odd number that exceeds neither `target` nor the cluster's `maxVoters`.
  *

@@ -56,7 +56,7 @@ export function noticesOf(entry: KeyEntry, services: NoticeServices): Notices {
   };
 }
 
-/** In an ordinary cluster, this is the result that hardening it now would give. */
+/** Before the hardening, this is the result that hardening now would give. */
 export function unverifiedHoldersOf(
   { state }: KeyEntry,
   { deps, options }: NoticeServices,

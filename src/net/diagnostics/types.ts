@@ -169,7 +169,7 @@ export interface NodeFacts {
   readonly removalRemedy?: string;
   /** Why this host's request to join the cluster was permanently refused. */
   readonly refusal?: ErrorShape;
-  /** Whether the request to join waits for an operator of a hardened cluster. */
+  /** Whether the request to join waits for an operator's approval. */
   readonly needsApproval?: boolean;
   /** What a joining host is waiting for. The text follows "this host is". */
   readonly joinWait?: Advice | undefined;

@@ -98,7 +98,7 @@ export class Joining {
     return this.#deps.own !== undefined && !this.#done;
   }
 
-  /** Whether the request waits for operators of a hardened cluster to approve this host. */
+  /** Whether the request waits for an operator to approve this host. */
   get needsApproval(): boolean {
     return this.#needsApproval && this.isJoining;
   }

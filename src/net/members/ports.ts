@@ -113,7 +113,7 @@ export function rosterPort(
   };
 }
 
-/** What a host presents to a hardened cluster with its invitation. */
+/** What a host presents with its invitation. */
 export interface JoinDetails {
   readonly vetting?: JoinVetting | undefined;
   /** Its own line of the recovery list. */

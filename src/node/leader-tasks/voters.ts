@@ -7,7 +7,7 @@
  *
  * A learner is never promoted, and each change waits until the hosts have synced for the last one.
  *
- * In a hardened cluster, every endorser checks the leader's plan with {@link wouldPlan}.
+ * Every endorser checks the leader's plan with {@link wouldPlan}.
  * @module
  */
 

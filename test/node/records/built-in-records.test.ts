@@ -49,7 +49,7 @@ it('resolve decodes every kind of record', async () => {
     [series(proposalAddress(cluster, sessionId)), 'proposal', { sessionId, proposer: peerId }],
     [series(eventsAddress(cluster, sessionId, peerId)), 'events', { sessionId, author: peerId }],
     [`ucxl://roster:chain@${cluster}:membership/0`, 'membership', { name: cluster }],
-    [`ucxl://roster:chain@${cluster}:membership/1`, 'membership', { change: { kind: 'admit' } }],
+    [`ucxl://roster:chain@${cluster}:membership/2`, 'membership', { change: { kind: 'admit' } }],
     [`ucxl://leader:slurp@${cluster}:election/current`, 'leader', { leader: expect.any(String) }],
     [`ucxl://self:node@${cluster}:registry/self`, 'registry', { peerId: world.honest.peerId }],
   ] as const)

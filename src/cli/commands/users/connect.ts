@@ -119,8 +119,7 @@ function listHost(
   };
 }
 
-const NEW_LINK =
-  'check `bzzz roster` on a host that you trust, run `bzzz access link` there, and log in with that link; in a hardened cluster, specify the links of two hosts';
+const NEW_LINK = 'run `bzzz access link` on two hosts, and log in with both links';
 
 /** @throws NO_QUORUM if one compromised host could have replaced the others. */
 function checkedWitnesses({ io }: Context, { linkedHosts, link: { hosts } }: Login) {

@@ -45,7 +45,7 @@ export async function requireLogin(context: Context): Promise<Login> {
   if (login !== undefined) return login;
   throw new BzzzError('NO_TOKEN', 'you must log in as an administrator to change users', {
     why: "hosts accept only changes that an administrator's SSH key has signed",
-    hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link; in a hardened cluster, specify the links of two hosts`,
+    hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link; specify the links of two hosts`,
   });
 }
 
@@ -78,7 +78,7 @@ export function reviewLines({ next, parents }: Proposal): readonly string[] {
   ];
 }
 
-/** A hardened cluster lets an administrator change its hosts only while the quorum is 1. */
+/** An administrator can change the hosts only while the quorum is 1. */
 const withQuorumWarning =
   (edit: Edit): Edit =>
   async (found, deps) => {

@@ -138,7 +138,7 @@ export function omittedHosts({ members, hosts }: AccessResponse): readonly strin
   ];
 }
 
-const LINK_WAIT = { ms: 15_000, pollMs: 250 } as const;
+const LINK_WAIT = { ms: 15_000, pollMs: 250, reportPolls: 4 } as const;
 
 const isMember = ({ members, host }: AccessResponse): boolean =>
   members.some(({ peerId }) => peerId === host);
@@ -154,13 +154,23 @@ const isComplete = (access: AccessResponse): boolean =>
  */
 async function accessWithAllHosts(context: Context): Promise<AccessResponse> {
   let { client, access } = await connectOne(context);
-  const isSettled = async (): Promise<boolean> => {
+  const isSettled = async (polls: number): Promise<boolean> => {
     if (isComplete(access)) return true;
+    const isListKnown = access.list !== null || access.members.some(({ hash }) => hash !== null);
+    if (isMember(access) && !isListKnown) {
+      // The cluster has no users, unless this host has yet to hear from the other members.
+      if (access.members.length === 1) return true;
+      if (
+        polls >= LINK_WAIT.reportPolls &&
+        (await client.invoke('GET /v1/peers')).some(({ ready }) => ready)
+      )
+        return true;
+    }
     const { hardened, removed = [] } = await client.invoke('GET /v1/roster');
     return isMember(access) ? !hardened : removed.some(({ peerId }) => peerId === access.host);
   };
   const end = performance.now() + Math.min(LINK_WAIT.ms, context.timeoutMs ?? LINK_WAIT.ms);
-  for (let polls = 0; performance.now() < end && !(await isSettled()); polls++) {
+  for (let polls = 0; performance.now() < end && !(await isSettled(polls)); polls++) {
     if (polls === 0) context.inform('waiting for all hosts to accept logins...');
     await sleep(LINK_WAIT.pollMs, undefined, { signal: context.signal });
     access = await client.invoke('GET /v1/access');
