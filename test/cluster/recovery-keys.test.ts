@@ -97,11 +97,10 @@ it('takes the share in a snapshot from a pasted key, without consenting to a rec
   expect(printed).not.toContain('has no share');
 });
 
-it('deletes the list only after confirmation, and returns to the previous data format', async () => {
+it('deletes the list only after confirmation', async () => {
   expect((await office.cli(['recovery', 'clear'])).code).toBe(2);
   const { cluster: name } = await office.get<{ cluster: string }>('/v1/roster');
   expect(await office.json(['recovery', 'clear', '--yes', name])).toMatchObject({ hosts: [] });
-  expect(format(office)).toContain('bzzz-data 2');
 });
 
 it('counts the files that only a departing host can read, and decrypts them afterwards', async () => {

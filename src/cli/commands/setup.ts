@@ -512,12 +512,6 @@ Both hosts must be online for each join.`,
       act<{ from: string }>(async (context, { from }, [id = '']) => {
         // Commander gives an option to the parent command if both have it.
         const options = inviteCommand.opts<InviteOptions>();
-        if (options.out !== undefined || !options.voter) {
-          const flag = options.voter ? '--out' : '--no-voter';
-          throw new BzzzError('BAD_USAGE', `${flag} does not apply to an approval`, {
-            hint: `omit ${flag}`,
-          });
-        }
         const { approveInvitation } = await import('./roster-approvals.ts');
         await approveInvitation(context, id, from, limitsOf(options));
       }),

@@ -36,12 +36,17 @@ function valueError(option: Option, text: string, isList: boolean): BzzzError | 
   return usage(`${long} ${text} has no unit`, `add a unit, as in ${text}s, ${text}m or ${text}d`);
 }
 
-/** Commander accepts a command's options before its subcommand too. */
-function checkParentOptions({ parent }: Command): void {
+/**
+ * Commander accepts a command's options before its subcommand too, and stores them in the command
+ * even if the subcommand has the same option.
+ */
+function checkParentOptions({ parent, options }: Command): void {
   // `audit` and `backup` pass some on, and check the others themselves.
   if (!parent?.parent || ['audit', 'backup'].includes(parent.name())) return;
   const { long } =
-    parent.options.find((one) => parent.getOptionValueSource(one.attributeName()) === 'cli') ?? {};
+    parent.options
+      .filter((one) => !options.some((own) => own.long === one.long))
+      .find((one) => parent.getOptionValueSource(one.attributeName()) === 'cli') ?? {};
   if (long !== undefined) throw usage(`${long} cannot be used with a subcommand`, `remove ${long}`);
 }
 
