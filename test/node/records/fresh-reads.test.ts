@@ -256,6 +256,9 @@ describe('by default', () => {
     await lan.runUntilSettled(Promise.all([putText(a, 'x', QUORUM), putText(b, 'y', QUORUM)]));
     expect(await a.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3, open: 2 });
     expect(await read({ isForContent: true })).not.toHaveProperty('conflicts');
+    expect(await read({}, `${PAGE}?siblings`)).toMatchObject({ siblings: [] });
+    await lan.runUntilSettled(putText(a, 'z', { ...QUORUM, ifVersion: 3 }));
+    expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 4, open: 1 });
   });
 });
 

@@ -3,7 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import type { Version } from '../store/version.ts';
+import { competing, type Version } from '../store/version.ts';
 
 export interface Conditions {
   /**
@@ -25,9 +25,9 @@ export function requireConditions(
   heads: readonly Version[],
   { ifVersion, replaces }: Conditions,
 ): void {
-  requireVersion(at, heads, ifVersion);
+  requireVersion(at, competing(heads), ifVersion);
   if (replaces === undefined) return;
-  const unlisted = heads.find(({ seq, pin }) => {
+  const unlisted = competing(heads).find(({ seq, pin }) => {
     return !replaces.some((listed) => listed.seq === seq && listed.pin === pin);
   });
   if (unlisted === undefined) return;

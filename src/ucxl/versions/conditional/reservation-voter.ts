@@ -16,7 +16,7 @@ import type { Env } from '../../../base/ports.ts';
 import type { PeerSpeed } from '../../../base/slow-peers.ts';
 import { parseSeries } from '../../parse.ts';
 import type { VersionStore } from '../store/store.ts';
-import { areDuplicates, openVersion, type Version } from '../store/version.ts';
+import { areDuplicates, competing, openVersion, type Version } from '../store/version.ts';
 import {
   type AcceptAnswer,
   type Accepted,
@@ -151,7 +151,7 @@ export class ReservationVoter {
     const status = localStatusOf(
       { id, old },
       first,
-      heads.map((version) => version.id),
+      competing(heads).map((version) => version.id),
     );
     const ballot = await this.#deps.ballots.get(at, seq);
     const accepted = this.#proposalIn(ballot)?.version;

@@ -549,10 +549,7 @@ export class VersionStore {
     return newest;
   }
 
-  /**
-   * Counts the versions that conflict with the latest one. Concurrent quorum writes do not, because
-   * their ranks are a valid order: the last write wins, as if they had been made in turn.
-   */
+  /** Counts the versions that conflict with the latest one. See `competing` in version.ts. */
   async conflictsOf({ at, open }: LatestEntry): Promise<number> {
     if (open === 1) return 0;
     for await (const { isOrdered } of this.heads(at)) if (isOrdered !== true) return open - 1;

@@ -104,6 +104,13 @@ const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`
 /** Sorts by sequence number and then by id, highest first. Clocks play no part. */
 export const byRank = (a: Rank, b: Rank): number => b.seq - a.seq || compareText(b.id, a.id);
 
+/**
+ * Returns the heads that compete for an address, highest first. Concurrent quorum writes do not,
+ * because their ranks are a valid order: the last write wins, as if they had been made in turn.
+ */
+export const competing = (heads: readonly Version[]): readonly Version[] =>
+  heads.every(({ isOrdered }) => isOrdered) ? heads.slice(0, 1) : heads;
+
 /** Whether two versions are the same client write, accepted by two disconnected hosts. */
 export const areDuplicates = (a: Version, b: Version): boolean =>
   a.request !== undefined && a.request === b.request && a.pin === b.pin && a.at === b.at;
