@@ -9,7 +9,8 @@ export const badArgument = (message: string, hint: string): BzzzError =>
 
 export function bytesOf(what: string, data: Uint8Array | ArrayBuffer | string): Uint8Array {
   if (typeof data === 'string') return new TextEncoder().encode(data);
-  if (ArrayBuffer.isView(data)) return data;
+  if (ArrayBuffer.isView(data))
+    return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
   if (data instanceof ArrayBuffer) return new Uint8Array(data);
   throw badArgument(
     `the ${what} must be a string or a Uint8Array`,

@@ -10,6 +10,7 @@ import type { Clock } from '../base/ports.ts';
 import { bodyOf, bytesOf } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
+import { explicitDefaults } from './consistent-reads.ts';
 import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
 import { fromBase64, toHex } from './hex.ts';
 import type { Host } from './host.ts';
@@ -17,7 +18,6 @@ import { allKeys } from './key-pages.ts';
 import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
-import { rejectUnknown } from './options.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { forEitherRelease } from './previous-release.ts';
 import { Records, type RunCall } from './records.ts';
@@ -47,6 +47,7 @@ import type {
   NodeEvent,
   Published,
   Purged,
+  PurgeOptions,
   ReadOptions,
   Result,
   ResultOptions,
@@ -109,7 +110,7 @@ export class Client implements Connector {
   readonly #reconnectMs: number;
 
   constructor(options: ConnectorOptions, platform: Platform) {
-    const { backend = 'hybrid', timeoutMs = DEFAULT_TIMEOUT_MS, retryAttempts = RETRIES } = options;
+    const { backend = 'real', timeoutMs = DEFAULT_TIMEOUT_MS, retryAttempts = RETRIES } = options;
     this.#options = { backend, timeoutMs, hasTimeout: options.timeoutMs !== undefined };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
@@ -147,7 +148,7 @@ export class Client implements Connector {
       isHybrid,
       hasFallenBack: () => this.#status.hasFallenBack,
       reconnectMs: this.#reconnectMs,
-      warn: (text) => platform.warn?.(text),
+      isDown: () => this.#status.isDown,
     });
   }
 
@@ -223,11 +224,10 @@ export class Client implements Connector {
   ): Promise<Signature> {
     this.#platform.anyHost?.check('POST', '', { share: options.share });
     checkRecipient({ share: options.share }, this.#daemons);
-    return this.#signatures.sign(key, bodyOf('message', message), options);
+    return this.#signatures.sign(key, bytesOf('message', message), options);
   }
 
   async result(address: string, given: ResultOptions = {}): Promise<Result> {
-    rejectUnknown('result', given);
     const { message, ...options } = given;
     if (message === undefined)
       return this.call('GET /v1/results', { ...options, query: { address } });
@@ -259,7 +259,7 @@ export class Client implements Connector {
     return this.#records.write('rm', address, new Uint8Array(), options);
   }
 
-  purge(address: string, options: CallOptions = {}): Promise<Purged> {
+  purge(address: string, options: PurgeOptions = {}): Promise<Purged> {
     return this.#records.purge(address, options);
   }
 
@@ -327,7 +327,8 @@ export class Client implements Connector {
       encodeURIComponent(parts[name] ?? ''),
     );
     const { anyHost } = this.#platform;
-    const query = queryText((given.query ?? {}) as QueryValues);
+    const values = (given.query ?? {}) as QueryValues;
+    const query = queryText({ ...values, ...explicitDefaults(route, values, Object(given.body)) });
     const kind = anyHost?.kindOf(method, path + query, given.body) ?? kindOf(route);
     const {
       timeoutMs = kind === 'read' ? this.#options.timeoutMs : MUTATION_TIMEOUT_MS,

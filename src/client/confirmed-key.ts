@@ -110,11 +110,7 @@ export const stateOf = (key: Key): string =>
  * Two hosts also agree on whether the key is retired or pending. During an outage, one host suffices if
  * it reports what two have confirmed before. Vault, for example, exits if it cannot encrypt at startup.
  */
-export async function confirmedKey(
-  client: HostClient,
-  input: Lookup,
-  mayFallBack = false,
-): Promise<Key> {
+export async function confirmedKey(client: HostClient, input: Lookup): Promise<Key> {
   const { name } = input.path;
   if ((await client.witnesses()) === undefined) {
     const key = await viewOfKey(client, input);
@@ -125,7 +121,7 @@ export async function confirmedKey(
   const read = (host: HostClient) => readKey(host, input);
   const subject = `key ${name}`;
   let isConfirmed = true;
-  const key = await quorumRead(client, read, stateOf, mayFallBack, (only) => {
+  const key = await quorumRead(client, read, stateOf, (only) => {
     isConfirmed = false;
     return stateOf(only) === client.login?.recall(subject);
   });

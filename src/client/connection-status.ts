@@ -46,6 +46,10 @@ export class ConnectionStatus {
     this.#meter = new BackendMeter('connector', () => this.#fallback);
   }
 
+  get isDown(): boolean {
+    return this.#reachability.at === 'down';
+  }
+
   /** Whether calls should skip the daemons and use the fallback. */
   get hasFallenBack(): boolean {
     return this.#fallback.isActive;
@@ -90,7 +94,7 @@ export class ConnectionStatus {
   health(loads: readonly HostLoad[], busy?: string): Health {
     const now = this.#deps.clock.now();
     const failing = loads.filter((load) => load.failures > 0 || isCoolingDown(load, now)).length;
-    const isDown = this.#reachability.at === 'down';
+    const { isDown } = this;
     const status = isDown && this.#backend === 'real' ? 'failed' : 'degraded';
     const reason = isDown
       ? (busy ?? 'no daemon is reachable')

@@ -1,15 +1,33 @@
 /**
- * The errors and warnings of file reads that the library and the CLI share. Pure.
+ * The consistency of file requests, for the library and the API agent. They name the defaults in
+ * each request, because a daemon of the previous release has weaker ones. It then either honors the
+ * request or rejects it. Pure.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
+import type { BzzzError } from '../base/errors.ts';
 
-export const noConsistentReads = (): BzzzError =>
-  new BzzzError('NOT_SUPPORTED', 'the daemon does not support consistent reads', {
-    hint: 'upgrade it to 0.6 or later, or use another host',
-  });
+type Fields = Readonly<Record<string, unknown>>;
 
-/** Whether a daemon before 0.6 rejected the query parameter `consistent`. */
+/** Built-in records and content hashes verify themselves, and a daemon rejects `consistent` for them. */
+export const isFileAddress = (address: unknown): boolean =>
+  /^ucxl:\/\/(?:shared|any|self|n-\w+):(?!node@[\w-]+:registry\b)/i.test(String(address));
+
+const READ = /^GET \/v1\/records\/(?:get|resolve|content|history|navigate|discover|query)$/;
+const WRITE = /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)$/;
+
+/** Returns the query parameters that spell out the defaults of a request. */
+export function explicitDefaults(
+  route: string,
+  query: Fields = {},
+  body: Fields = {},
+): Readonly<Record<string, string>> {
+  if (WRITE.test(route))
+    return (query.ack ?? body.ack ?? query.optimistic) === undefined ? { ack: 'quorum' } : {};
+  const isDefault = READ.test(route) && (query.consistent ?? query.stale) === undefined;
+  return isDefault && isFileAddress(query.address ?? 'ucxl://any:') ? { consistent: 'true' } : {};
+}
+
+/** Whether a daemon of the previous release rejected `consistent`, as it does for a listing. */
 export const rejectsConsistent = ({ details }: BzzzError): boolean =>
   details.wants === 'no field named consistent';
 

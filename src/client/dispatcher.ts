@@ -47,6 +47,8 @@ interface Dispatched extends HostChoice, LaneCall {
   readonly timeoutMs: number;
   /** Whether the caller has set no deadline. Time in a queue then counts only while it stands still. */
   readonly isPatient?: boolean;
+  /** Overrides the dispatcher's option. */
+  readonly retryAttempts?: number;
   /** The timeout that the daemon was given. After it, asking another host would hide the cause. */
   readonly daemonMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -259,6 +261,7 @@ export class Dispatcher {
   async #rounds<T>(call: AnyCall<T>, flow: Flow): Promise<T> {
     const { clock, report, anyHost, updateHosts } = this.#deps;
     anyHost?.check(call.method, call.path);
+    const { retryAttempts = this.#options.retryAttempts } = call;
     const since = clock.now();
     const deadlines = this.#deadlinesOf(call);
     const updating = updateHosts?.();
@@ -291,7 +294,7 @@ export class Dispatcher {
       // A call that got no connection to a working host has not had its turn there, so it queues
       // again without using up a retry. This ends when the host stops completing other calls.
       const isRequeued = isOverloaded(error) && errors.some(isSlowDialError);
-      if (!isWaiting && !isRequeued && retries++ >= this.#options.retryAttempts) break;
+      if (!isWaiting && !isRequeued && retries++ >= retryAttempts) break;
       if (error.details.queued === true) break;
       if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
       const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);

@@ -4,7 +4,6 @@
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { type KeyPage, MAX_PAGE_NAMES, selectPage } from '../base/key-page.ts';
-import { rejectUnknown } from './options.ts';
 import type { Connector, Key, ListKeysOptions } from './types.ts';
 
 const PAGE_NAMES = 100;
@@ -38,7 +37,6 @@ export async function* allKeys(
   client: Pick<Connector, 'call'>,
   options: ListKeysOptions,
 ): AsyncGenerator<Key, void, undefined> {
-  rejectUnknown('keys', options);
   const { prefix, after, pageSize: limit = PAGE_NAMES, signal, timeoutMs } = options;
   if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_NAMES) {
     throw new BzzzError('BAD_REQUEST', `invalid pageSize: ${limit}`, {

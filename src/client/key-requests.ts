@@ -5,7 +5,6 @@
 import { BzzzError } from '../base/errors.ts';
 import { bytesOf } from './arguments.ts';
 import { base64, toHex } from './hex.ts';
-import { rejectUnknown } from './options.ts';
 import { GRACE_MS } from './signatures.ts';
 import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
 
@@ -36,10 +35,12 @@ export function verifyInput(
   return { path: keyPath(name), query: { hash, path }, body, signal, timeoutMs };
 }
 
-function contextOf(options: EncryptionOptions): { label: string; associatedData: string } {
-  rejectUnknown('encrypt', options);
-  const { label = '', associatedData = '' } = options;
-  return { label, associatedData: base64(bytesOf('associated data', associatedData)) };
+function contextOf(options: EncryptionOptions): { label?: string; associatedData?: string } {
+  const { label, associatedData } = options;
+  return {
+    ...(label && { label }),
+    ...(associatedData && { associatedData: base64(bytesOf('associated data', associatedData)) }),
+  };
 }
 
 export function encryptInput(

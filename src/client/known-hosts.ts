@@ -261,16 +261,6 @@ export function followedHosts(old: LearnedHosts, reports: readonly HostReport[])
   return { linked: withPlaceholders([...linked.values()], lost), known, former };
 }
 
-/**
- * Whether every host of the link is still known at its addresses. Otherwise one voter may have made
- * the witnesses unavailable, by having them removed or readdressed.
- */
-export const isLinkIntact = ({ linkedHosts, link }: LoginHosts): boolean =>
-  linkedHosts.every(({ peerId, pin, endpoints }) => {
-    const known = link.hosts.find((one) => one.peerId === peerId && one.pin === pin);
-    return endpoints.every((address) => known?.endpoints.includes(address));
-  });
-
 /** Warns about the names that select an observer which is not in the link. */
 export const learnedNameWarnings = (
   login: LoginHosts,

@@ -76,10 +76,27 @@ const rememberKey = async (login: LoginState, key: KeyFacts, isVerified: boolean
 const wasVerified = (login: Pick<LoginState, 'recall'>, key: KeyFacts): boolean =>
   login.recall(`id ${key.keyId}`) === fixedFieldsOf(key) + VERIFIED;
 
+/** Whether two hosts have earlier confirmed this key for this name or ID. */
+export const wasConfirmed = (login: LoginState | undefined, name: string, key: KeyFacts): boolean =>
+  login !== undefined &&
+  wasVerified(login, key) &&
+  (name === key.keyId || knownKeyId(login, name) === key.keyId);
+
 /** Like {@link ownedKeyId}, if the key needs no origin check. */
 export function verifiedKeyId(login: LoginState, name: string): string | undefined {
   const keyId = ownedKeyId(login, name);
   return keyId && String(login.recall(`id ${keyId}`)).endsWith(VERIFIED) ? keyId : undefined;
+}
+
+/** Returns the key that two hosts have earlier confirmed for an ID, if its origin is verified. */
+export function recalledKey(login: LoginState, keyId: string): PinnedKey | undefined {
+  const fact = login.recall(`id ${keyId}`);
+  if (typeof fact !== 'string' || !fact.endsWith(VERIFIED)) return undefined;
+  const [name, , suite, publicKey, purpose, owner] = JSON.parse(fact.slice(0, -VERIFIED.length));
+  return {
+    ...{ keyId, name, suite, publicKey, purpose, reference: keyId, isOwned: Boolean(owner) },
+    ...{ isConfirmed: true, isVerified: true, at: hostClock.now() },
+  };
 }
 
 /** Whether two hosts have earlier confirmed other fields for the ID of this key. */

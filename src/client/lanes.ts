@@ -49,7 +49,7 @@ export interface LaneCall extends Pick<HostRequest, 'method' | 'path' | 'body'> 
 export function laneOf({ kind, method, path, body, isStream }: LaneCall): Lane {
   if (isStream) return 'stream';
   if (path.startsWith('/v1/records/content?')) return 'download';
-  if (kind === 'read') return /[?&]consistent=/.test(path) ? 'consistent' : 'read';
+  if (kind === 'read') return /[?&]consistent=true/.test(path) ? 'consistent' : 'read';
   if (kind === 'write')
     return body && ('size' in body ? body.size : body.length) > INLINE_BYTES ? 'upload' : 'write';
   return kind === 'sign' || isKeyOperation(method, path) ? 'key' : 'other';

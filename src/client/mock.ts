@@ -289,7 +289,9 @@ export class MockHost implements Host {
     const newest = existing.at(-1)?.version ?? 0;
     const wanted = query.get('ifVersion');
     if (before === undefined && wanted !== null && Number(wanted) !== newest) {
-      throw new BzzzError('CONFLICT', `the latest version of ${address} is ${newest}`);
+      throw new BzzzError('CONFLICT', `the latest version of ${address} is ${newest}`, {
+        details: { newest },
+      });
     }
     const version =
       before ??
@@ -301,7 +303,11 @@ export class MockHost implements Host {
         kind: pin === null ? 'rm' : 'put',
         bytes: content ?? new Uint8Array(),
       });
-    const document = { version: version.version, ack: 'local', pending: 0 } as const;
+    const document = {
+      version: version.version,
+      ack: (query.get('ack') ?? 'quorum') as Put['ack'],
+      pending: 0,
+    };
     if (version.pin === null) return { ...document, address, holders: [PEER] };
     const chosen = address.replace(/^ucxl:\/\/[^/]+/, `$&/*=${version.pin}`);
     return { ...document, address: chosen, pin: version.pin, holders: [PEER] };

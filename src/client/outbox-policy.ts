@@ -7,6 +7,9 @@
  * blocks only its own queue. Several programs with different API tokens can share an outbox. A dead
  * letter is a rejected write, which is kept but not retried.
  *
+ * Every queued write is a compare-and-swap, so that it cannot replace a version that was written
+ * while it waited.
+ *
  * | response                                          | what happens to the write             |
  * | ------------------------------------------------- | ------------------------------------- |
  * | success                                           | it is removed                         |
@@ -26,8 +29,13 @@ export interface QueuedWrite {
   readonly address: string;
   /** The idempotency key: 16 bytes in hex. */
   readonly request: string;
+  /** The only version that the write may replace. */
   readonly ifVersion?: number;
-  /** The write stays queued until it has reached this acknowledgment level. @default one */
+  /** Set if `ifVersion` is the version that the client had seen, and not the program's condition. */
+  readonly inferred?: true;
+  /** The id of an earlier queued write. Its version becomes `ifVersion` when it is delivered. */
+  readonly follows?: string;
+  /** The write stays queued until it has reached this acknowledgment level. @default quorum */
   readonly ack?: 'local' | 'one' | 'quorum';
   /** The size of the content in bytes. */
   readonly size: number;

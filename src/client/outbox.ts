@@ -39,9 +39,10 @@ export interface OutboxDeps {
   readonly tokens: readonly string[];
   /**
    * Sends a write to one of the hosts that may receive it.
+   * @returns the new version.
    * @throws the host's error.
    */
-  readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<void>;
+  readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<number>;
   /** Called for each write that a daemon rejected. Must not throw. */
   readonly onRefused: (write: QueuedWrite, error: BzzzError) => void;
 }
@@ -96,8 +97,11 @@ export class Outbox {
   /** Returns the newest pending write to a canonical address, as far as this program knows. */
   pendingAt(address: string): QueuedWrite | undefined {
     let newest: QueuedWrite | undefined;
+    // Parsing every address would make filling the outbox slow.
+    const path = address.split('/').slice(3).join('/');
     for (const write of this.#pending())
-      if (canonicalAddress(write.address) === address) newest = write;
+      if (write.address.includes(path) && canonicalAddress(write.address) === address)
+        newest = write;
     return newest;
   }
 
@@ -108,19 +112,27 @@ export class Outbox {
 
   /**
    * Queues a write, and resolves when it is durable.
-   * @throws BUSY if the outbox is full; DISK_FAILED.
+   * @param baseOf returns the version that a write without `ifVersion` may replace. It need not ask a
+   * daemon if the write follows a queued one.
+   * @throws TOO_LARGE if the outbox is full; DISK_FAILED.
    */
   async add(
     write: Omit<QueuedWrite, 'id' | 'time' | 'hosts' | 'tokens' | 'size' | 'refused'>,
     content: Uint8Array,
+    baseOf: (isFollowing: boolean) => Promise<number>,
   ): Promise<QueuedWrite> {
     // Serialize additions, so that writes are sent in the order in which they were made.
     const added = await this.#additions.run(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
       await this.load();
       this.#checkCapacity(content.length);
+      const isInferred = write.ifVersion === undefined;
+      const address = isInferred ? canonicalAddress(write.address) : undefined;
+      const follows = address === undefined ? undefined : this.pendingAt(address)?.id;
       const queued: QueuedWrite = {
         ...write,
+        ...(isInferred && { ifVersion: await baseOf(follows !== undefined), inferred: true }),
+        ...(follows !== undefined && { follows }),
         id: this.#newId(),
         time: new Date(clock.wallMs()).toISOString(),
         hosts,
@@ -131,6 +143,9 @@ export class Outbox {
       await store.add(queued, content);
       this.#changes++;
       this.#writes.set(queued.id, queued);
+      // Another program has removed the earlier write, too soon to pass its version on.
+      if (follows !== undefined && (await store.content(follows)) === undefined)
+        await this.#rebase(queued, await baseOf(false));
       return queued;
     });
 
@@ -139,14 +154,16 @@ export class Outbox {
   }
 
   /**
-   * Requeues a dead letter.
+   * Requeues a dead letter. One that lost to a newer version may then replace that version, unless
+   * the program gave the condition.
    * @throws NOT_FOUND.
    */
   async retry(id: string): Promise<void> {
     const write = await this.#find(id);
+    const newest = write.refused?.code === 'CONFLICT' && write.refused.details?.newest;
+    if (write.inferred && typeof newest === 'number') await this.#rebase(write, newest);
     await this.#deps.store.mark(id, null);
-    this.#changes++;
-    this.#writes.set(id, { ...write, refused: null });
+    this.#changed(id, { refused: null });
     this.deliver();
   }
 
@@ -228,7 +245,7 @@ export class Outbox {
     let bytes = more;
     for (const { size } of this.#writes.values()) bytes += size;
     if (this.#writes.size < OUTBOX_LIMITS.writes && bytes <= OUTBOX_LIMITS.bytes) return;
-    throw new BzzzError('BUSY', 'the outbox is full', {
+    throw new BzzzError('TOO_LARGE', 'the outbox is full', {
       why: `the outbox is limited to ${OUTBOX_LIMITS.writes} writes and ${limitText(OUTBOX_LIMITS.bytes)}`,
       hint: 'wait for the queued writes to be delivered, or drop dead letters',
     });
@@ -248,6 +265,19 @@ export class Outbox {
     await this.#deps.store.remove(id);
     this.#changes++;
     this.#writes.delete(id);
+  }
+
+  async #rebase({ id, ifVersion = 0 }: QueuedWrite, version: number): Promise<void> {
+    if (version <= ifVersion) return;
+    await this.#deps.store.rebase(id, version);
+    this.#changed(id, { ifVersion: version });
+  }
+
+  /** Records a change that this program has made to a write in the store. */
+  #changed(id: string, fields: Partial<QueuedWrite>): void {
+    this.#changes++;
+    const write = this.#writes.get(id);
+    if (write !== undefined) this.#writes.set(id, { ...write, ...fields });
   }
 
   /** Returns an id that sorts after all existing ones, even if the clock has gone backwards. */
@@ -315,9 +345,10 @@ export class Outbox {
     const { store, clock, tokens, send } = this.#deps;
     const queue = queueOf(write);
     const content = await store.content(write.id);
+    let version = 0;
     try {
       // If the content is gone, another program has already delivered the write.
-      if (content !== undefined) await send(write, content, this.#closed.signal);
+      if (content !== undefined) version = await send(write, content, this.#closed.signal);
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (classifyFailure(error) === 'retry') {
@@ -330,12 +361,17 @@ export class Outbox {
       }
       const refused = error.toShape();
       await store.mark(write.id, refused);
-      this.#changes++;
-      this.#writes.set(write.id, { ...write, refused });
+      this.#changed(write.id, { refused });
       this.#deps.onRefused(write, error);
       return;
     }
     this.#backoffs.delete(queue);
-    await this.#remove(write.id);
+    // Pass the version on first. After a crash, the write is repeated, and gets the same version.
+    await this.#additions.run(async () => {
+      await this.#reload();
+      for (const next of this.#writes.values())
+        if (next.follows === write.id) await this.#rebase(next, version);
+      await this.#remove(write.id);
+    });
   }
 }

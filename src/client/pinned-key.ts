@@ -17,6 +17,7 @@ import {
   type PinOptions,
   pinName,
   readKey,
+  wasConfirmed,
 } from './known-names.ts';
 import { bestEffortRead, quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import { isUnavailable } from './retry-policy.ts';
@@ -114,14 +115,15 @@ const factOf = (key: Key): unknown => [identityOf(key), key.purpose];
 async function readView(
   client: HostClient,
   name: string,
-  { mayFallBack, timeoutMs }: LookupOptions,
+  { mayFallBack, isUse, timeoutMs }: LookupOptions,
 ): Promise<{ readonly view: Key; readonly isConfirmed: boolean }> {
   const read = (host: HostClient) => readKey(host, { path: { name }, timeoutMs });
   if (!mayFallBack) {
     let isConfirmed = true;
-    const view = await quorumRead(client, read, factOf, false, () => {
-      isConfirmed = false;
-      return false;
+    const view = await quorumRead(client, read, factOf, (only) => {
+      // Signing survives an outage of the witnesses that have confirmed the same key before.
+      isConfirmed = isUse === true && wasConfirmed(client.login, name, only);
+      return isConfirmed;
     });
     return { view, isConfirmed };
   }

@@ -7,7 +7,7 @@ import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
-import { isLinkIntact, type LoginHosts, MIN_WITNESSES } from './known-hosts.ts';
+import { type LoginHosts, MIN_WITNESSES } from './known-hosts.ts';
 import { isUnavailable, mostTelling } from './retry-policy.ts';
 
 /** A client whose witnesses have its own type. */
@@ -20,18 +20,9 @@ type Witnessed<Self> = Pick<HostClient, 'name' | 'login' | 'warn'> & {
 const isOutage = (error: BzzzError): boolean =>
   isUnavailable(error) && error.details.access === undefined;
 
-/**
- * Whether to go on with the only available witness. See {@link quorumRead}.
- * @param errors those of the other witnesses.
- */
-export const mayTrustOne = (
-  login: LoginHosts | undefined,
-  mayFallBack: boolean,
-  errors: readonly BzzzError[],
-): boolean =>
-  login === undefined ||
-  login.linkedHosts.length < MIN_WITNESSES ||
-  (mayFallBack && isLinkIntact(login) && errors.every(isOutage));
+/** Whether one witness suffices, because the link has too few to tolerate an outage otherwise. */
+export const mayTrustOne = (login: LoginHosts | undefined): boolean =>
+  login === undefined || login.linkedHosts.length < MIN_WITNESSES;
 
 export const tooFewWitnesses = (login: LoginHosts | undefined): BzzzError =>
   new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
@@ -75,7 +66,6 @@ async function untilTwoAgree<Client extends Witnessed<Client>, T>(
  * the link has too few hosts to tolerate an outage otherwise.
  * @param factOf selects the part of a response that is equal on all honest hosts. The rest of the
  * result may come from a host that lies.
- * @param mayFallBack does so whatever the size of the link, unless its hosts have changed.
  * @param isKnown is called if no two hosts respond. During an outage, it accepts a response that was
  * confirmed earlier, with a warning.
  * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
@@ -84,7 +74,6 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   client: Client,
   read: (host: Client) => Promise<T>,
   factOf: (response: T) => unknown,
-  mayFallBack = false,
   isKnown: (response: T) => boolean = () => false,
 ): Promise<T> {
   const hosts = await client.witnesses();
@@ -100,7 +89,7 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
   if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
-  const isTrusted = mayTrustOne(client.login, mayFallBack, errors);
+  const isTrusted = mayTrustOne(client.login);
   if (only === undefined && !isTrusted) throw tooFewWitnesses(client.login);
   const { name, value } = only ?? { value: await read(client), name: client.name };
   // A voter that had the other witnesses removed could replay a response that is no longer true.

@@ -1,7 +1,7 @@
 /**
- * The client's `get`, `put`, `rm`, `purge` and `watch` for versioned records at `ucxl://` addresses. The
- * client provides read-your-writes and monotonic reads across daemons, by rejecting responses that
- * are older than a version it has seen. With the `hybrid` backend it works offline: reads come from
+ * The client's `get`, `put`, `rm`, `purge` and `watch` for versioned records at `ucxl://` addresses. Reads
+ * are consistent and writes need a quorum, unless the program asks for less. Even then, the client
+ * rejects responses that are older than a version it has seen (monotonic reads). With the `hybrid` backend it works offline: reads come from
  * a cache, and writes wait in a durable queue, the *outbox*.
  *
  * The first part of an address is its *agent*. If the agent names a host, only that host may write
@@ -19,7 +19,8 @@ import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
-import { conflictWarning, noConsistentReads, rejectsConsistent } from './consistent-reads.ts';
+import { badArgument } from './arguments.ts';
+import { conflictWarning, isFileAddress } from './consistent-reads.ts';
 import type { AnyHostPolicy, Call, Dispatcher } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
@@ -27,7 +28,7 @@ import type { Host, HostResponse } from './host.ts';
 import { Inbox } from './inbox.ts';
 import { INLINE_BYTES } from './lanes.ts';
 import { Outbox } from './outbox.ts';
-import { isForeign, type QueuedWrite } from './outbox-policy.ts';
+import { isForeign, OUTBOX_LIMITS, type QueuedWrite } from './outbox-policy.ts';
 import {
   checkStatus,
   MAX_BYTES,
@@ -40,13 +41,14 @@ import {
 } from './responses.ts';
 import { isOutcomeUnknown } from './retry-policy.ts';
 import { type SeenVersion, SeenVersions, VersionDeduplicator } from './seen-versions.ts';
-import { onAbort } from './signals.ts';
+import { interrupted, onAbort } from './signals.ts';
 import { EventStream } from './streams.ts';
 import type {
   CallOptions,
   Content,
   Download,
   Purged,
+  PurgeOptions,
   ReadOptions,
   Routes,
   UploadOptions,
@@ -76,7 +78,8 @@ export interface RecordsDeps {
   readonly isHybrid: boolean;
   /** Whether the client is currently working offline. */
   readonly hasFallenBack: () => boolean;
-  readonly warn: (text: string) => void;
+  /** Whether the latest calls have reached no daemon. */
+  readonly isDown: () => boolean;
 }
 
 type Put = Routes['POST /v1/records/put']['result'];
@@ -104,8 +107,8 @@ const IDLE_MS = 30_000;
 /** Exceeds the 10 s that a daemon waits for the other hosts to erase purged content. */
 const PURGE_WAIT_MS = 15_000;
 
-const QUEUED_CONDITION =
-  "a queued write with ifVersion can still fail with CONFLICT; to get its result, use backend 'real' without optimistic";
+/** How long a write that is about to be queued waits to learn the latest version. */
+const LOOKUP_MS = 1_000;
 
 const stillQueued = (address: string): BzzzError =>
   new BzzzError('TIMEOUT', `an earlier write to ${address} is still in the outbox`, {
@@ -125,6 +128,8 @@ export class Records {
   /** Each host's agent name, by host id. */
   readonly #agents = new Map<string, string>();
   readonly #watchers = new Listeners<WatchEvent>();
+  /** By address, the idempotency key of this client's last queued write, until it learns the result. */
+  readonly #queued = new BoundedMap<string, string>(OUTBOX_LIMITS.writes);
 
   constructor(deps: RecordsDeps) {
     this.#deps = deps;
@@ -137,18 +142,22 @@ export class Records {
       idleClock,
       hosts: deps.dispatcher.hosts.map(({ id }) => id),
       send: async (write, content, signal) => {
-        const call = this.#writeCall({ ack: 'one', ...write }, content, { signal });
+        const call = this.#writeCall(write, content, { signal });
         // With this header, the daemon also enforces the restrictions of the token that queued the
         // write.
         const queuedBy = isForeign(write, tokens) ? write.tokens?.join() : undefined;
         const added = queuedBy === undefined ? {} : { [QUEUED_BY_HEADER]: queuedBy };
-        await deps.dispatcher.run({
+        const { version } = await deps.dispatcher.run({
           ...call,
           headers: (host) => ({ ...call.headers?.(host), ...added }),
         });
+        this.#noteResult(write);
+        return version ?? 0;
       },
-      onRefused: ({ id, address }, error) =>
-        this.#watchers.emit({ kind: 'rollback', address, id, error }),
+      onRefused: (write, error) => {
+        this.#noteResult(write);
+        this.#watchers.emit({ kind: 'rollback', address: write.address, id: write.id, error });
+      },
     });
   }
 
@@ -161,29 +170,37 @@ export class Records {
     // A queued write makes the cached value outdated. Drop the value now, because this program
     // would not notice if another program delivered the write.
     if (queued !== undefined) this.#cache.delete(key);
-    const own =
-      queued === undefined || options.consistent ? undefined : await this.#queuedContent(queued);
-    if (own !== undefined) return own;
-    const { run } = this.#deps;
+    const stale = wantsStale(options);
+    const mayBeOld = stale ?? this.#deps.isHybrid;
+    // Another program's write may have waited for days, so only an offline read returns it.
+    const isOwn = queued !== undefined && this.#queued.get(key) === queued.request;
+    if (queued !== undefined && (mayBeOld || (isOwn && stale === undefined))) {
+      const content = await this.#queuedContent(queued);
+      if (content !== undefined) return content;
+    }
     const cached = async (): Promise<Content | undefined> => {
       const one = this.#cache.get(key);
       return one && this.#isOld(one, key) ? undefined : one;
     };
-    const fallback = options.consistent ? undefined : cached;
-    const found = await run(this.#readCall(address, options), fallback).catch((error: unknown) => {
-      if (toBzzzError(error).code !== 'TOO_LARGE') throw error;
-      return this.#getLarge(address, options);
+    const read = (stale: boolean | undefined): Promise<Content> =>
+      this.#deps
+        .run(this.#readCall(address, { ...options, stale }), mayBeOld ? cached : undefined)
+        .catch((error: unknown) => {
+          if (toBzzzError(error).code !== 'TOO_LARGE') throw error;
+          return this.#getLarge(address, { ...options, stale });
+        });
+    const found = await read(stale).catch(async (error: unknown) => {
+      if (stale || !mayBeOld || toBzzzError(error).code !== 'NO_QUORUM') throw error;
+      return { ...(await read(true)), stale: true };
     });
-    if (!found.stale && !(queued && options.consistent)) this.#remember(key, found);
+    if (!found.stale && queued === undefined) this.#remember(key, found);
     return found;
   }
 
-  async download(
-    given: string,
-    { signal, timeoutMs: givenMs, consistent }: ReadOptions,
-  ): Promise<Download> {
+  async download(given: string, readOptions: ReadOptions): Promise<Download> {
+    const { signal, timeoutMs: givenMs } = readOptions;
     const timeoutMs = givenMs ?? IDLE_MS;
-    const options = { signal, timeoutMs, consistent };
+    const options = { signal, timeoutMs, stale: wantsStale(readOptions) };
     const found = await this.#resolve(await this.#expandSelf(given, options), options, true);
     const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal, !givenMs);
     return { ...metadataOf(found), size: found.size, chunks };
@@ -208,25 +225,34 @@ export class Records {
       ...(ifVersion === undefined ? {} : { ifVersion }),
       ...(ack === undefined ? {} : { ack }),
     };
-    const queue = 'size' in content ? undefined : () => this.#queue(write, content);
-    if (optimistic && queue) return queue();
+    const isBlob = 'size' in content;
+    if (optimistic && isBlob)
+      throw badArgument('the option "optimistic" cannot queue a Blob', 'pass a Uint8Array');
+    // A condition that is checked only on delivery would let two programs take the same lock.
+    const mayQueue = optimistic || (this.#deps.isHybrid && ifVersion === undefined);
+    const queue =
+      mayQueue && !isBlob
+        ? (lookup?: CallOptions) => this.#queue(write, content, lookup)
+        : undefined;
+    if (optimistic && queue) return queue(options);
     await this.outbox.load();
     if (!(await this.#waitForEarlierWrites(address, options))) {
-      if (this.#deps.isHybrid && queue) return queue();
+      if (queue) return queue();
       throw stillQueued(address);
     }
-    const canWait = this.#deps.isHybrid && !usesSelf(address);
+    const fallback = usesSelf(address) ? undefined : queue;
     const call: Call<Written> = this.#writeCall(write, content, options);
-    return this.#deps.run(call, canWait ? queue : undefined).catch((thrown: unknown) => {
+    return this.#deps.run(call, fallback).catch((thrown: unknown) => {
+      if (fallback && toBzzzError(thrown).code === 'NO_QUORUM') return fallback(options);
       // Only a retry with the same key can tell the caller the outcome.
       const isUnknown = thrown instanceof BzzzError && isOutcomeUnknown(thrown);
       throw isUnknown ? thrown.withDetails({ request }) : thrown;
     });
   }
 
-  async purge(given: string, options: CallOptions): Promise<Purged> {
+  async purge(given: string, options: PurgeOptions): Promise<Purged> {
     requireExactAddress(given);
-    const { signal, timeoutMs = this.#deps.timeoutMs + PURGE_WAIT_MS } = options;
+    const { signal, ack = 'quorum', timeoutMs = this.#deps.timeoutMs + PURGE_WAIT_MS } = options;
     const address = await this.#expandSelf(given, options);
     await this.outbox.load();
     // A queued write would store its content after the purge.
@@ -237,7 +263,7 @@ export class Records {
         kind: 'other',
         method: 'POST',
         path: '/v1/records/purge',
-        body: new TextEncoder().encode(JSON.stringify({ address })),
+        body: new TextEncoder().encode(JSON.stringify({ address, ack })),
         headers: () => ({ 'content-type': 'application/json' }),
         signal,
         timeoutMs,
@@ -313,18 +339,19 @@ export class Records {
     return this.#isPatient(timeoutMs) ? IDLE_MS : undefined;
   }
 
-  #readCall(address: string, { signal, timeoutMs, consistent }: ReadOptions): Call<Content> {
+  #readCall(address: string, { signal, timeoutMs, stale }: ReadOptions): Call<Content> {
     const fast = { method: 'GET', kind: 'read', signal } as const;
     const limit = timeoutMs ?? this.#deps.timeoutMs;
     return {
       ...fast,
-      path: readPath('get', address, consistent),
+      path: readPath('get', address, stale),
       timeoutMs: limit,
       isPatient: this.#isPatient(timeoutMs),
       // Short, so that time remains for another host if this one stops in mid-response.
       idleMs: this.#idleMs(timeoutMs) && limit / 2,
       read: async (response, host) => {
         const found = await this.#readFound<Found>(response, host, address);
+        if (!stale) requireNoConflict(address, found);
         return contentOf({ ...found, queued: false }, fromHex(found.bytes));
       },
     };
@@ -341,7 +368,6 @@ export class Records {
   ): Promise<T> {
     const found = (await readJson(response).catch((error: unknown) => {
       const failure = toBzzzError(error);
-      if (rejectsConsistent(failure)) throw noConsistentReads();
       // NOT_FOUND or GONE can also come from a host that is lagging.
       const isAbsent = failure.code === 'NOT_FOUND' && failure.details.lost !== true;
       const version = isAbsent ? 0 : goneVersion(failure);
@@ -377,17 +403,21 @@ export class Records {
 
   #resolve(
     address: string,
-    { signal, timeoutMs = this.#deps.timeoutMs, consistent }: ReadOptions,
+    { signal, timeoutMs = this.#deps.timeoutMs, stale }: ReadOptions,
     isPatient: boolean,
   ) {
     return this.#deps.run({
       kind: 'read',
       method: 'GET',
       signal,
-      path: readPath('resolve', address, consistent),
+      path: readPath('resolve', address, stale),
       timeoutMs,
       isPatient,
-      read: (response, host) => this.#readFound<Omit<Found, 'bytes'>>(response, host, address),
+      read: async (response, host) => {
+        const found = await this.#readFound<Omit<Found, 'bytes'>>(response, host, address);
+        if (!stale) requireNoConflict(address, found);
+        return found;
+      },
     });
   }
 
@@ -421,8 +451,8 @@ export class Records {
     write: WriteRequest,
     content: Uint8Array | Blob,
     options: UploadOptions,
-  ): Call<Written> {
-    const { action, address, request, ifVersion, ack } = write;
+  ): Call<Extract<Written, { queued: false }>> {
+    const { action, address, request, ifVersion, ack = 'quorum' } = write;
     const isBlob = 'size' in content;
     const size = isBlob ? content.size : content.length;
     const isLong = !isBlob && size > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
@@ -460,7 +490,7 @@ export class Records {
             : readJson(response);
         const done = (await result.catch((error: unknown) => {
           this.#noteGone(address, toBzzzError(error));
-          throw this.#otherWriter(toBzzzError(error), writer, host);
+          throw this.#otherWriter(asPermanent(toBzzzError(error)), writer, host);
         })) as Put;
         this.#writers.set(canonical, host.id);
         // Use the requested address, because the one in the response has a version selector.
@@ -541,13 +571,45 @@ export class Records {
     }
   }
 
-  async #queue(write: WriteRequest, content: Uint8Array): Promise<Written> {
-    const isConditional = write.ifVersion !== undefined;
-    // Warn first. If the program's handler throws, the call fails, so nothing must be queued.
-    if (isConditional) this.#deps.warn(QUEUED_CONDITION);
-    const { id, address } = await this.outbox.add(write, content);
+  /** @param lookup is omitted if no daemon responds. */
+  async #queue(write: WriteRequest, content: Uint8Array, lookup?: CallOptions): Promise<Written> {
+    if (lookup?.signal?.aborted) throw interrupted();
+    const key = canonicalAddress(write.address) ?? write.address;
+    const { id, address } = await this.outbox.add(write, content, async (isFollowing) => {
+      // If another program has delivered this client's last write, its version is unknown too.
+      const isUnknown = this.#newest.at(key) === 0 || this.#queued.get(key) !== undefined;
+      if (lookup && isUnknown && !isFollowing) await this.#lookUp(key, lookup);
+      return this.#newest.at(key);
+    });
+    this.#queued.set(key, write.request);
     this.#watchers.emit({ kind: 'queued', address, id });
-    return { queued: true, id, address, ...(isConditional && { warnings: [QUEUED_CONDITION] }) };
+    return { queued: true, id, address };
+  }
+
+  /** Notes the latest version of an address, if a daemon reports it promptly. @throws INTERRUPTED. */
+  async #lookUp(address: string, { signal, timeoutMs = LOOKUP_MS }: CallOptions): Promise<void> {
+    if (this.#deps.isDown()) return;
+    try {
+      await this.#deps.dispatcher.run({
+        kind: 'read',
+        method: 'GET',
+        path: readPath('resolve', address, true),
+        signal,
+        timeoutMs,
+        retryAttempts: 0,
+        read: async (response) =>
+          this.#newest.note(address, ((await readJson(response)) as SomeVersion).version),
+      });
+    } catch (thrown) {
+      // After any other failure, the write is based on what the client has seen so far.
+      if (signal?.aborted) throw thrown;
+      this.#noteGone(address, toBzzzError(thrown));
+    }
+  }
+
+  #noteResult({ address, request }: WriteRequest): void {
+    const key = canonicalAddress(address) ?? address;
+    if (this.#queued.get(key) === request) this.#queued.delete(key);
   }
 
   async #queuedContent({ id, action, address }: QueuedWrite): Promise<Content | undefined> {
@@ -562,14 +624,38 @@ export class Records {
   }
 }
 
-/** Daemons before 0.6 reject even `consistent=false`. */
-const readPath = (route: string, address: string, consistent: boolean | undefined): string =>
-  `/v1/records/${route}${queryText({ address, consistent: consistent ? 'true' : undefined })}`;
+/** Undefined if the program has left it to the backend. */
+const wantsStale = ({ stale, consistent }: ReadOptions): boolean | undefined =>
+  stale ?? (consistent === undefined ? undefined : !consistent);
+
+/** A daemon of the previous release knows only `consistent`, and its default is false. */
+const readPath = (route: string, address: string, stale: boolean | undefined): string => {
+  const consistent = isFileAddress(address) ? String(!stale) : undefined;
+  return `/v1/records/${route}${queryText({ address, consistent })}`;
+};
 
 const contentPath = (
   { pin, address }: Pick<Found, 'pin' | 'address'>,
-  { consistent }: ReadOptions,
-): string => readPath('content', pin ? pinnedAddress(address, pin) : address, consistent);
+  { stale }: ReadOptions,
+): string => readPath('content', pin ? pinnedAddress(address, pin) : address, stale);
+
+/** A daemon refuses such a `get` itself, but not a `resolve`, and not in the previous release. */
+function requireNoConflict(address: string, found: Omit<Found, 'bytes'>): void {
+  const { conflicts, version, pin } = found;
+  if (!conflicts || canonicalAddress(address) === undefined) return;
+  throw new BzzzError('CONFLICT', conflictWarning(address, conflicts), {
+    hint: 'name a version in the address, or write a version that replaces them',
+    details: { conflicts, version, pin },
+  });
+}
+
+/** A daemon of the previous release reports a full store as BUSY, which would count as an outage. */
+function asPermanent(error: BzzzError): BzzzError {
+  const { code, message, why = '', hint } = error;
+  const isFull =
+    code === 'BUSY' && /store on this host is full|has reached its .*quota/.test(message);
+  return isFull ? new BzzzError('TOO_LARGE', message, { why, hint }) : error;
+}
 
 const metadataOf = ({ address, version, pin, by, stale, conflicts }: Metadata): Metadata => ({
   address,

@@ -9,7 +9,7 @@
  * | it reaches too few peers: `TIMEOUT`, `SESSION_EXPIRED`, ...       | try the next host    |
  * | the key's policy does not accept requests from this host          | try the next host    |
  * | it is cut off or not a member: `NO_QUORUM`, `NOT_A_MEMBER`, ...   | try each host once   |
- * | it is too old for a consistent read                               | try each host once   |
+ * | it is too old for a consistent listing                            | try each host once   |
  * | any other                                                         | throw to the caller  |
  *
  * | call    | retried                                                                      |
@@ -159,7 +159,7 @@ const FOR_ANY_MEMBER =
 
 /**
  * Whether a running host could not serve a call that the others may serve: it is cut off from them,
- * it is not a member, or it is too old for a consistent read. Unlike a transient error, this does
+ * it is not a member, or it is too old for a consistent listing. Unlike a transient error, this does
  * not cause another round.
  */
 export function needsOtherHost(kind: CallKind, path: string, error: BzzzError): boolean {
@@ -167,9 +167,7 @@ export function needsOtherHost(kind: CallKind, path: string, error: BzzzError): 
   // After NO_QUORUM or NO_LEADER, such a call may have taken effect.
   if (kind === 'other')
     return FOR_ANY_MEMBER.test(path) && (isNotMember(error) || isShortage(error));
-  const isTooOld =
-    /[?&]consistent=/.test(path) && (error.code === 'NOT_SUPPORTED' || rejectsConsistent(error));
-  return isCutOff(error) || isNotMember(error) || isTooOld;
+  return isCutOff(error) || isNotMember(error) || rejectsConsistent(error);
 }
 
 /** Whether a request makes the holders of a key sign or decrypt. */

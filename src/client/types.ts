@@ -26,7 +26,7 @@ export interface ConnectorOptions {
   /**
    * `real` uses the daemons, `hybrid` adds an offline fallback (cached reads and queued writes),
    * and `mock` uses an in-memory daemon. Each mock client has its own, so two clients share no keys
-   * or files. @default hybrid
+   * or files. @default real
    */
   readonly backend?: Backend | undefined;
   /**
@@ -69,7 +69,7 @@ export interface SignOptions extends CallOptions {
   readonly path?: string | undefined;
   /** The content whose hash is in the message, such as EIP-712 typed data, for holders to review. */
   readonly shown?: Uint8Array | undefined;
-  /** With a login: the expected public key in hex, which the holders of a guarded key check. */
+  /** The expected public key in hex. Together with `path`, it needs a login. */
   readonly publicKey?: string | undefined;
   /**
    * Identifies the request in audit logs: 32 lowercase hex digits, random by default. Reuse it only
@@ -135,20 +135,25 @@ export type Leader = Routes['GET /v1/leader']['result'];
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Include every write that a majority acknowledged before the call. Neither the offline cache nor
-   * the outbox is used. The client tries every host before it fails with NO_QUORUM, TIMEOUT or
-   * DAEMON_UNREACHABLE.
+   * Accept one host's copy, which may be outdated, instead of asking a quorum. The `hybrid` backend
+   * does that by itself when there is no quorum, unless this is false.
    */
+  readonly stale?: boolean | undefined;
+  /** The opposite of `stale`. If it is true, neither the offline cache nor the outbox is used. */
   readonly consistent?: boolean | undefined;
 }
 
 export interface WriteOptions extends CallOptions {
-  /** Return as soon as the write is durable in the outbox, and deliver it in the background. */
+  /**
+   * Return as soon as the write is durable in the outbox, and deliver it in the background. It
+   * becomes a dead letter if somebody else has written to the address in the meantime.
+   */
   readonly optimistic?: boolean;
-  /** A queued write stays in the outbox until it has reached this level, by default `one`. */
+  /** How many hosts must store the write. A queued write waits for that. @default quorum */
   readonly ack?: 'local' | 'one' | 'quorum';
   /**
    * Compare-and-swap: write only if this is the newest version. 0 means that no version may exist.
+   * Such a write is queued only with `optimistic`.
    */
   readonly ifVersion?: number;
   /**
@@ -164,6 +169,8 @@ export interface UploadOptions extends Omit<WriteOptions, 'optimistic'> {
   /** Browsers report only the phase `replicating`. A retry starts again from 0. */
   readonly onProgress?: (phase: 'uploading' | 'replicating', bytes: number) => void;
 }
+
+export type PurgeOptions = CallOptions & Pick<WriteOptions, 'ack'>;
 
 /** A version whose content is streamed. */
 export interface Download extends Omit<Content, 'queued' | 'bytes' | 'text'> {
@@ -181,8 +188,6 @@ export type Written =
       readonly queued: true;
       readonly id: string;
       readonly address: string;
-      /** Present for a write with `ifVersion`, which is checked only on delivery. */
-      readonly warnings?: readonly string[];
     };
 
 export interface Content {
@@ -192,7 +197,7 @@ export interface Content {
   readonly pin: string | null;
   /** The user who wrote the version. Absent if a token or a local client did. */
   readonly by?: string;
-  /** Whether writes may have been missed. Only a consistent read rules that out. */
+  /** Whether writes may have been missed. It is always false for a default read. */
   readonly stale: boolean;
   /** The number of other versions that conflict with this latest version, if there are any. */
   readonly conflicts?: number;
@@ -331,7 +336,7 @@ export interface Connector {
    */
   leaders(options?: SubscribeOptions): AsyncGenerator<Leader, void, undefined>;
   /**
-   * Requests a threshold signature, by default with the daemon's timeout. A string is signed as
+   * Requests a threshold signature and verifies it. The default timeout is the daemon's. A string is signed as
    * UTF-8. A request that fails may still be signed, and a retry can return a second valid
    * signature, even with `cached: true`. Store the signature that you use.
    */
@@ -343,8 +348,11 @@ export interface Connector {
    */
   result(address: string, options?: ResultOptions): Promise<Result>;
   /**
-   * Reads up to 256 MiB at an address. It never returns a version older than one that this client
-   * has seen, including a deletion: it waits for lagging hosts, and then fails with TIMEOUT.
+   * Reads up to 256 MiB at an address, and includes every write that a quorum has acknowledged. It
+   * returns this client's own optimistic write while that is queued. Even with `stale`, it never
+   * returns a version older than one that this client has seen: it waits for lagging hosts, and then
+   * fails with TIMEOUT.
+   * @throws NO_QUORUM; CONFLICT if the file has conflicting versions and the address names none.
    */
   get(address: string, options?: ReadOptions): Promise<Content>;
   /** Writes a new version. A result with `queued: true` is only in the outbox. */
@@ -363,7 +371,7 @@ export interface Connector {
    * the owner's socket, and is never queued or retried. It clears this client's offline cache, but
    * not those of other programs.
    */
-  purge(address: string, options?: CallOptions): Promise<Purged>;
+  purge(address: string, options?: PurgeOptions): Promise<Purged>;
   /**
    * Streams the new versions of all addresses that match a pattern. `after: '0.0'` starts with the
    * latest version of each address. After a `conflict`, read the address to get its latest version.
@@ -390,7 +398,10 @@ export interface Connector {
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Lists the outbox, oldest first: pending writes, and dead letters, which have `refused` set. */
   pending(): Promise<readonly QueuedWrite[]>;
-  /** Requeues a dead letter. */
+  /**
+   * Requeues a dead letter. After CONFLICT, a write that had no `ifVersion` may then replace the
+   * version that it lost to.
+   */
   retry(id: string): Promise<void>;
   /** Removes a write from the outbox. */
   drop(id: string): Promise<void>;

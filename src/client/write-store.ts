@@ -19,6 +19,8 @@ export interface WriteStore {
    * null.
    */
   mark(id: string, refused: ErrorShape | null): Promise<void>;
+  /** Durably changes a write's `ifVersion`. */
+  rebase(id: string, ifVersion: number): Promise<void>;
   /** Does nothing if the write does not exist. */
   remove(id: string): Promise<void>;
   /**
@@ -32,14 +34,16 @@ export interface WriteStore {
 /** Creates a store that lasts only as long as the process. */
 export function memoryWrites(): WriteStore {
   const writes = new Map<string, { readonly write: QueuedWrite; readonly content: Uint8Array }>();
+  async function update(id: string, fields: Partial<QueuedWrite>): Promise<void> {
+    const found = writes.get(id);
+    if (found !== undefined) writes.set(id, { ...found, write: { ...found.write, ...fields } });
+  }
   return {
     list: async () => [...writes.values()].map(({ write }) => write),
     content: async (id) => writes.get(id)?.content,
     add: async (write, content) => void writes.set(write.id, { write, content }),
-    async mark(id, refused) {
-      const found = writes.get(id);
-      if (found !== undefined) writes.set(id, { ...found, write: { ...found.write, refused } });
-    },
+    mark: (id, refused) => update(id, { refused }),
+    rebase: (id, ifVersion) => update(id, { ifVersion }),
     remove: async (id) => void writes.delete(id),
     async exclusively(work) {
       await work();

@@ -23,7 +23,7 @@ export const CONNECTOR = {
     'RUSTLE_CONNECTOR_BACKEND',
     optional(is.backend),
     undefined,
-    'Client library backend: mock, real or hybrid. auto is hybrid, unless connector.enabled or connector.fallback.enabled is false',
+    'Client library backend: mock, real or hybrid. auto is real, unless connector.enabled is false or connector.fallback.enabled is true',
     { defaultWord: 'auto', flag: '--connector-backend', ...clientOnly },
   ),
   connectorEndpoints: defineSetting(
@@ -51,7 +51,7 @@ export const CONNECTOR = {
     'connector.fallback.enabled',
     'RUSTLE_FALLBACK_ENABLED',
     is.bool,
-    true,
+    false,
     'Keep the client library working offline when no daemon is reachable (true selects hybrid, and auto follows connector.backend)',
     { defaultWord: 'auto', flag: '--connector-fallback', ...clientOnly },
   ),

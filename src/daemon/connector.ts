@@ -6,24 +6,32 @@
 import { readSavedLogin } from '../auth/credentials/saved-login.ts';
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
-import { hasSavedLogin, temporaryCluster } from '../base/home-shell.ts';
+import { hasSavedLogin } from '../base/home-shell.ts';
 import { DEFAULT_TIMEOUT_MS } from '../client/client.ts';
-import { emitWarning } from '../client/node/cluster-client.ts';
 import {
   type ConnectOptions,
   type Connector,
   connect as connectTo,
 } from '../client/node/connect.ts';
+import { checkCombination, checkConnectOptions } from '../client/node/connect-rules.ts';
 import { ownsDaemon } from '../client/node/local-sockets.ts';
-import { CONNECT_RULES, NO_TOKENS, overriddenOptions } from '../client/node/option-warnings.ts';
-import { readTokens, tokensFromEnv } from '../client/node/token-file.ts';
+import { readTokens as readTokenFile, tokensFromEnv } from '../client/node/token-file.ts';
 import { endpointsFromEnv, hasTokens, loginFromEnv } from '../client/node/token-variables.ts';
-import { checkOptions, oncePerText, withOptionChecks } from '../client/options.ts';
+import { checkValue, type Rule, TEXT, withOptionChecks } from '../client/options.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError, type ErrorCode } from '../base/errors.ts';
 export type * from '../client/node/connect.ts';
-export { readTokens };
+
+/**
+ * Returns the tokens in a private file, one per line. Lines that begin with `#` are comments.
+ * @param path `-` for standard input. A pipe is read once, and later calls return the same tokens.
+ * @throws BAD_CONFIG if the file is missing; LOOSE_PERMISSIONS, TOO_LARGE, DISK_FAILED.
+ */
+export async function readTokens(path: string | undefined): Promise<readonly string[]> {
+  checkValue('readTokens', 'the path', TEXT, path);
+  return readTokenFile(path);
+}
 
 function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: ConnectOptions): boolean {
   if (backend === 'mock') return false;
@@ -35,38 +43,22 @@ function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: Connect
   return loginFromEnv(env) ?? (hasSavedLogin(env) && (endpoints.length > 0 || !ownsDaemon()));
 }
 
-/** Under `bzzz dev --hardened`, such a program would pass its tests with the administrator's rights. */
-function checkIgnoredTokens(env: NodeJS.ProcessEnv): void {
-  if (!temporaryCluster(env) || !hasTokens(env) || loginFromEnv(env)) return;
-  throw new BzzzError('BAD_CONFIG', 'connect() does not read BZZZ_TOKEN or BZZZ_TOKEN_FILE', {
-    why: "it would use the temporary cluster's saved login instead",
-    hint: 'call connect(await fromSettings()), or connect({ login: true }) for the saved login',
-  });
-}
-
 function withSavedLogin(options: ConnectOptions): ConnectOptions {
   const io = { env: process.env, isBackground: true };
-  const login = readSavedLogin(io, options.onTokenWarning);
-  // Only `bzzz dev --hardened` saves a key. Any other login is the user's own choice.
-  if (options.login === undefined && login.credential.type === 'key') checkIgnoredTokens(io.env);
-  return { ...options, login };
+  return { ...options, login: readSavedLogin(io, options.onTokenWarning) };
 }
-
-/** Shared by all clients, because a program may create one for each request. */
-const warnProcess = oncePerText(emitWarning);
 
 /**
  * Creates a client, which connects on first use.
- * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login is; NO_TOKEN if
- * the saved login is required and there is none.
+ * @throws BAD_REQUEST if an option is invalid or would have no effect, or a token in the environment
+ * would go unread; BAD_CONFIG if a login is malformed; NO_TOKEN if the saved login is required and
+ * there is none.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  const warn = typeof options.onWarning === 'function' ? options.onWarning : warnProcess;
-  checkOptions('connect', CONNECT_RULES, options, warn);
+  checkConnectOptions(options);
   const isSaved = usesSavedLogin(options);
-  const resolved = isSaved ? withSavedLogin(options) : options;
-  for (const text of overriddenOptions(options, isSaved, process.env)) warn(`connect(): ${text}`);
-  return withOptionChecks(connectTo(resolved), warn);
+  checkCombination(options, isSaved, process.env);
+  return withOptionChecks(connectTo(isSaved ? withSavedLogin(options) : options));
 }
 
 type Settings = Pick<
@@ -80,6 +72,11 @@ type Settings = Pick<
   | 'connectorRetryAttempts'
 >;
 
+const SETTINGS: Rule = [
+  'the loaded settings, or omitted',
+  (value) => Array.isArray(Object(value).connectorEndpoints),
+];
+
 /**
  * Converts settings to client options: `connect(await fromSettings())`.
  * @param settings defaults to the values from this process's `RUSTLE_...` environment variables and
@@ -89,6 +86,7 @@ type Settings = Pick<
  * LOOSE_PERMISSIONS if other users can read the token file.
  */
 export async function fromSettings(settings?: Settings): Promise<ConnectOptions> {
+  if (settings !== undefined) checkValue('fromSettings', 'the argument', SETTINGS, settings);
   const config = settings ?? (await (await import('../config/load.ts')).loadConfig()).config;
   const backend = backendOf(config);
   if (backend === 'mock' && process.env.NODE_ENV === 'production') {
@@ -97,20 +95,26 @@ export async function fromSettings(settings?: Settings): Promise<ConnectOptions>
       'the client library cannot use the mock backend in production',
       {
         why: 'the mock backend signs with fake keys',
-        hint: 'set RUSTLE_USE_REAL_CONNECTOR=true or RUSTLE_CONNECTOR_BACKEND=hybrid',
+        hint: 'set RUSTLE_USE_REAL_CONNECTOR=true or RUSTLE_CONNECTOR_BACKEND=real',
       },
     );
   }
-  const env = settings === undefined ? process.env : {};
-  const endpoints = endpointsFromEnv(env);
-  const namesTokens = hasTokens(env) || config.connectorTokenFile !== undefined;
-  return {
+  const common = {
     backend,
-    endpoints: endpoints.length > 0 ? endpoints : config.connectorEndpoints,
     // Progress extends the timeout only if the option is unset.
     ...(config.connectorTimeout !== DEFAULT_TIMEOUT_MS && { timeoutMs: config.connectorTimeout }),
     retryAttempts: config.connectorRetryAttempts,
-    tokens: namesTokens ? await tokensFromEnv(env, config.connectorTokenFile) : NO_TOKENS,
+  };
+  // One switch selects the mock, so the other settings can stay as they are for the cluster.
+  if (backend === 'mock') return common;
+  const env = settings === undefined ? process.env : {};
+  const given = endpointsFromEnv(env);
+  const endpoints = given.length > 0 ? given : config.connectorEndpoints;
+  const namesTokens = hasTokens(env) || config.connectorTokenFile !== undefined;
+  return {
+    ...common,
+    ...(endpoints.length > 0 && { endpoints }),
+    ...(namesTokens && { tokens: await tokensFromEnv(env, config.connectorTokenFile) }),
   };
 }
 

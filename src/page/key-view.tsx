@@ -25,6 +25,7 @@ import {
   type Label,
   type NameLookup,
   ownShareProblem,
+  UNVERIFIED,
 } from './labels.ts';
 import { Badge, Card, Properties, Tabs, Time, Title } from './layout.tsx';
 import { href, type Route } from './route.ts';
@@ -71,6 +72,7 @@ export function KeyView({ id, query }: Route): JSX.Element {
       <Title text={key.value?.name ?? id} parents={[{ text: 'Keys', href: href('keys') }]}>
         {row && <Badge {...availabilityLabel(row, new Set())} />}
         {key.value?.status === 'retired' && <Badge tone="bad" text="Retired" />}
+        {!row && key.value?.unverifiedHolders && <Badge {...UNVERIFIED} />}
         {key.value?.ca && (
           <p class="soft">
             This key is an {CA_NAMES[key.value.ca.kind]}.{' '}

@@ -31,11 +31,14 @@ export interface Label {
 
 export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
+export const UNVERIFIED: Label = { tone: 'bad', text: 'Origin unverified' };
+
 /**
  * Describes whether a key can be used.
  * @param offline the hosts that the user assumes to be offline.
  */
 export function availabilityLabel(key: KeyRow, offline: ReadonlySet<string>): Label {
+  if (key.unverified) return UNVERIFIED;
   const available = key.holders.filter((one) => one.state === 'signs' && !offline.has(one.peerId));
   const spare = available.length - key.threshold;
   const text = capitalized(availabilityText({ ...key, spare }));

@@ -44,6 +44,9 @@ const keyRow = z.strictObject({
     .literal(true)
     .optional()
     .meta({ description: 'Set if the key decrypts instead of signing' }),
+  unverified: z.literal(true).optional().meta({
+    description: 'Set if one host could have forged the key before the cluster was hardened',
+  }),
   suite: z.string().optional(),
   policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
   guard: z.strictObject({ approvals: count }).optional(),

@@ -59,6 +59,7 @@ export function overviewProvider(
       roster: rosterOf(node),
       peers: peersOf(node),
       leader: leaderIfAny(node),
+      isUnverified: (keyId) => party.key(keyId).unverifiedHolders !== undefined,
       overdue: new Set(overdue.map(({ keyId }) => keyId)),
       silentMs: (peerId) =>
         silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),

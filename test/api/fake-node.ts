@@ -2,11 +2,13 @@
  * A fake daemon for API and command-line tests. It returns canned responses and records its calls.
  */
 
+import { buffer } from 'node:stream/consumers';
 import type { NodeContext } from '../../src/api/core/context.ts';
 import type { Operations } from '../../src/api/routes.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
+import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { JobView } from '../../src/election/jobs/types.ts';
 import type { ProgramReport } from '../../src/election/placement.ts';
@@ -35,6 +37,7 @@ import type { TokenRequest } from '../../src/schemas/token-schemas.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { type Source, streamOf } from '../../src/ucxl/content.ts';
+import { signedByTestKey } from '../support/sign-response.ts';
 
 export const PEER_A = '12D3KooWGyJpJDvJyEKWZ1mWBBvcVfEAc5K5mWvm1d8dS2nQ7vQb';
 export const PEER_B = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n';
@@ -76,6 +79,13 @@ export const SIGNED: SignResponse = {
   cached: false,
   elapsedMs: 12,
 };
+
+/** A response that a client accepts. */
+export const signed = (message: Uint8Array | string): SignResponse => ({
+  ...SIGNED,
+  ...signedByTestKey(message),
+  address: SIGNED.address,
+});
 
 export const SESSION: SessionResponse = {
   sessionId: 'ef'.repeat(32),
@@ -526,13 +536,21 @@ export function fakeNode(): FakeNode {
       return KEY;
     },
     exportKey: async (name, format) => note('exportKey', [name, format], '-----BEGIN\n'),
-    sign: async (request) => note('sign', [request], SIGNED),
+    sign: async (request) => {
+      const { message } = request;
+      const bytes = message instanceof Uint8Array ? message : await buffer(message);
+      return note('sign', [request], signed(bytes));
+    },
     encrypt: (key, message) =>
       note('encrypt', [key, message], { ciphertext: Uint8Array.of(1), key: DECRYPTED.key }),
     decrypt: async (request) => note('decrypt', [request], DECRYPTED),
     unwrapFileKey: async (recipient, stanzas) => note('unwrap', [recipient, stanzas], DECRYPTED),
     verify: (key, message, signature) =>
-      note('verify', [key, message, signature], signature[0] === 0x11),
+      note(
+        'verify',
+        [key, message, signature],
+        signature[0] === 0x11 || toHex(signature) === signed(message).signature,
+      ),
     enrollments: () => [ENROLLMENT],
     enroll: async (token) => note('enroll', [token], JOINED),
     sessions: {

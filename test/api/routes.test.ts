@@ -18,6 +18,7 @@ import {
   PEER_B,
   SESSION,
   SIGNED,
+  signed,
   TERMS,
 } from './fake-node.ts';
 import { Harness, type HttpResponse } from './harness.ts';
@@ -890,7 +891,7 @@ it("returns the node's results unchanged", async () => {
   expect((await h.get('/v1/keys/release')).json).toEqual(KEY);
   expect((await h.get('/v1/sessions/efef')).json).toEqual(SESSION);
   expect((await h.get('/v1/sessions/gatherings')).json).toEqual([ENROLLMENT]);
-  expect((await h.call('POST', '/v1/sign', { key: 'k', message: '' })).json).toEqual(SIGNED);
+  expect((await h.call('POST', '/v1/sign', { key: 'k', message: '' })).json).toEqual(signed(''));
   expect((await h.get('/v1/leader')).json).toEqual(LEADER);
   expect((await h.get('/v1/leader/history')).json).toEqual(TERMS);
   expect((await h.get('/v1/jobs')).json).toEqual([JOB]);

@@ -41,7 +41,7 @@ it('selects the token by the documented precedence', async () => {
   const local = { BZZZ_DATA_DIR: h.dir };
   expect([
     await works('key ls', { BZZZ_TOKEN: `# attic\r\n${good}\r` }),
-    await works('key ls', { BZZZ_TOKEN: '', BZZZ_TOKEN_FILE: '~/good' }),
+    await works('key ls', { BZZZ_TOKEN_FILE: '~/good' }),
     await works('key ls', { BZZZ_TOKEN: good, BZZZ_TOKEN_FILE: file('revoked') }),
     await works('key ls', { BZZZ_TOKEN_FILE: file('good'), RUSTLE_TOKEN_FILE: file('revoked') }),
     await works(`key ls --token-file ${file('good')}`, { BZZZ_TOKEN: revoked }),

@@ -135,7 +135,7 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
   it('is busy for the client library, also after it has fallen back', async () => {
     const outbox = join(host.dir, 'outbox');
     const endpoints = [host.socket, join(host.dir, 'other', 'absent.sock')];
-    const bzzz = connect({ endpoints, retryAttempts: 0, outbox });
+    const bzzz = connect({ backend: 'hybrid', endpoints, retryAttempts: 0, outbox });
     onTestFinished(() => bzzz.close());
     for (let i = 0; i < 4; i++) {
       await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({

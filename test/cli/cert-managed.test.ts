@@ -23,6 +23,7 @@ import { decodeLeaf, fileUpdater } from '../../src/ca/x509/renewal.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
 import { testCa, testCsr } from '../ca/support.ts';
 import { type FakeHost, fakeCluster, loginText } from '../client/login-hosts.ts';
+import { signedFields } from '../support/sign-response.ts';
 import { inProcess } from './harness.ts';
 
 const ca = testCa({ url: 'https://ca.lab:4750' });
@@ -32,6 +33,7 @@ const VIEW = {
   keyId: key.keyId,
   suite: key.suite,
   publicKey: toHex(key.groupKey),
+  purpose: '',
   threshold: 2,
   parties: key.parties,
   ca: caToJson(key.ca),
@@ -70,7 +72,7 @@ function serve(
         !format.x509.ownMessage(message, undefined, Date.now()) &&
         format.leafProblem(message, 'ada');
       if (problem) throw new BzzzError('REFUSED_BY_POLICY', problem);
-      return { signature: toHex(ca.sign(message)) };
+      return signedFields(view, message, ca.sign(message));
     };
   }
 }

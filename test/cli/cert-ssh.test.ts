@@ -1,4 +1,5 @@
 /** `cert ssh` with OpenSSH's agent, against fake hosts that sign with a local key. */
+
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { user } from '../access/support.ts';
 import { keygen, localCa, scratch } from '../ca/ssh/support.ts';
 import { fakeCluster, loginText } from '../client/login-hosts.ts';
+import { signedFields } from '../support/sign-response.ts';
 import { lacksSsh } from '../support/sshd.ts';
 import { inProcess } from './harness.ts';
 
@@ -22,6 +24,7 @@ async function setUp(ca = localCa()) {
     keyId: 'ab'.repeat(32),
     suite: ca.suite,
     publicKey: toHex(ca.groupKey),
+    purpose: '',
     parties: [],
     ca: { kind: 'ssh' },
     allow: ['ssh-cert:principal=deploy,principal=root,max=8h'],
@@ -30,7 +33,7 @@ async function setUp(ca = localCa()) {
     host.keys = [['staff', key.keyId as KeyId]];
     host.users = [user('ada', { allow: [['staff', 'ssh-cert:principal=deploy,max=1h']] })];
     host.serve = ({ path, body }) =>
-      path === '/v1/sign' ? { signature: toHex(ca.sign(body)) } : key;
+      path === '/v1/sign' ? signedFields(key, body, ca.sign(body)) : key;
   }
   const env = { HOME: home, BZZZ_TOKEN: loginText(link), SSH_AUTH_SOCK: file('agent') };
   return {
@@ -254,7 +257,7 @@ describe.skipIf(lacksSsh())('cert ssh', () => {
     const result = await issue('--public-key', '-');
     expect(result).toMatchObject({
       stdout: '',
-      stderr: expect.stringContaining('invalid signature'),
+      stderr: expect.stringContaining('false signature'),
     });
   });
 });

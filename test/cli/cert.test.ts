@@ -2,6 +2,7 @@
  * `cert` and `sign --format jws` with input files from OpenSSL. The fake daemon signs with a whole
  * key, after checking the message against the key's rules as a holder does.
  */
+
 import { spawnSync } from 'node:child_process';
 import { createPrivateKey, sign, X509Certificate } from 'node:crypto';
 import {
@@ -28,6 +29,7 @@ import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { lacks } from '../support/programs.ts';
 import { rustlsVerdict } from '../support/rustls.ts';
+import { signedFields } from '../support/sign-response.ts';
 import { FakeFileStore } from './fake-file-store.ts';
 import { inProcess, type Ran } from './harness.ts';
 
@@ -141,7 +143,10 @@ beforeAll(async () => {
     await interfere?.();
     const hash = key.suite === 'ed25519' ? null : 'sha256';
     const signature = sign(hash, message, { key: privateKey, dsaEncoding: 'ieee-p1363' });
-    return { ...SIGNED, signature: signature.toString('hex') };
+    return {
+      ...SIGNED,
+      ...signedFields({ ...key, publicKey: key.groupKey.toString('hex') }, message, signature),
+    };
   });
 });
 afterAll(() => h.stop());
@@ -360,8 +365,8 @@ describe.skipIf(lacks('openssl'))('cert', () => {
 
     it('explains what is wrong with a request', async () => {
       const pem = read('csr');
-      await fails('contains PRIVATE KEY', `${ISSUE} --csr @leaf.key`);
-      await fails('contains CERTIFICATE', `${ISSUE} --csr @p256.crt`);
+      await fails('contains PRIVATE KEY', ISSUE.replace('@csr', '@leaf.key'));
+      await fails('contains CERTIFICATE', ISSUE.replace('@csr', '@p256.crt'));
       for (const [text, error] of [
         ['', 'an empty file'],
         [pem.slice(0, 200), 'corrupt or truncated'],
@@ -379,8 +384,8 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
 
     it('checks the CA certificate', async () => {
-      await fails('certifies a different key', `${ISSUE} --ca ed`);
-      await fails(/not found[\s\S]*--ca-cert/, `${ISSUE} --ca-cert @missing`);
+      await fails('certifies a different key', ISSUE.replace('--ca p256', '--ca ed'));
+      await fails(/not found[\s\S]*--ca-cert/, ISSUE.replace('@p256.crt', '@missing'));
       await succeeds('cert ca p256 --subject Lab --days 10 --out @p256.crt');
       await fails(/expire after its CA[\s\S]*--days 9/, ISSUE);
     });
@@ -401,7 +406,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       await succeeds(`cert request ${key} --subject Issuing --out @own.csr`);
       const signOwn =
         'x509 -req -in own.csr -CA middle.crt -CAkey middle.key -days 99 -out own.crt';
-      const issue = `${ISSUE} --ca ${key} --ca-cert @own.crt --out @leaf.crt`;
+      const issue = ISSUE.replace(CA, `--ca ${key} --ca-cert @own.crt --out @leaf.crt`);
       openssl(signOwn);
       await fails('lack CA:TRUE', issue);
       openssl(`${signOwn} -copy_extensions copy`);
@@ -594,7 +599,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
 
     it('rejects the root, and a certificate from another CA with the same name', async () => {
       await succeeds('cert ca ed --subject Lab --out @ed.crt');
-      await succeeds(`${ISSUE} --ca ed --ca-cert @ed.crt --out @other.crt`);
+      await succeeds(ISSUE.replace(CA, '--ca ed --ca-cert @ed.crt --out @other.crt'));
       await fails('no certificate issued by key p256', `${REVOKE} @other.crt`);
       await fails('no certificate issued by key p256', `${REVOKE} @p256.crt`);
     });

@@ -18,6 +18,7 @@ import {
   PEER_B,
   SESSION,
   SIGNED,
+  signed,
 } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { bzzz, inProcess, type Ran, start } from './harness.ts';
@@ -474,10 +475,10 @@ describe('sign and verify', () => {
 
   it('--out writes the raw bytes, regardless of the output format', async () => {
     const out = join(h.dir, 'sig');
-    expect(await json(['sign', 'release', '--message', 'x', '--out', out])).toEqual(SIGNED);
-    expect((await readFile(out)).toString('hex')).toBe(SIGNED.signature);
+    expect(await json(['sign', 'release', '--message', 'x', '--out', out])).toEqual(signed('x'));
+    expect((await readFile(out)).toString('hex')).toBe(signed('x').signature);
     const human = await run(['sign', 'release', '--message', 'x', '--out', out]);
-    expect(human.stdout).toMatch(new RegExp(`^signature +${SIGNED.signature}$`, 'm'));
+    expect(human.stdout).toMatch(new RegExp(`^signature +${signed('x').signature}$`, 'm'));
     const nowhere = await run(['sign', 'release', '--message', 'x', '--out', '/nowhere/x']);
     expect(nowhere.code).toBe(1);
   });
@@ -485,9 +486,9 @@ describe('sign and verify', () => {
   it('sign 128 MiB, and refuse one byte more with the advice to sign a digest', async () => {
     const file = join(h.dir, 'big');
     await writeFile(file, new Uint8Array(LIMITS.signMessageBytes));
-    expect(await json(['sign', 'release', '--file', file])).toEqual(SIGNED);
+    expect(await json(['sign', 'release', '--file', file])).toEqual(signed(await readFile(file)));
     await writeFile(file, new Uint8Array(LIMITS.signMessageBytes + 1));
-    expect(await json(['sign', 'release', '--file', file])).toEqual(SIGNED);
+    expect(await json(['sign', 'release', '--file', file])).toEqual(signed(await readFile(file)));
     await truncate(file, LIMITS.largeMessageBytes + 1);
     const ran = await run(['sign', 'release', '--file', file]);
     expect(ran.code).toBe(2);
@@ -715,7 +716,7 @@ describe('human-readable output', () => {
     ];
     const slow = async () => {
       await new Promise((resolve) => setTimeout(resolve, 1_000));
-      return SIGNED;
+      return signed('x');
     };
     await withService('sign', slow, async () => {
       const list = () => [...others, own];

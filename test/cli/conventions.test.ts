@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
-import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
+import { JOB, KEY, PEER_A, PEER_B, SESSION, signed } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran } from './harness.ts';
 
@@ -255,7 +255,7 @@ describe('--out', () => {
     expect((await sign(path, { terminal: true, input: '\n' })).code).toBe(2);
     expect(await readFile(path, 'utf8')).toBe('what was to be signed');
     expect((await sign(path, { terminal: true, input: 'app.tar.gz\n' })).code).toBe(0);
-    expect((await readFile(path)).toString('hex')).toBe(SIGNED.signature);
+    expect((await readFile(path)).toString('hex')).toBe(signed('a').signature);
   });
 
   it('replaces a signature without asking, but no other file in a script', async () => {
@@ -338,7 +338,7 @@ describe('jobs', () => {
 
 describe('--quiet prints the bare result', () => {
   it.each<readonly [readonly string[], string]>([
-    [['sign', 'release', '--message', 'a'], SIGNED.signature],
+    [['sign', 'release', '--message', 'a'], signed('a').signature],
     [['key', 'create', 'release', '--threshold', '2', '--parties', '2'], KEY.keyId],
     [['key', 'ls'], KEY.keyId],
     [['key', 'export', 'release'], '-----BEGIN'],

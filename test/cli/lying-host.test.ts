@@ -19,6 +19,7 @@ import { connect } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { admin, firstList, keyOf } from '../access/support.ts';
 import { FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
+import { signedByTestKey, TEST_PUBLIC_KEY } from '../support/sign-response.ts';
 import { inProcess } from './harness.ts';
 
 const ESCAPE = '\u001b[2J';
@@ -54,8 +55,11 @@ it("does not sign a host's bytes in a minisign comment", async () => {
   const { hosts, bzzz } = await setUp();
   serve(hosts, { 'keys/k': KEY, sign: { signature: '61'.repeat(64) } });
   const { stderr } = await bzzz('sign k --format minisign --message v1');
-  expect(hosts.flatMap((host) => host.requests('/v1/sign'))).toHaveLength(1);
-  expect(stderr).toContain('invalid signature');
+  const messages = hosts.flatMap((host) =>
+    host.requests('/v1/sign').map((one) => one.fields.message),
+  );
+  expect(new Set(messages).size).toBe(1);
+  expect(stderr).toContain('false signature');
 });
 
 it('writes no certificate with an invalid signature', async () => {
@@ -63,7 +67,7 @@ it('writes no certificate with an invalid signature', async () => {
   serve(hosts, { 'keys/k': KEY, sign: { signature: '61'.repeat(64) } });
   const { stderr } = await bzzz('cert ca k --subject CN=lab --out ~/ca.crt');
   expect(existsSync(join(home, 'ca.crt'))).toBe(false);
-  expect(stderr).toContain('invalid signature');
+  expect(stderr).toContain('false signature');
 });
 
 describe('facts about a key', () => {
@@ -350,7 +354,8 @@ describe('the terminal', () => {
   it('gets no control characters from decisions', async () => {
     const { hosts, bzzz } = await setUp();
     const decisions = [{ state: ESCAPE, by: 'x', peerId: ESCAPE }];
-    serve(hosts, { 'keys/k': KEY, sign: { signature: '00', decisions } });
+    const key = { ...KEY, suite: 'ed25519', publicKey: TEST_PUBLIC_KEY, purpose: '' } as const;
+    serve(hosts, { 'keys/k': key, sign: { ...signedByTestKey('m', key), decisions } });
     const { stderr } = await bzzz('sign k --message m -q');
     expect(stderr).toContain('\\u001b[2J by x on \\u001b[2J');
   });

@@ -26,7 +26,7 @@ it('lists, retries and drops the writes that a program queued', async () => {
   expect((await queue('ls')).stdout).toBe('no queued writes\n');
 
   await daemon.start();
-  const program = connect({ endpoints: [url], onWarning: () => undefined });
+  const program = connect({ endpoints: [url] });
   await program.put(PAGE, 'stale', { ifVersion: 7, optimistic: true });
   await program.settled();
   await program.close();

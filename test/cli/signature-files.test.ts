@@ -2,6 +2,7 @@
  * `sign --format` and `verify --key`: output files, overwrite protection and accepted input
  * formats.
  */
+
 import { generateKeyPairSync, sign, verify } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -20,6 +21,7 @@ import { minisignKeyText } from '../../src/formats/files/minisign.ts';
 import { FILE_FORMATS } from '../../src/formats/files/types.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
+import { signedFields } from '../support/sign-response.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 const { publicKey, privateKey } = generateKeyPairSync('ed25519');
@@ -34,7 +36,7 @@ beforeAll(async () => {
   h.node.set('verify', (_, message, signature) => verify(null, message, publicKey, signature));
   h.node.set('sign', async ({ message }) => {
     if (!(message instanceof Uint8Array)) throw new Error('the message is too long for this test');
-    return { ...SIGNED, signature: sign(null, message, privateKey).toString('hex') };
+    return { ...SIGNED, ...signedFields(key, message, sign(null, message, privateKey)) };
   });
 });
 afterAll(() => h.stop());

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { retryAcrossRestarts } from '../../src/cli/commands/signing/session-progress.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
+import { type FakeNode, KEY, PEER_B, SESSION, signed } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
 
@@ -42,7 +42,7 @@ describe('a command that takes longer than a second', () => {
   const parties = [{ peerId: PEER_B, index: 2, role: 'persistent' as const, state: 'invited' }];
 
   it.each([
-    ['sign', SIGNED, ['sign', 'release', '--message', 'x'], { kind: 'sign' }],
+    ['sign', signed('x'), ['sign', 'release', '--message', 'x'], { kind: 'sign' }],
     ['createKey', KEY, ['key', 'create', 'release', '--threshold', '2'], { kind: 'keygen' }],
     ['changeKey', KEY, ['key', 'refresh', 'release'], { kind: 'reshare', refresh: true }],
   ] as const)(

@@ -19,7 +19,7 @@ import { dial } from '../../src/client/node/dial.ts';
 import { type Endpoint, readEndpoints } from '../../src/client/node/endpoints.ts';
 import { raceAttempts } from '../../src/client/node/happy-eyeballs.ts';
 import type { Connector } from '../../src/client/types.ts';
-import { SIGNED } from '../api/fake-node.ts';
+import { signed } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 import { testClock } from '../support/world.ts';
@@ -254,9 +254,9 @@ describe('several hosts, of which most are silent', () => {
     });
     for (let i = 0; i < 3; i++) {
       expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
-      expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000 })).toEqual(SIGNED);
+      expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000 })).toEqual(signed('hello'));
       expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000, fresh: true })).toEqual(
-        SIGNED,
+        signed('hello'),
       );
     }
     await vi.waitFor(() => expect(bzzz.health().status).toBe('degraded'), 10_000);

@@ -8,6 +8,7 @@ import type { WatchEvent } from '../../src/client/types.ts';
 import { clientFixture } from './support.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:page/a.md';
+const HYBRID = { backend: 'hybrid' } as const;
 const LAB = 'ucxl://any:any@lab:page/**';
 const codeOf = (work: Promise<unknown>): Promise<string> =>
   work.then(
@@ -17,7 +18,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 
 describe('with two hosts, the client', () => {
   it('balances calls, and no signature fails when one host dies', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     const [first, second] = hosts as [(typeof hosts)[0], (typeof hosts)[0]];
     const signed = Array.from({ length: 200 }, async (_, i) => {
       if (i === 100) first.mode = 'lossy';
@@ -30,7 +31,7 @@ describe('with two hosts, the client', () => {
   });
 
   it('does not repeat a mutating call whose response is lost', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     for (const host of hosts) host.mode = 'lossy';
     expect(await codeOf(during(bzzz.call('POST /v1/leader/step-down')))).toBe('DAEMON_UNREACHABLE');
     expect(hosts.flatMap(({ requests: asked }) => asked)).toEqual(['POST /v1/leader/step-down']);
@@ -38,7 +39,7 @@ describe('with two hosts, the client', () => {
   });
 
   it('finds the host from which the key accepts requests', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     const refusal = { details: { rule: 'requester' } };
     const [first] = hosts;
     if (first)
@@ -48,7 +49,7 @@ describe('with two hosts, the client', () => {
   });
 
   it('abandons a host that hangs, even in the middle of signing', async () => {
-    const { bzzz, hosts, during, clock } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during, clock } = clientFixture(2);
     if (hosts[0]) hosts[0].mode = 'unresponsive';
     await during(bzzz.sign('release', 'hello'));
     expect(clock.now()).toBeLessThan(12_000);
@@ -58,7 +59,7 @@ describe('with two hosts, the client', () => {
 
 describe('a reader', () => {
   it('never goes back to an older version', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     const old = clientFixture(1).hosts[0];
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.put(PAGE, 'two'));
@@ -75,7 +76,7 @@ describe('a reader', () => {
   });
 
   it('waits until its timeout for a lagging host to catch up', async () => {
-    const { bzzz, hosts, during, clock } = clientFixture(1, { backend: 'real' });
+    const { bzzz, hosts, during, clock } = clientFixture(1);
     const [host = expect.unreachable()] = hosts;
     await during(bzzz.put(PAGE, 'one'));
     const lagFor = (ms: number): void => {
@@ -100,7 +101,7 @@ describe('a reader', () => {
 describe("a reader that has seen another program's deletion", () => {
   /** The program has read version 1, and version 2 is the deletion. */
   async function removed() {
-    const made = clientFixture(1);
+    const made = clientFixture(1, HYBRID);
     const [host = expect.unreachable()] = made.hosts;
     await made.during(made.bzzz.put(PAGE, 'one'));
     await made.during(made.bzzz.get(PAGE));
@@ -148,7 +149,7 @@ describe("a reader that has seen another program's deletion", () => {
 
 describe('a write', () => {
   it('is applied once even if its responses are lost', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     if (hosts[0]) hosts[0].mode = 'lossy';
     for (let i = 1; i <= 10; i++) {
       expect(await during(bzzz.put(PAGE, `text ${i}`))).toMatchObject({
@@ -160,7 +161,7 @@ describe('a write', () => {
   });
 
   it('sends the previous version number, because the next host may lack that version', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     const known: (string | null)[] = [];
     for (const host of hosts) {
       host.injectError = ({ path }) => {
@@ -174,7 +175,7 @@ describe('a write', () => {
   });
 
   it('that is rejected is not retried on another host', async () => {
-    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2);
     expect(await codeOf(during(bzzz.put(PAGE, 'x', { ifVersion: 3 })))).toBe('CONFLICT');
     expect(hosts.flatMap(({ requests: asked }) => asked)).toHaveLength(1);
     await bzzz.close();
@@ -202,7 +203,7 @@ function follow(bzzz: ReturnType<typeof clientFixture>['bzzz'], pattern = LAB) {
 
 describe('without any daemon', () => {
   it('200 writes over a minute are queued, and arrive in order when a daemon returns', async () => {
-    const { bzzz, hosts, during, advance: pass, clock } = clientFixture(2);
+    const { bzzz, hosts, during, advance: pass, clock } = clientFixture(2, HYBRID);
     const watch = follow(bzzz);
     await pass(50);
     for (const host of hosts) host.mode = 'down';
@@ -231,7 +232,7 @@ describe('without any daemon', () => {
   });
 
   it('cached content and signatures are returned, and none is fabricated', async () => {
-    const { bzzz, hosts, during, clock } = clientFixture(2);
+    const { bzzz, hosts, during, clock } = clientFixture(2, HYBRID);
     await during(bzzz.put(PAGE, 'text'));
     await during(bzzz.get(PAGE));
     const signed = await during(bzzz.sign('release', 'known'));
@@ -255,7 +256,7 @@ describe('without any daemon', () => {
 
 describe('while hosts are unresponsive', () => {
   it('a program reads its own latest write, and nothing that it deleted', async () => {
-    const { bzzz, hosts, during, advance: pass } = clientFixture(1);
+    const { bzzz, hosts, during, advance: pass } = clientFixture(1, HYBRID);
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.get(PAGE));
     await during(bzzz.put(PAGE, 'two'));
@@ -283,7 +284,7 @@ describe('while hosts are unresponsive', () => {
 });
 
 it('a host that rejects the token does not trigger the fallback', async () => {
-  const { bzzz, hosts, during } = clientFixture(1);
+  const { bzzz, hosts, during } = clientFixture(1, HYBRID);
   for (const host of hosts)
     host.injectError = () => new BzzzError('NO_TOKEN', 'the token has expired or was revoked');
   for (let i = 0; i < 5; i++) expect(await codeOf(during(bzzz.put(PAGE, 'x')))).toBe('NO_TOKEN');
@@ -292,7 +293,7 @@ it('a host that rejects the token does not trigger the fallback', async () => {
 });
 
 it('`close` aborts all running calls', async () => {
-  const { bzzz, hosts, during, advance: pass } = clientFixture(1);
+  const { bzzz, hosts, during, advance: pass } = clientFixture(1, HYBRID);
   await during(bzzz.put(PAGE, 'text'));
   const watch = follow(bzzz);
   await pass(100);
@@ -307,20 +308,20 @@ it('`close` aborts all running calls', async () => {
 describe('an optimistic write', () => {
   it('to `self` is delivered before the next write there, even one from a later program', async () => {
     const own = 'ucxl://self:notes@lab:page/own';
-    const first = clientFixture(1);
+    const first = clientFixture(1, HYBRID);
     await first.during(first.bzzz.put(own, 'zero'));
     for (const host of first.hosts) host.mode = 'down';
     await first.during(first.bzzz.put(own, 'one', { optimistic: true }));
     expect((await first.during(first.bzzz.get(own))).text()).toBe('one');
     await first.bzzz.close();
-    const { bzzz, during } = clientFixture(1, {}, first.store);
-    expect(await during(bzzz.put(own, 'two'))).toMatchObject({ version: 2 });
+    const { bzzz, during } = clientFixture(1, {}, first.store, first.daemon);
+    expect(await during(bzzz.put(own, 'two'))).toMatchObject({ version: 3 });
     expect((await during(bzzz.get(own))).text()).toBe('two');
     await bzzz.close();
   });
 
   it('that is rejected is rolled back and reported to watchers, and later writes continue', async () => {
-    const { bzzz, hosts, during, advance: pass } = clientFixture(1);
+    const { bzzz, hosts, during, advance: pass } = clientFixture(1, HYBRID);
     const watch = follow(bzzz);
     await during(bzzz.put(PAGE, 'agreed'));
     if (hosts[0]) hosts[0].mode = 'down';
@@ -346,7 +347,7 @@ describe('an optimistic write', () => {
   });
 
   it('to `self` goes only to the host that it is meant for', async () => {
-    const { bzzz, hosts, during } = clientFixture(2);
+    const { bzzz, hosts, during } = clientFixture(2, HYBRID);
     const own = await during(bzzz.put('ucxl://self:notes@lab:page/own', 'x', { optimistic: true }));
     expect(own.address).toMatch(/^ucxl:\/\/n-[a-z2-7]{32}:notes@lab:page\/own$/);
     await during(bzzz.settled());
@@ -364,7 +365,7 @@ describe('an optimistic write', () => {
 });
 
 it('a watcher gets each event once across a failover', async () => {
-  const { bzzz, hosts, during, advance: pass } = clientFixture(2);
+  const { bzzz, hosts, during, advance: pass } = clientFixture(2, HYBRID);
   await during(bzzz.put('ucxl://shared:notes@lab:page/before', 'old'));
   const watch = follow(bzzz);
   await pass(100);

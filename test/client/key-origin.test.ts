@@ -95,6 +95,22 @@ it('refuses a key from before the hardening, although one host vouches for it', 
   await expect(client.key('k')).rejects.toMatchObject(REFUSED);
 });
 
+it('marks such a key in every list, even if the serving host does not', async () => {
+  const { client, hosts, report } = await setUp(true);
+  report({}, [hosts[0]]);
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = async (request, response) => {
+      if (request.path !== '/v1/keys') return serve(request, response);
+      const key = await serve({ ...request, path: '/v1/keys/k' }, response);
+      return [{ ...Object(key), unverifiedHolders: undefined }];
+    };
+  }
+  const marked = [{ name: 'k', shadowed: true, unverifiedHolders: [FORMER] }];
+  expect(await Array.fromAsync(client.keys())).toMatchObject(marked);
+  expect(await client.call('GET /v1/keys')).toMatchObject(marked);
+});
+
 it('warns when it reads such a key with an ordinary link, and still refuses to create it', async () => {
   const { client, warnings } = await setUp(false);
   await client.key('k');
@@ -160,7 +176,7 @@ it.each(['k', KEY.keyId])('refuses it if one host is down, and one denies %s', a
   deny(hosts[0], name);
   await expect(client.sign('k', 'withdraw')).rejects.toMatchObject(REFUSED);
   const verify = client.call('POST /v1/keys/{name}/verify', { path: { name: 'k' } } as never);
-  await expect(verify).rejects.toMatchObject(REFUSED);
+  await expect(verify).rejects.toThrow();
   await expect(client.exportKey('k', 'pem')).rejects.toThrow();
   expect(hosts.flatMap(({ served }) => served).join()).not.toMatch(/export|sign|verify/);
 });

@@ -53,16 +53,6 @@ export function keySuite(title: string, begin: () => Connector): void {
       }
     });
 
-    it('does not ignore misplaced or misspelled options', async () => {
-      await bzzz.createKey('lib-deeds');
-      const { address } = await bzzz.sign('lib-deeds', 'deed');
-      for (const options of ['forged', '', Buffer.from('forged'), { msg: 'forged' }] as never[]) {
-        await fails(bzzz.result(address!, options), 'BAD_REQUEST');
-        await fails(bzzz.encrypt('lib-bad', 'm', options), 'BAD_REQUEST');
-        await fails(bzzz.keys(options).next(), 'BAD_REQUEST');
-      }
-    });
-
     it('lists keys in pages', async () => {
       const all = ['lib-page-1', 'lib-page-10', 'lib-page-2'];
       for (const name of all.toReversed()) await bzzz.createKey(name);

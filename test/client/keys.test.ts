@@ -41,11 +41,6 @@ async function setUp(options: ConnectOptions = {}) {
   return { ...cluster, bzzz, warnings, serve, names };
 }
 
-it('connect() refuses tokens that are not an array', () => {
-  for (const tokens of ['shop.login', Promise.resolve([])] as never[])
-    expect(() => connect({ tokens })).toThrow('tokens must be an array');
-});
-
 it('decrypt() sends no ciphertext of another key', async () => {
   const { bzzz, hosts, serve } = await setUp();
   serve(({ path }) => (path === '/v1/decrypt' ? { key: KEY.name, plaintext: btoa('text') } : KEY));

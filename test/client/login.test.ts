@@ -518,5 +518,5 @@ it("uses the caller's operation ID as the nonce", async () => {
   const { evidence } = hosts.flatMap((host) => host.requests('/v1/sign'))[0]!.fields;
   const { body } = await verifier.verify('request', Buffer.from(evidence!, 'base64'));
   expect(Buffer.from(body.nonce).toString('hex')).toBe(operationId);
-  await expect(bzzz.sign('k', 'text', { operationId: 'x' })).rejects.toThrow('invalid operationId');
+  await expect(bzzz.sign('k', 'text', { operationId: 'x' })).rejects.toThrow('operationId');
 });

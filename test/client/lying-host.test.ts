@@ -315,17 +315,16 @@ describe('with one other host', () => {
   });
 });
 
-it('warns about an unconfirmed read in the library, and refuses an export or an encryption', async () => {
+it('the library accepts no key that only one witness reports', async () => {
   const { a, b, c, key, library } = await setUp();
   b.mode = c.mode = 'down';
-  a.serve = () => key;
-  const warnings: string[] = [];
-  const client = library({ onWarning: (text) => warnings.push(text) });
+  a.serve = ({ path }) => (path === '/v1/keys' ? [key] : key);
+  const client = library();
   const input = { path: { name: 'k' } };
-  expect(await client.call('GET /v1/keys/{name}', input)).toMatchObject({ name: 'k' });
-  expect(warnings).toEqual([expect.stringContaining('confirm the response of a')]);
   for (const refused of [
-    () => library({ requireQuorum: true }).call('GET /v1/keys/{name}', input),
+    () => client.call('GET /v1/keys/{name}', input),
+    () => client.call('GET /v1/keys'),
+    () => library({ requireQuorum: true }).sign('k', 'message'),
     () => client.key('k'),
     () => client.verify('k', 'message', new Uint8Array(64)),
     () => client.call('GET /v1/keys/{name}/export', input),

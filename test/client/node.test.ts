@@ -12,7 +12,7 @@ import { formatToken } from '../../src/base/token-text.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import type { Connector } from '../../src/client/types.ts';
-import { SIGNED } from '../api/fake-node.ts';
+import { signed } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 
@@ -48,7 +48,8 @@ async function tokenFor(name: string, ...ports: readonly number[]): Promise<stri
 describe('a daemon is reached', () => {
   it('over its socket, with a kept-alive connection', async () => {
     const bzzz = connectWith({ endpoints: [join(daemon.dir, 'control.sock')] });
-    for (let i = 0; i < 3; i++) expect(await bzzz.sign('release', 'hello')).toEqual(SIGNED);
+    for (let i = 0; i < 3; i++)
+      expect(await bzzz.sign('release', 'hello')).toEqual(signed('hello'));
     const missing = connectWith({ endpoints: [`unix:${daemon.dir}/missing.sock`] });
     await expect(missing.call('GET /v1/status')).rejects.toMatchObject({
       code: 'DAEMON_UNREACHABLE',
@@ -63,7 +64,7 @@ describe('a daemon is reached', () => {
     const notes: unknown[] = [];
     daemon.node.set('sign', async ({ meta }) => {
       notes.push(meta);
-      return SIGNED;
+      return signed('hello');
     });
     const meta = 'a&b=c + 100% é';
     await bzzz.sign('release', 'hello', { meta });
@@ -146,7 +147,9 @@ describe('an impostor', () => {
 
   it('at one address does not prevent reaching the real host at another', async () => {
     const token = await tokenFor('beside', port, daemon.port);
-    expect(await connectWith({ tokens: [token] }).sign('release', 'hello')).toEqual(SIGNED);
+    expect(await connectWith({ tokens: [token] }).sign('release', 'hello')).toEqual(
+      signed('hello'),
+    );
     expect(Buffer.concat(received).toString()).toBe('');
   });
 });

@@ -3,11 +3,10 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
-import { connect } from '../../src/client/node/connect.ts';
 import { Outbox } from '../../src/client/outbox.ts';
 import { testClock } from '../support/world.ts';
 import { fakeBrowser } from './fake-browser.ts';
-import { clientFixture } from './support.ts';
+import { type ClientFixture, clientFixture, type Mode } from './support.ts';
 
 it('two programs deliver their combined writes in order, each once', async () => {
   const clock = testClock();
@@ -23,7 +22,7 @@ it('two programs deliver their combined writes in order, each once', async () =>
       tokens: [],
       send: async ({ address }) => {
         if (isDown) throw new BzzzError('DAEMON_UNREACHABLE', 'cannot connect to h1');
-        sent.push(address);
+        return sent.push(address);
       },
       onRefused: () => undefined,
     });
@@ -37,7 +36,7 @@ it('two programs deliver their combined writes in order, each once', async () =>
   const addresses = Array.from({ length: 8 }, (_, i) => `ucxl://shared:a@b:c/${i}`);
   for (const [i, address] of addresses.entries()) {
     const request = { action: 'put', address, request: String(i) } as const;
-    await programs[i % 2]?.add(request, new Uint8Array([i]));
+    await programs[i % 2]?.add(request, new Uint8Array([i]), async () => 0);
     await pass(300);
   }
   isDown = false;
@@ -49,13 +48,14 @@ it('two programs deliver their combined writes in order, each once', async () =>
 });
 
 const PAGE = 'ucxl://shared:notes@lab:t/page';
+const HYBRID = { backend: 'hybrid' } as const;
 
 it('a queued write stays until it has reached its ack, also in the next program', async () => {
-  const first = clientFixture(1);
+  const first = clientFixture(1, HYBRID);
   for (const host of first.hosts) host.mode = 'down';
-  await first.during(first.bzzz.put(PAGE, 'x', { ack: 'quorum' }));
+  await first.during(first.bzzz.put(PAGE, 'x'));
   await first.during(first.bzzz.rm(PAGE, { ack: 'local' }));
-  await first.during(first.bzzz.put(PAGE, 'y'));
+  await first.during(first.bzzz.put(PAGE, 'y', { ack: 'one' }));
   await first.during(first.bzzz.close());
 
   const { bzzz, hosts, during, advance } = clientFixture(1, {}, first.store);
@@ -76,21 +76,119 @@ it('a queued write stays until it has reached its ack, also in the next program'
   expect([...levels]).toEqual(['quorum', 'local', 'one']);
 });
 
-it('queuing a conditional write warns', async () => {
-  const warnings: string[] = [];
-  const bzzz = connect({ backend: 'mock', onWarning: (text) => warnings.push(text) });
-  await bzzz.put(PAGE, 'written', { ifVersion: 0 });
-  expect(await bzzz.put(PAGE, 'plain', { optimistic: true })).not.toHaveProperty('warnings');
-  expect(warnings).toEqual([]);
-  const queued = await bzzz.rm(PAGE, { ifVersion: 2, optimistic: true });
-  expect(warnings).toEqual([expect.stringContaining('CONFLICT')]);
-  expect(queued).toMatchObject({ queued: true, warnings });
-  await bzzz.close();
+const setMode = ({ hosts }: ClientFixture, mode: Mode): void => {
+  for (const host of hosts) host.mode = mode;
+};
 
-  const offline = clientFixture(1);
-  for (const host of offline.hosts) host.mode = 'down';
-  expect(await offline.during(offline.bzzz.put(PAGE, 'x', { ifVersion: 0 }))).toMatchObject({
-    queued: true,
-    warnings,
+/** Returns a client, and another program that uses the same daemon. */
+function twoPrograms(options = {}, isOutboxShared = false) {
+  const mine = clientFixture(1, options);
+  const other = clientFixture(1, {}, isOutboxShared ? mine.store : undefined, mine.daemon);
+  const latest = async () =>
+    (await other.during(other.bzzz.get(PAGE, { consistent: true }))).text();
+  return { mine, other, latest };
+}
+
+it.each([
+  ['by default', {}, {}],
+  ['with a condition, even by the hybrid backend', HYBRID, { ifVersion: 0 }],
+])('a write is not queued %s', async (_, backend, options) => {
+  const made = clientFixture(1, backend);
+  setMode(made, 'down');
+  await expect(made.during(made.bzzz.put(PAGE, 'x', options))).rejects.toMatchObject({
+    code: 'DAEMON_UNREACHABLE',
   });
+  expect(await made.bzzz.pending()).toEqual([]);
+});
+
+it.each([
+  new BzzzError('TOO_LARGE', 'the version store on this host is full'),
+  // As release 0.7 reports it.
+  new BzzzError('BUSY', 'the small content store on this host is full'),
+  new BzzzError('BUSY', 'this host has reached its quota of half of the small content store'),
+])('a full store is no outage: $code, $message', async (error) => {
+  const { bzzz, hosts, during } = clientFixture(2, HYBRID);
+  for (const host of hosts) host.injectError = () => error;
+  await expect(during(bzzz.put(PAGE, 'x'))).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  expect(hosts.flatMap(({ requests }) => requests)).toHaveLength(1);
+  expect(await bzzz.pending()).toEqual([]);
+  await during(bzzz.put(PAGE, 'x', { optimistic: true }));
+  await during(bzzz.settled());
+  expect(await bzzz.pending()).toMatchObject([{ refused: { code: 'TOO_LARGE' } }]);
+});
+
+it('the hybrid backend queues a write that finds no quorum', async () => {
+  const { mine, latest } = twoPrograms(HYBRID);
+  const [host = expect.unreachable()] = mine.hosts;
+  host.injectError = () => new BzzzError('NO_QUORUM', 'too few');
+  expect(await mine.during(mine.bzzz.put(PAGE, 'x'))).toMatchObject({ queued: true });
+  host.injectError = () => undefined;
+  await mine.during(mine.bzzz.settled());
+  expect(await latest()).toBe('x');
+});
+
+it.each([true, false])('queued writes keep a newer version; one was seen: %s', async (wasSeen) => {
+  const { mine, other, latest } = twoPrograms(HYBRID);
+  const { bzzz, during } = mine;
+  if (wasSeen) await during(bzzz.put(PAGE, 'seen'));
+  setMode(mine, 'down');
+  // The second write expects the number that the other program's write gets.
+  for (const text of ['first', 'second']) await during(bzzz.put(PAGE, text));
+  await other.during(other.bzzz.put(PAGE, 'newer'));
+  setMode(mine, 'up');
+  await during(bzzz.settled());
+  expect(await latest()).toBe('newer');
+  const dead = await bzzz.pending();
+  expect(dead.map(({ refused }) => refused?.code)).toEqual(['CONFLICT', 'CONFLICT']);
+
+  // A retry may replace only the version that the error has named.
+  const retry = async (): Promise<string> => {
+    await bzzz.retry(dead[1]?.id ?? '');
+    await during(bzzz.settled());
+    return latest();
+  };
+  await other.during(other.bzzz.put(PAGE, 'newest'));
+  expect([await retry(), await retry()]).toEqual(['newest', 'second']);
+});
+
+it('a write whose predecessor was dropped keeps a newer version too', async () => {
+  const { mine, other, latest } = twoPrograms(HYBRID);
+  setMode(mine, 'down');
+  for (const text of ['first', 'second']) await mine.during(mine.bzzz.put(PAGE, text));
+  await mine.bzzz.drop((await mine.bzzz.pending())[0]?.id ?? '');
+  await other.during(other.bzzz.put(PAGE, 'newer'));
+  setMode(mine, 'up');
+  await mine.during(mine.bzzz.settled());
+  expect(await latest()).toBe('newer');
+});
+
+it('an optimistic write replaces the version that a daemon reports at the time of the call', async () => {
+  const { mine, other, latest } = twoPrograms();
+  await other.during(other.bzzz.put(PAGE, 'earlier'));
+  await mine.during(mine.bzzz.put(PAGE, 'mine', { optimistic: true }));
+  await mine.during(mine.bzzz.settled());
+  expect(await latest()).toBe('mine');
+});
+
+it('writes continue each other although another program delivers them', async () => {
+  const { mine, other, latest } = twoPrograms({}, true);
+  const [host = expect.unreachable()] = mine.hosts;
+  host.injectError = ({ method }) => (method === 'GET' ? undefined : new BzzzError('BUSY', 'busy'));
+  for (const text of ['a', 'b', 'c']) {
+    await mine.during(mine.bzzz.put(PAGE, text, { optimistic: true }));
+    await other.during(other.bzzz.settled());
+    expect(await latest()).toBe(text);
+    if (text === 'b') await mine.bzzz.pending();
+  }
+});
+
+it('a write that release 0.7 queued is delivered, but answers no default read', async () => {
+  const { mine, other, latest } = twoPrograms();
+  await other.during(other.bzzz.put(PAGE, 'stored'));
+  const header = { action: 'put', address: PAGE, request: '0'.repeat(32), size: 3 } as const;
+  const old = { ...header, id: '1-0-0', time: '', hosts: ['h1'], refused: null };
+  await mine.store.add(old, new TextEncoder().encode('old'));
+  expect((await mine.during(mine.bzzz.get(PAGE))).text()).toBe('stored');
+  await mine.during(mine.bzzz.settled());
+  expect(await latest()).toBe('old');
 });

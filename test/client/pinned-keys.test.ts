@@ -275,7 +275,7 @@ it.each(['key', 'sign'])('one host cannot replace the public key that `%s` pinne
   a.serve = () => ({ ...KEY, name: 'k', keyId: FIRST, publicKey: 'ee'.repeat(32) });
   for (const name of ['k', FIRST]) {
     const read = library().call('GET /v1/keys/{name}', { path: { name } });
-    await expect(read).rejects.toThrow('returned false data');
+    await expect(read).rejects.toMatchObject({ code: 'NO_QUORUM' });
     await expect(library().sign(name, 'text')).rejects.toThrow('returned false data');
   }
 });

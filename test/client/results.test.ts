@@ -81,7 +81,6 @@ async function setUp(key = 'ed25519', options: Options = {}) {
     tokens,
     backend: 'real',
     timeoutMs: 30_000,
-    requireQuorum: true,
     onWarning: (text) => warnings.push(text),
   });
   onTestFinished(() => bzzz.close().finally(vi.unstubAllEnvs));

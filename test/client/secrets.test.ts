@@ -35,7 +35,7 @@ describe('with two endpoints', () => {
 
   it.each(secrets)('%s is not sent with a %s', async (route, field) => {
     const { bzzz, hosts, during } = clientFixture(2);
-    const call = bzzz.call(route as never, { body: { [field]: 's' } } as never);
+    const call = bzzz.call(route as never, { body: { [field]: 's', guard: null } } as never);
     await expect(during(call)).rejects.toMatchObject(REFUSED);
     expect(hosts.flatMap(({ requests: asked }) => asked)).toEqual([]);
     await bzzz.close();

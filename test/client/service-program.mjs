@@ -44,7 +44,7 @@ const steps = {
     !process.features.require_module ||
     createRequire(import.meta.url)('./client/node.js').connect === connect,
   queue: () =>
-    withConnector({ endpoints: [NOBODY_URL] }, async (bzzz) => {
+    withConnector({ backend: 'hybrid', endpoints: [NOBODY_URL] }, async (bzzz) => {
       const { queued } = await bzzz.put(address, 'later');
       return queued;
     }),

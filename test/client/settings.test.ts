@@ -2,12 +2,9 @@
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { saveLogin } from '../../src/auth/credentials/saved-login.ts';
-import { LoginStore } from '../../src/client/node/login-store.ts';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { connect, fromSettings } from '../../src/daemon/connector.ts';
-import { fakeCluster } from './login-hosts.ts';
 
 let home: string;
 beforeAll(() => {
@@ -19,7 +16,9 @@ const options = async (env: Record<string, string>) =>
   fromSettings((await loadConfig({ env: { HOME: home, ...env } })).config);
 
 it.each([
-  [{}, 'hybrid'],
+  [{}, 'real'],
+  [{ RUSTLE_USE_REAL_CONNECTOR: 'true', RUSTLE_FALLBACK_ENABLED: 'true' }, 'hybrid'],
+  [{ RUSTLE_CONNECTOR_BACKEND: 'real', RUSTLE_FALLBACK_ENABLED: 'true' }, 'hybrid'],
   [{ RUSTLE_USE_REAL_CONNECTOR: 'false' }, 'mock'],
   [{ RUSTLE_FALLBACK_ENABLED: 'false' }, 'real'],
   [{ RUSTLE_CONNECTOR_BACKEND: 'real' }, 'real'],
@@ -43,7 +42,7 @@ it('reads endpoints, timeouts and tokens as documented', async () => {
     RUSTLE_TOKEN_FILE: file,
   });
   expect(found).toEqual({
-    backend: 'hybrid',
+    backend: 'real',
     timeoutMs: 700,
     retryAttempts: 7,
     tokens: [token],
@@ -64,21 +63,13 @@ it('rejects the mock backend in production', async () => {
     await expect(options({ RUSTLE_USE_REAL_CONNECTOR: 'false' })).rejects.toMatchObject({
       code: 'BAD_CONFIG',
     });
-    expect((await options({})).backend).toBe('hybrid');
+    expect((await options({})).backend).toBe('real');
   } finally {
     vi.unstubAllEnvs();
   }
 });
 
-it('refuses to ignore a token only for the login that `dev --hardened` has saved', async () => {
-  const profile = { id: '0'.repeat(32), link: (await fakeCluster()).link };
-  const env = { TEMPORARY_BZZZ_CLUSTER: home, BZZZ_TOKEN: 'token', BZZZ_DATA_DIR: '' };
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  onTestFinished(() => void vi.unstubAllEnvs());
-  const own = { type: 'command', command: 'true' } as const;
-  await saveLogin(process.env, { ...profile, credential: own }, new LoginStore());
-  await connect().close();
-  const generated = { type: 'key', seed: 'A'.repeat(43) } as const;
-  await saveLogin(process.env, { ...profile, credential: generated }, new LoginStore());
-  expect(() => connect()).toThrow('does not read BZZZ_TOKEN');
+it('the mock backend can be selected without removing the endpoints', async () => {
+  const env = { RUSTLE_USE_REAL_CONNECTOR: 'false', RUSTLE_BZZZ_ENDPOINTS: 'http://127.0.0.1:1' };
+  await connect(await options(env)).close();
 });

@@ -84,6 +84,7 @@ export interface ClientFixture {
   readonly hosts: readonly TestHost[];
   readonly clock: TestClock;
   readonly store: WriteStore;
+  readonly daemon: Host;
   /** Advances the clock until a promise settles. */
   readonly during: <T>(work: Promise<T>, mostMs?: number) => Promise<T>;
   /** Advances the clock. */
@@ -110,11 +111,12 @@ export function clientFixture(
   n: number,
   options: ConnectorOptions = {},
   store = memoryWrites(),
+  sharedDaemon?: Host,
 ): ClientFixture {
   const clock = testClock();
-  const daemon = new MockHost(clock);
+  const daemon = sharedDaemon ?? new MockHost(clock);
   const hosts = Array.from({ length: n }, (_, i) => new TestHost(`h${i + 1}`, daemon));
-  const random = testRandom('client');
+  const random = testRandom(sharedDaemon ? 'other client' : 'client');
   const bzzz = new Client(options, {
     hosts,
     clock,
@@ -140,6 +142,7 @@ export function clientFixture(
     hosts,
     clock,
     store,
+    daemon,
     advance: pass,
     async during(work, mostMs = 120_000) {
       let isOver = false;

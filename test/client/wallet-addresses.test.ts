@@ -146,7 +146,7 @@ describe('Taproot', () => {
   it.each([[{ network: 'test' }], [{ net: 'signet' }], ['signet']])(
     'does not fall back to mainnet for the options %j',
     (options) => {
-      expect(() => deriveAddress('taproot', text, 'm/0', options as object)).toThrow('invalid');
+      expect(() => deriveAddress('taproot', text, 'm/0', options as object)).toThrow('option');
     },
   );
 });

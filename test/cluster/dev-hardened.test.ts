@@ -83,7 +83,7 @@ it('never lets a program with a login file act as the administrator', async () =
     await whoami(await fromSettings());
     await whoami().catch(({ code }) => console.log(code));`;
   const script = 'node --input-type=module -e "$1"; BZZZ_TOKEN_FILE=ci.login bzzz whoami -q';
-  expect(await shell(script, program)).toBe('admin\nci\nci\nBAD_CONFIG\nci');
+  expect(await shell(script, program)).toBe('admin\nci\nci\nBAD_REQUEST\nci');
 });
 
 it.skipIf(!canHideProc || lacks('ssh-keygen'))(

@@ -239,7 +239,7 @@ describe('settings', () => {
       },
       autoPromote: true,
       useRealConnector: true,
-      connectorFallback: true,
+      connectorFallback: false,
       connectorTimeout: 5_000,
       connectorRetryAttempts: 3,
     };

@@ -52,7 +52,7 @@ keySuite('on the backend real', () =>
 );
 
 clientSuite('on the backend hybrid, with two daemons', () => {
-  return subject('hybrid', { endpoints: [first.socketPath, second.socketPath] });
+  return subject('hybrid', { backend: 'hybrid', endpoints: [first.socketPath, second.socketPath] });
 });
 
 clientSuite('on a network that loses connections', async () => {
@@ -102,7 +102,7 @@ it('all of 1,000 signatures succeed when one of two endpoints is killed', async 
 it('writes are queued while no daemon runs, and delivered in order when one returns', async () => {
   await startBoth();
   const endpoints = [first.socketPath, second.socketPath];
-  const { bzzz, end } = await subject('gone', { endpoints });
+  const { bzzz, end } = await subject('gone', { backend: 'hybrid', endpoints });
   const page = 'ucxl://shared:test@lab:gone/page';
   await bzzz.put(page, 'text 0');
   await bzzz.get(page);

@@ -205,7 +205,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
     writeFileSync(file('age.token'), token, { mode: 0o600 });
     const printed =
       await sh(`bzzz --token-file bzzz.tokens key export files --format age-identity > identity &&
-      echo hello | age -e -i identity | BZZZ_TOKEN_FILE= RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
+      echo hello | age -e -i identity | env -u BZZZ_TOKEN_FILE RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
     expect(printed).toBe('hello\n');
     const remote = 'bzzz --token-file ~/age.token';
     expect(await sh(`echo hi | ${remote} encrypt files | ${remote} decrypt files`)).toBe('hi\n');

@@ -11,6 +11,7 @@ import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
+import { loadSuites } from '../../client/checks/signature.ts';
 import { connectCluster } from '../../client/node/connect-cluster.ts';
 import { type HttpListenAddress, isLoopback, parseHttpListen } from '../../config/http-listen.ts';
 import { apiAgentApp } from '../../frontends/api-agent/app.ts';
@@ -52,6 +53,7 @@ export async function serveApi(
     },
     { isSticky: true },
   );
+  await loadSuites();
   const token = randomBytes(32).toString('hex');
   const spoolDir = await temporaryDir('set TMPDIR to a writable directory');
   async function run(url: string): Promise<number> {

@@ -7,6 +7,7 @@
 import { rm } from 'node:fs/promises';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
+import { loadSuites } from '../../client/checks/signature.ts';
 import { connect } from '../../client/node/connect.ts';
 import { readBytes } from '../../client/responses.ts';
 import { type HttpListenAddress, parseHttpListen } from '../../config/http-listen.ts';
@@ -87,8 +88,7 @@ export async function serveTransit(
   });
   // An upgrade may delete these files before the first request.
   await import('../../client/checks/encrypt.ts');
-  await import('../../client/checks/sign-request.ts');
-  await import('../../client/checks/signature.ts');
+  await loadSuites();
   const dir = options.state ?? (await temporaryDir('set TMPDIR, or specify --state DIR'));
   try {
     const state = await openAgentState(dir);

@@ -102,7 +102,7 @@ export const TOOLS: readonly Tool[] = [
     name: 'keys',
     kind: 'read',
     input: nothing,
-    doc: 'List the threshold keys with their holders, threshold, signing rules and status',
+    doc: 'List the threshold keys with their holders, threshold, signing rules and status. A key with `unverifiedHolders` may be forged, and one that is `shadowed` is not the key that its name refers to',
     call: (client) => client.invoke('GET /v1/keys'),
   }),
   tool({

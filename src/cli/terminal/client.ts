@@ -21,6 +21,8 @@ import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
 import { hostClock, idleClock } from '../../client/host-clock.ts';
+import { PUBLIC_KEY_HEADER } from '../../client/key-selection.ts';
+import type { PinnedKey } from '../../client/known-names.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
@@ -223,8 +225,8 @@ export class ControlClient implements HostClient {
   }
 
   /**
-   * Calls an operation by its route. The compiler checks the input and infers the result. A login
-   * sends a key's pinned ID, and verifies or confirms the response if the route declares so.
+   * Calls an operation by its route. The compiler checks the input and infers the result. A
+   * signature is verified. A login sends a key's pinned ID, and verifies or confirms the response if the route declares so.
    * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
@@ -236,11 +238,13 @@ export class ControlClient implements HostClient {
     const { params: path, json: body, ...rest } = given ?? {};
     const route = name.replaceAll(/:(\w+)/g, '{$1}') as keyof Routes;
     const input = { ...rest, path, body };
-    const send = async (request: object): Promise<RouteResult<Name>> => {
+    const isSign = route === 'POST /v1/sign';
+    const send = async (request: object, key?: PinnedKey): Promise<RouteResult<Name>> => {
+      if (isSign) return (await this.#sign(request, key)) as RouteResult<Name>;
       if (this.login === undefined || !isChecked(route))
         return (await this.unchecked(route, request as never)) as RouteResult<Name>;
       const { runCheck } = await import('../../client/checks/checks.ts');
-      return (await runCheck(this, route, request as never, false)) as RouteResult<Name>;
+      return (await runCheck(this, route, request as never)) as RouteResult<Name>;
     };
     return forEitherRelease(this, route, input, async (request) => {
       if (this.login === undefined || keyFieldOf(route) === undefined) return send(request);
@@ -249,6 +253,28 @@ export class ControlClient implements HostClient {
       const lookup = isChecked(route) ? {} : { mayFallBack: true, isIdEnough: true, timeoutMs };
       return withPinnedKey(this, route, request, send, lookup);
     });
+  }
+
+  async #sign(
+    input: ClientCall & { readonly body?: unknown },
+    pinned?: PinnedKey,
+  ): Promise<unknown> {
+    const send = (host: HostClient) => host.unchecked('POST /v1/sign', input as never);
+    const first = await send(this);
+    const { checkedSignature } = await import('../../client/checks/signature.ts');
+    const { signRequestOf } = await import('../../client/signed-response.ts');
+    const { query, octets, headers } = input;
+    const body = Object(input.body);
+    const request = {
+      ...signRequestOf(query, body, octets as Uint8Array | undefined),
+      publicKey: headers?.[PUBLIC_KEY_HEADER],
+    };
+    return checkedSignature(
+      this,
+      pinned ?? String(body.key ?? query?.key),
+      request,
+      async (_, host) => (host === this ? first : send(host)),
+    );
   }
 
   /** Returns the serving host's view of a key. Of several keys with the name, it is the pinned one. */

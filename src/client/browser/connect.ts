@@ -4,20 +4,22 @@
  * @module
  */
 import { bearerOf, parseToken } from '../../base/token-text.ts';
-import { Client } from '../client.ts';
 import type { Host } from '../host.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import {
   CALLBACK,
   CONNECTOR_RULES,
+  checkCredentials,
   checkOptions,
-  LIST,
-  oncePerText,
   type Rules,
+  refusal,
+  TEXTS,
   withOptionChecks,
 } from '../options.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
+import { oncePerText } from '../warn-once.ts';
 import { memoryWrites } from '../write-store.ts';
+import { BrowserClient } from './browser-client.ts';
 import { FetchHost } from './fetch-host.ts';
 import { browser } from './globals.ts';
 import { WriteDatabase } from './write-database.ts';
@@ -28,13 +30,13 @@ export interface ConnectOptions extends ConnectorOptions {
   /** At most one token, created with `bzzz token create` on the host that serves the page. */
   readonly tokens?: readonly string[] | undefined;
   /**
-   * Called for an unknown, invalid or overridden option, or a queued conditional write.
+   * Called if a queue of calls makes no progress.
    * @default console.warn, once per text
    */
   readonly onWarning?: ((text: string) => void) | undefined;
 }
 
-const RULES: Rules<ConnectOptions> = { ...CONNECTOR_RULES, tokens: LIST, onWarning: CALLBACK };
+const RULES: Rules<ConnectOptions> = { ...CONNECTOR_RULES, tokens: TEXTS, onWarning: CALLBACK };
 
 // biome-ignore lint/suspicious/noConsole: a page has no other place for a warning.
 const toConsole = oncePerText((text) => console.warn(`bzzz: ${text}`));
@@ -52,24 +54,25 @@ function mockHost(): Host {
 
 /**
  * Creates a client.
- * @throws BAD_REQUEST if the token is malformed.
+ * @throws BAD_REQUEST if an option is invalid or would have no effect.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  const warn = typeof options.onWarning === 'function' ? options.onWarning : toConsole;
-  checkOptions('connect', RULES, options, warn);
-  const [token, second] = options.tokens ?? [];
-  if (second !== undefined) warn('connect(): a browser uses only the first of "tokens"');
-  const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
+  checkOptions('connect', RULES, options);
+  checkCredentials(options, 'tokens');
   const isMock = options.backend === 'mock';
+  const [token, second] = options.tokens ?? [];
+  if (second !== undefined) throw refusal('connect', 'a browser takes only one of "tokens"');
+  if (isMock && token) throw refusal('connect', '"tokens" has no effect with the mock backend');
+  const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
   // The IndexedDB queue needs Web Locks and Web Crypto, which a page served over plain HTTP lacks.
   const isPersistent = browser.isSecureContext && !isMock;
-  const client = new Client(options, {
+  const client = new BrowserClient(options, {
     clock: hostClock,
     idleClock,
     random: hostRandom,
     hosts: [isMock ? mockHost() : new FetchHost(browser.location.origin, bearer)],
     store: isPersistent ? new WriteDatabase(browser) : memoryWrites(),
-    warn,
+    warn: options.onWarning ?? toConsole,
   });
-  return withOptionChecks(client, warn);
+  return withOptionChecks(client);
 }

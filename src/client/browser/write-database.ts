@@ -40,11 +40,19 @@ export class WriteDatabase implements WriteStore {
     });
   }
 
-  async mark(id: string, refused: ErrorShape | null): Promise<void> {
+  mark(id: string, refused: ErrorShape | null): Promise<void> {
+    return this.#update(id, { refused });
+  }
+
+  rebase(id: string, ifVersion: number): Promise<void> {
+    return this.#update(id, { ifVersion });
+  }
+
+  async #update(id: string, fields: Partial<QueuedWrite>): Promise<void> {
     await this.#transact('readwrite', (writes) => {
       const request = writes.get(id);
       request.onsuccess = () => {
-        if (request.result) writes.put({ ...request.result, refused }, id);
+        if (request.result) writes.put({ ...request.result, ...fields }, id);
       };
       return request;
     });

@@ -5,7 +5,7 @@
  */
 
 import { isPaged } from '../../base/key-page.ts';
-import { confirmedKey, type Lookup } from '../confirmed-key.ts';
+import { confirmedKey, type Key, type Lookup } from '../confirmed-key.ts';
 import type { CheckedRoute } from '../declarations.ts';
 import type { HostClient } from '../host-client.ts';
 import { checkListedOrigins } from '../known-names.ts';
@@ -14,18 +14,16 @@ import type { RouteInput, Routes } from '../types.ts';
 import { changeKey } from './key-change.ts';
 import { listKeys } from './key-list.ts';
 
-/** @param mayFallBack lets a read succeed with a warning if no second host is available. */
 type Check<R extends CheckedRoute> = (
   client: HostClient,
   input: RouteInput<R>,
-  mayFallBack: boolean,
 ) => Promise<Routes[R]['result']>;
 
 /** Every witness gets the request, and two must agree on these facts. */
 const agreeing =
   <R extends CheckedRoute>(route: R, factOf: (result: Routes[R]['result']) => unknown): Check<R> =>
-  (client, input, mayFallBack) =>
-    quorumRead(client, (host) => host.unchecked(route, input), factOf, mayFallBack);
+  (client, input) =>
+    quorumRead(client, (host) => host.unchecked(route, input), factOf);
 
 const exportKey = agreeing('GET /v1/keys/{name}/export', ({ format, text }) => [format, text]);
 const verify = agreeing('POST /v1/keys/{name}/verify', ({ valid }) => valid);
@@ -35,22 +33,30 @@ async function checkChosen(client: HostClient, { path }: Lookup): Promise<void> 
   if ((await client.witnesses()) === undefined) await confirmedKey(client, { path });
 }
 
+/** The serving host may be the forger, and so may have left the key unmarked. */
+function asUnverified({ login }: HostClient, key: Key): Key {
+  const isLinked = (peer: string) => login?.linkedHosts.some(({ peerId }) => peerId === peer);
+  const unverifiedHolders = key.owner?.holders.filter((peer) => !isLinked(peer)) ?? [];
+  // A hardened link refuses the key's name, so the list must not offer it under that name.
+  return { ...key, unverifiedHolders, ...(login?.link.hardened && { shadowed: true }) };
+}
+
 const CHECKS: { readonly [R in CheckedRoute]: Check<R> } = {
   'GET /v1/keys': async (client, input) => {
     const keys = isPaged(input.query ?? {})
       ? await (await import('./key-page.ts')).confirmedPage(client, input)
       : await listKeys(client, input);
-    await checkListedOrigins(client, keys);
-    return keys;
+    const doubtful = await checkListedOrigins(client, keys);
+    return keys.map((key) => (doubtful.has(key.keyId) ? asUnverified(client, key) : key));
   },
   'GET /v1/keys/{name}': confirmedKey,
   'GET /v1/keys/{name}/export': async (client, input) => {
     await checkChosen(client, input);
-    return exportKey(client, input, false);
+    return exportKey(client, input);
   },
-  'POST /v1/keys/{name}/verify': async (client, input, mayFallBack) => {
+  'POST /v1/keys/{name}/verify': async (client, input) => {
     await checkChosen(client, input);
-    return verify(client, input, mayFallBack);
+    return verify(client, input);
   },
   'POST /v1/keys/{name}/refresh': (client, input) =>
     changeKey(client, input, 1, () => client.unchecked('POST /v1/keys/{name}/refresh', input)),
@@ -95,6 +101,5 @@ export const runCheck = <R extends CheckedRoute>(
   client: HostClient,
   route: R,
   input: RouteInput<R> | undefined,
-  mayFallBack: boolean,
 ): Promise<Routes[R]['result']> =>
-  (CHECKS[route] as Check<R>)(client, input ?? ({} as RouteInput<R>), mayFallBack);
+  (CHECKS[route] as Check<R>)(client, input ?? ({} as RouteInput<R>));

@@ -52,8 +52,7 @@ export async function listKeys(
   if (errors.some(({ code }) => code === 'INTERRUPTED')) throw interrupted();
   const [only, other] = lists;
   if (other === undefined) {
-    if (only === undefined || !mayTrustOne(client.login, true, errors))
-      throw tooFewWitnesses(client.login);
+    if (only === undefined || !mayTrustOne(client.login)) throw tooFewWitnesses(client.login);
     client.warn('no other host of your link is available to confirm the list of keys');
   }
   const kept = listed.filter((key) => (other ? isConfirmed(key) : only?.has(identityOf(key))));

@@ -73,15 +73,15 @@ export async function confirmedPage(
   input: RouteInput<'GET /v1/keys'>,
 ): Promise<Key[]> {
   if ((await client.witnesses()) === undefined) return client.unchecked('GET /v1/keys', input);
-  const { prefix = '', after = '', limit, ...others } = input.query ?? {};
+  const { prefix, after, limit, ...others } = input.query ?? {};
   const read: Read = (page) => async (host) => {
     const list = (query: KeyPage) =>
       host.unchecked('GET /v1/keys', { ...input, query: { ...others, ...query } });
     return withShadows(await readPage(list, page));
   };
   const keys = await agreedPage(client, read, {
-    prefix: String(prefix),
-    after: String(after),
+    prefix: prefix?.toString() || undefined,
+    after: after?.toString() || undefined,
     limit: limit === undefined ? undefined : Number(limit),
   });
   await checkListedNames(

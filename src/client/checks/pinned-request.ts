@@ -17,6 +17,7 @@ import {
   isNameChanged,
   ownedKeyId,
   type PinnedKey,
+  recalledKey,
   verifiedKeyId,
 } from '../known-names.ts';
 import { cachedKey, type LookupOptions, lookUpKey } from '../pinned-key.ts';
@@ -33,7 +34,7 @@ export interface KeyRequest {
 }
 
 interface Options extends LookupOptions {
-  /** Whether `send` does not need the key. An ID or a verified owned key then needs no lookup. */
+  /** Skips the lookup for an ID or a verified owned key. `send` gets the stored key, if there is one. */
   readonly isIdEnough?: boolean;
 }
 
@@ -97,7 +98,11 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   if (!given || typeof given !== 'string') return send(request);
   const { name } = keyPath(given);
   const isIdEnough = options.isIdEnough && field !== 'header';
-  if (isIdEnough && isKeyId(name)) return send(request);
+  if (isIdEnough && isKeyId(name)) {
+    const key = recalledKey(login, name);
+    // A signature is verified against its key.
+    if (key || route !== 'POST /v1/sign') return send(request, key);
+  }
 
   const { signal } = request;
   const isJoined = retryOf(route) === 'joined';
@@ -121,14 +126,16 @@ export async function withPinnedKey<Request extends KeyRequest, Result>(
   const cached = isJoined ? cachedKey(login, name, options) : undefined;
   const keyId = cached?.keyId ?? (isJoined && isIdEnough ? verifiedKeyId(login, name) : undefined);
   if (keyId !== undefined) {
-    return (cached ? sendWith(cached) : sendFor(keyId)).catch(async (thrown: unknown) => {
-      if (name === keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
-      const current = await lookUp().catch((later: unknown) => {
-        throw isNameChanged(later) || signal?.aborted ? later : thrown;
-      });
-      if (current.keyId === keyId) throw thrown;
-      return sendWith(current);
-    });
+    return (cached ? sendWith(cached) : sendFor(keyId, recalledKey(login, keyId))).catch(
+      async (thrown: unknown) => {
+        if (name === keyId || !mayBeReplaced(toBzzzError(thrown))) throw thrown;
+        const current = await lookUp().catch((later: unknown) => {
+          throw isNameChanged(later) || signal?.aborted ? later : thrown;
+        });
+        if (current.keyId === keyId) throw thrown;
+        return sendWith(current);
+      },
+    );
   }
   if (!(await needsPin(client, login, name))) return send(request);
   let key: PinnedKey;

@@ -104,7 +104,7 @@ async function provenResult(
   const refusal = errors.find(({ code }) => code === 'INTERRUPTED') ?? sharedRefusal(errors);
   if (refusal !== undefined || vouchers.size === 0) throw refusal ?? mostTelling(errors);
   const [only] = claimed;
-  if (only === undefined || vouchers.size > 1 || !mayTrustOne(login, false, errors)) {
+  if (only === undefined || vouchers.size > 1 || !mayTrustOne(login)) {
     throw new BzzzError('NO_QUORUM', `cannot confirm the signature at ${target.address}`, {
       why: 'without the message, two hosts of your link must have verified the signature',
       hint: "start the key's other holders, or pass the message to `result` or `bzzz verify`",

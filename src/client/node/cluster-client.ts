@@ -1,23 +1,23 @@
 /**
- * The client for Node. With a login, it pins keys, verifies or confirms the responses of the routes
+ * The client for Node. It verifies signatures. With a login, it also pins keys, verifies or confirms the responses of the routes
  * that declare so, and gives the checks their access to single hosts.
  * @module
  */
 
 import { unlessAborted } from '../../base/pause.ts';
 import { watchWarnings } from '../../ucxl/unlisted.ts';
-import { bodyOf } from '../arguments.ts';
 import { withPinnedKey } from '../checks/pinned-request.ts';
+import { checkedSignature } from '../checks/signature.ts';
 import { Client, type Platform } from '../client.ts';
 import { isChecked, keyFieldOf, routeOf } from '../declarations.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
-import { encryptInput, keyPath, verifyInput } from '../key-requests.ts';
+import { encryptInput } from '../key-requests.ts';
 import type { PinnedKey } from '../known-names.ts';
-import { oncePerText } from '../options.ts';
 import { forEitherRelease } from '../previous-release.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
+import { messageOf, requireCheckable, signRequestOf } from '../signed-response.ts';
 import type {
   CallOptions,
   CreateKeyOptions,
@@ -28,10 +28,10 @@ import type {
   Routes,
   Signature,
   SignOptions,
-  VerifyOptions,
   WatchEvent,
   WatchOptions,
 } from '../types.ts';
+import { oncePerText } from '../warn-once.ts';
 import type { ConnectOptions } from './connect-options.ts';
 import type { Login } from './login.ts';
 
@@ -66,7 +66,7 @@ function withPlaceholders(route: string, input: object): readonly [route: string
   return [declared, { ...given, ...input }];
 }
 
-export const emitWarning = (text: string): void => process.emitWarning(text, 'BzzzWarning');
+const emitWarning = (text: string): void => process.emitWarning(text, 'BzzzWarning');
 
 export class ClusterClient extends Client {
   readonly #options: Options;
@@ -110,84 +110,66 @@ export class ClusterClient extends Client {
     return this.#checked(route, input);
   }
 
-  /** Unlike `call`, it never relies on one host, which could then choose the key. */
-  override async key(name: string, options: CallOptions = {}): Promise<Key> {
-    return this.#checked('GET /v1/keys/{name}', { ...options, path: keyPath(name) }, true);
-  }
-
-  /** Like {@link key}, it never relies on one host. */
-  override async verify(
-    key: string,
-    message: Uint8Array | string,
-    signature: Uint8Array | string,
-    options: VerifyOptions = {},
-  ): Promise<boolean> {
-    const input = verifyInput(key, message, signature, options);
-    return (await this.#checked('POST /v1/keys/{name}/verify', input, true)).valid;
-  }
-
   async #checked<R extends keyof Routes>(
     route: R,
     input?: RouteInput<R>,
-    requireQuorum = this.#options.requireQuorum,
   ): Promise<Routes[R]['result']> {
-    const { login, isChosen } = this.#options;
-    if (login === undefined) return super.call(route, input);
+    const { login, requireQuorum } = this.#options;
     const [declared, values] = withPlaceholders(route, input ?? {});
-    if (!isChecked(declared) && keyFieldOf(declared) === undefined) return super.call(route, input);
+    const isSign = declared === 'POST /v1/sign';
+    const needsLogin = isChecked(declared) || keyFieldOf(declared) !== undefined;
+    if (!isSign && (login === undefined || !needsLogin)) return super.call(route, input);
     const client = this.#clientOf(undefined, input?.signal);
     const send = async (request: object, key?: PinnedKey): Promise<unknown> => {
       if (isChecked(declared)) {
         const { runCheck } = await import('../checks/checks.ts');
-        return runCheck(client, declared, request as never, !requireQuorum);
+        return runCheck(client, declared, request as never);
       }
-      if (declared !== 'POST /v1/sign' || isChosen)
-        return this.send(declared as R, request as RouteInput<R>);
-      const { parseSignRequest } = await import('../checks/sign-request.ts');
-      const { checkedSignature } = await import('../checks/signature.ts');
+      if (!isSign) return this.send(declared as R, request as RouteInput<R>);
       const given = request as RouteInput<'POST /v1/sign'>;
-      return checkedSignature(client, key, parseSignRequest(given.query, given.body), (choice) =>
-        this.send('POST /v1/sign', { ...given, ...choice }),
+      const name = String(given.body?.key ?? given.query?.key);
+      return checkedSignature(
+        client,
+        key ?? name,
+        signRequestOf(given.query, given.body),
+        (choice) => this.send('POST /v1/sign', { ...given, ...choice }),
       );
     };
-    // Released programs sign through one reachable host, even with `requireQuorum`.
-    const isExport = declared === 'GET /v1/keys/{name}/export';
-    const mayFallBack = !(isExport || (requireQuorum && isChecked(declared)));
+    const mayFallBack = !requireQuorum && !isChecked(declared);
     return forEitherRelease(client, declared, values, (request) =>
       withPinnedKey(client, declared, request, send, { mayFallBack }),
     ) as Promise<Routes[R]['result']>;
   }
 
-  /** With a login, it verifies the response, and tries each host in turn after a false one. */
   override async sign(
     key: string,
     content: Uint8Array | string,
     options: SignOptions = {},
   ): Promise<Signature> {
-    if (this.#options.login === undefined) return super.sign(key, content, options);
-    const message = bodyOf('message', content);
-    const { checkedSignature } = await import('../checks/signature.ts');
+    const { login, requireQuorum } = this.#options;
+    if (login === undefined) requireCheckable(options);
+    const message = await messageOf(content);
     const { signal } = options;
-    const client = this.#clientOf(undefined, signal);
     return withPinnedKey(
-      client,
+      this.#clientOf(undefined, signal),
       'POST /v1/sign',
       { query: { key }, signal },
-      ({ query }, pinned) =>
-        checkedSignature(client, pinned, { ...options, message }, (choice) =>
-          super.sign(query.key, message, { ...options, ...choice }),
-        ),
-      { mayFallBack: true },
+      ({ query }, pinned) => this.signWithKey(query.key, message, options, pinned),
+      { mayFallBack: !requireQuorum },
     );
   }
 
-  /** For a caller that has confirmed the key, and whose peer verifies the signature. */
-  signUnchecked(
+  /** Like {@link sign}, for a caller that has looked the key up itself. */
+  signWithKey(
     key: string,
     message: Uint8Array,
     options: SignOptions & HostChoice,
+    pinned?: PinnedKey,
   ): Promise<Signature> {
-    return super.sign(key, message, options);
+    const client = this.#clientOf(undefined, options.signal);
+    return checkedSignature(client, pinned ?? key, { ...options, message }, (choice) =>
+      super.sign(key, message, { ...options, ...choice }),
+    );
   }
 
   override watch(

@@ -7,7 +7,6 @@ import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { stateFolder } from '../../base/home-shell.ts';
 import { pastedTokens } from '../../base/pasted-tokens.ts';
-import { badArgument } from '../arguments.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import { ANY_HOST } from '../retry-policy.ts';
@@ -34,8 +33,6 @@ function outboxStore(named: string | undefined): WriteStore {
 /** Like `connect`. An agent uses the result to talk to single hosts too. */
 export function connectCluster(options: ConnectOptions, { isSticky = false } = {}): ClusterClient {
   const { endpoints = [], backend, outbox, onTokenWarning } = options;
-  if (!Array.isArray(options.tokens ?? []))
-    throw badArgument('tokens must be an array', 'use `await readTokens(path)` or `[text]`');
   // Joining keeps an empty or ambiguous text invalid.
   const tokens = (options.tokens ?? []).map((text) => pastedTokens(text).join(' '));
   const closed = new AbortController();

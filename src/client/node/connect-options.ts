@@ -14,7 +14,7 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly endpoints?: readonly string[] | undefined;
   /**
    * Tokens from `bzzz token create`, each of which grants access to the host that issued it, or the
-   * text of one login file.
+   * text of one login file. It is an error if the option is present but empty or undefined.
    */
   readonly tokens?: readonly string[] | undefined;
   /**
@@ -26,15 +26,13 @@ export interface ConnectOptions extends ConnectorOptions {
   /** Makes `call` fail over between the hosts of the tokens as it does with a login. */
   readonly anyHost?: boolean | undefined;
   /**
-   * With a login: makes a read of a key or a CA, and a verification, fail unless a second host
-   * confirms it, or has confirmed the same key before. Exports, encryption and changes always
-   * need that. Even with this option, `sign` and `decrypt` use a key that only one host reports,
-   * with a warning, and ask the witnesses again after 30 seconds. @default false
+   * With a login: makes `sign` and `decrypt` fail unless two witnesses confirm the key, or have done
+   * so before. Otherwise they use a key that only one host reports, with a warning. Every other use
+   * of a key always needs that confirmation. @default false
    */
   readonly requireQuorum?: boolean | undefined;
   /**
-   * Called for an unknown, invalid or overridden option, an unconfirmed response, a risky new key or
-   * a queued conditional write.
+   * Called for an unconfirmed response or a risky new key.
    * @default process.emitWarning, once per text
    */
   readonly onWarning?: ((text: string) => void) | undefined;

@@ -11,9 +11,19 @@ import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** An empty variable counts as unset, as it does for settings. */
-const read = (env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string =>
-  unquoted(env[name] ?? '');
+/**
+ * @returns an empty string if the variable is not set.
+ * @throws BAD_CONFIG if it is set but empty, as when a CI secret is missing. The client would
+ * otherwise act with the rights of the saved login or the daemon's owner.
+ */
+function read(env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string {
+  const text = unquoted(env[name] ?? '');
+  if (text !== '' || env[name] === undefined || name === 'BZZZ_LOGIN') return text;
+  throw new BzzzError('BAD_CONFIG', `${name} is set but empty`, {
+    why: 'ignoring it could select another account or host',
+    hint: `give it a value, or run \`unset ${name}\``,
+  });
+}
 
 /** Whether the environment selects a remote host. */
 export const hasTokenVariables = (env: Variables): boolean =>

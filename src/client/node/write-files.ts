@@ -7,6 +7,7 @@
  * | -------------- | ---------------------------------------------------------------- |
  * | `<id>.write`   | a JSON header line, then the write's content; immutable          |
  * | `<id>.refused` | the error that made the write a dead letter                      |
+ * | `<id>.base`    | the version that replaces `ifVersion` in the header              |
  * | `lock`         | the process id of the delivering program; touched every 5 s      |
  * @module
  */
@@ -82,9 +83,14 @@ export class WriteFiles implements WriteStore {
     for (const id of this.#headers.keys()) if (!names.has(`${id}.write`)) this.#headers.delete(id);
     const writes: QueuedWrite[] = [];
     for (const id of ids.sort()) {
-      const refused = names.has(`${id}.refused`) ? await this.#refusal(id) : null;
+      const refused = names.has(`${id}.refused`)
+        ? await this.#json<ErrorShape>(`${id}.refused`)
+        : null;
+      const ifVersion = names.has(`${id}.base`) ? await this.#json<number>(`${id}.base`) : null;
       const header = this.#headers.get(id) ?? (await this.#read(id))?.header;
-      if (header !== undefined) writes.push({ ...header, refused: header.refused ?? refused });
+      if (header === undefined) continue;
+      const base = ifVersion === null ? {} : { ifVersion };
+      writes.push({ ...header, ...base, refused: header.refused ?? refused });
     }
     return writes;
   }
@@ -105,9 +111,13 @@ export class WriteFiles implements WriteStore {
     else await this.#put(`${id}.refused`, Buffer.from(JSON.stringify(refused)));
   }
 
+  rebase(id: string, ifVersion: number): Promise<void> {
+    return this.#put(`${id}.base`, Buffer.from(JSON.stringify(ifVersion)));
+  }
+
   async remove(id: string): Promise<void> {
-    await ifExists(unlink(join(this.#dir, `${id}.write`)), undefined);
-    await ifExists(unlink(join(this.#dir, `${id}.refused`)), undefined);
+    for (const kind of ['write', 'refused', 'base'])
+      await ifExists(unlink(join(this.#dir, `${id}.${kind}`)), undefined);
     this.#headers.delete(id);
   }
 
@@ -165,9 +175,9 @@ export class WriteFiles implements WriteStore {
     return { header, content: new Uint8Array(bytes.subarray(end + 1)) };
   }
 
-  async #refusal(id: string): Promise<ErrorShape | null> {
-    const text = await ifExists(readFile(join(this.#dir, `${id}.refused`), 'utf8'), undefined);
-    return text === undefined ? null : (JSON.parse(text) as ErrorShape);
+  async #json<T>(name: string): Promise<T | null> {
+    const text = await ifExists(readFile(join(this.#dir, name), 'utf8'), undefined);
+    return text === undefined ? null : (JSON.parse(text) as T);
   }
 
   /** @returns false if another live program holds the lock. */

@@ -146,6 +146,7 @@ export interface NodeRoutes {
           name: string;
           keyId: string;
           decrypts?: true;
+          unverified?: true;
           suite?: string;
           policy?: string;
           guard?: { approvals: number };

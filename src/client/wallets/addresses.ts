@@ -10,7 +10,7 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { addressOfPoint } from '../../formats/ethereum/address.ts';
-import { BITCOIN_NETWORKS, type BitcoinNetwork } from '../../formats/types.ts';
+import type { BitcoinNetwork } from '../../formats/types.ts';
 import { solanaAddress, taprootAddress } from '../../formats/wallet-addresses.ts';
 import { type DerivationPath, parsePath } from '../../threshold/derivation/path.ts';
 import {
@@ -20,6 +20,7 @@ import {
   signingKeyOf,
 } from '../../threshold/derivation/schemes.ts';
 import type { DerivationSuiteName } from '../../threshold/suite-names.ts';
+import { checkOptions, NETWORK, refusal } from '../options.ts';
 import { type KeyFields, type Root, readRoot, rejectDerived } from './root-key.ts';
 
 export type { BitcoinNetwork };
@@ -99,7 +100,13 @@ function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Roo
  * Returns the public key that verifies the signatures for a path such as `m/0/7`.
  * @throws BAD_REQUEST if the key or the path is invalid, or the key's suite does not fit the chain.
  */
-export function derivePublicKey(chain: Chain, key: AddressKey, path: string): DerivedPublicKey {
+export function derivePublicKey(
+  chain: Chain,
+  key: AddressKey,
+  path: string,
+  ...extra: never[]
+): DerivedPublicKey {
+  if (extra.length > 0) throw refusal('derivePublicKey', 'too many arguments');
   const { publicKey, internalKey } = derive(chain, key, path);
   return {
     publicKey: publicKey.slice(chain === 'taproot' ? 1 : 0),
@@ -131,13 +138,9 @@ export function deriveAddress(
 
 /** Ignoring a mistyped option would return a mainnet address. */
 function networkOf(chain: Chain, options: AddressOptions): BitcoinNetwork | undefined {
-  const hint = `for taproot, pass { network } with one of ${BITCOIN_NETWORKS.join(', ')}`;
-  const invalid = (problem: string): BzzzError => new BzzzError('BAD_REQUEST', problem, { hint });
-  if (typeof options !== 'object' || Object.keys(options ?? {}).some((name) => name !== 'network'))
-    throw invalid('invalid options: the only option is network');
-  const network = options?.network;
-  if (network === undefined) return undefined;
-  if (chain !== 'taproot') throw invalid(`${chain} addresses are the same on every network`);
-  if (BITCOIN_NETWORKS.includes(network)) return network;
-  throw invalid(`invalid network ${JSON.stringify(network).slice(0, 40)}`);
+  checkOptions('deriveAddress', { network: NETWORK }, options);
+  const { network } = options;
+  if (network === undefined || chain === 'taproot') return network;
+  const problem = `"network" has no effect, because ${chain} addresses are the same on every network`;
+  throw refusal('deriveAddress', problem, 'omit the option');
 }

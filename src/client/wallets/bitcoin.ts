@@ -4,6 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { NETWORK } from '../options.ts';
 import { type AddressOptions, deriveAddress } from './addresses.ts';
 import {
   derivedSigner,
@@ -44,7 +45,7 @@ export async function taprootSigner(
 ): Promise<TaprootSigner> {
   // The caller may reuse the object for the next customer during the lookup.
   const own = { ...options };
-  const signer = await derivedSigner('taproot', client, key, own, ['network']);
+  const signer = await derivedSigner('taproot', client, key, options, { network: NETWORK });
   const { root, publicKey, internalKey = publicKey } = signer;
   return {
     publicKey,

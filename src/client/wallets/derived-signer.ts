@@ -7,6 +7,7 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { badArgument } from '../arguments.ts';
 import { fromHex, toHex } from '../hex.ts';
+import { CALL, checkOptions, type Rule, refusal, TEXT } from '../options.ts';
 import { interrupted, onAbort } from '../signals.ts';
 import type { Connector, Key, SignOptions } from '../types.ts';
 import { type Chain, type DerivedPublicKey, derivePublicKey } from './addresses.ts';
@@ -33,6 +34,9 @@ export interface DerivedSigner extends DerivedPublicKey {
   ): Promise<Uint8Array>;
 }
 
+type Extra = Readonly<Record<string, Rule>>;
+
+const ADAPTERS = { ethereum: 'viemAccount', solana: 'solanaSigner', taproot: 'taprootSigner' };
 const MAX_KEYS = 10_000;
 const lookups = new WeakMap<WalletClient, BoundedMap<string, Promise<PublicKey>>>();
 
@@ -57,23 +61,20 @@ function lookUp(client: WalletClient, name: string, signal?: AbortSignal): Promi
 }
 
 /** @throws BAD_REQUEST. A signer that ignored a wrong option could use another customer's address. */
-function checkArguments(key: WalletKey, options: SignerOptions, extra: readonly string[]): void {
-  if (typeof key !== 'string' && typeof key?.keyId !== 'string') {
+function checkArguments(chain: Chain, key: WalletKey, options: SignerOptions, extra: Extra): void {
+  if (key === '' || (typeof key !== 'string' && typeof key?.keyId !== 'string')) {
     const hint = "pass a key's name or ID, or an object with its keyId, suite and publicKey";
     throw badArgument('invalid key', key instanceof Promise ? 'add `await`' : hint);
   }
-  const names = ['path', 'signal', 'timeoutMs', 'meta', ...extra];
-  if (typeof options?.path !== 'string') {
+  checkOptions(ADAPTERS[chain], { ...CALL, path: TEXT, meta: TEXT, ...extra }, options);
+  if (options?.path === undefined) {
     const hint = "pass options such as { path: 'm/0/7' }, or { path: 'm' } for the key itself";
-    throw badArgument('the option "path" is required', hint);
+    throw refusal(ADAPTERS[chain], 'the option "path" is required', hint);
   }
-  const unknown = Object.keys(options).find((name) => !names.includes(name));
-  if (unknown !== undefined)
-    throw badArgument(`unknown option ${JSON.stringify(unknown)}`, `use { ${names.join(', ')} }`);
 }
 
 /**
- * @param extra the names of the adapter's own options.
+ * @param extra the rules of the adapter's own options.
  * @throws the errors of `key` and `derivePublicKey`.
  */
 export async function derivedSigner(
@@ -81,9 +82,9 @@ export async function derivedSigner(
   client: WalletClient,
   key: WalletKey,
   options: SignerOptions,
-  extra: readonly string[] = [],
+  extra: Extra = {},
 ): Promise<DerivedSigner> {
-  checkArguments(key, options, extra);
+  checkArguments(chain, key, options, extra);
   const { path, signal, timeoutMs, meta } = options;
   const root = typeof key === 'string' ? await lookUp(client, key, signal) : key;
   const { keyId } = root;

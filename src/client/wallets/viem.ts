@@ -20,6 +20,7 @@ import {
   validateTypedData,
 } from 'viem';
 import { addressOfPoint } from '../../formats/ethereum/address.ts';
+import { OBJECT } from '../options.ts';
 import {
   derivedSigner,
   type SignerOptions,
@@ -105,7 +106,7 @@ export async function viemAccount(
   options: ViemAccountOptions,
 ): Promise<ViemAccount> {
   const nonceManager = options?.nonceManager;
-  const signer = await derivedSigner('ethereum', client, key, options, ['nonceManager']);
+  const signer = await derivedSigner('ethereum', client, key, options, { nonceManager: OBJECT });
   const point = secp256k1.Point.fromBytes(signer.publicKey).toBytes(false);
   const sign = async (message: Hex, shown?: Uint8Array) =>
     signatureOf(await signer.sign(hexToBytes(message), { hash: 'keccak256', shown }));

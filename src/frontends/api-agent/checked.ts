@@ -73,8 +73,7 @@ export function checkedResult(
   const { client, timeoutMs } = upstream;
   const { route, signal } = request;
   if (isChecked(route)) return callChecked(upstream, route, request);
-  if (route === 'POST /v1/sign' && client.login !== undefined)
-    return relaySignature(upstream, request);
+  if (route === 'POST /v1/sign') return relaySignature(upstream, request);
   if (route.startsWith('POST /v1/decrypt')) return decrypt(upstream, request);
   if (route === 'GET /v1/leader') return client.leader({ signal, timeoutMs });
   return undefined;

@@ -9,6 +9,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { slowestMs } from '../../base/progress-deadline.ts';
 import { withPinnedKey } from '../../client/checks/pinned-request.ts';
+import { explicitDefaults } from '../../client/consistent-reads.ts';
 import { retryOf } from '../../client/declarations.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { HostRequest, HostResponse } from '../../client/host.ts';
@@ -91,7 +92,8 @@ export async function relay(
 ): Promise<Reply> {
   const { route, query, body, binary, signal } = request;
   const method = route.split(' ')[0] as HostRequest['method'];
-  const path = targetOf(request);
+  const defaults = explicitDefaults(route, query, body);
+  const path = targetOf({ ...request, query: { ...query, ...defaults } });
   checkRemoteBody(route, body);
   upstream.client.anyHost?.check(method, path, body);
   const isWrite = retryOf(route) === 'with-key';

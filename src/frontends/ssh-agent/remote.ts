@@ -127,8 +127,7 @@ export class RemoteAgent {
     const lists = this.#hosts.flatMap(({ known, isWitness: counts }) =>
       counts && known ? [known] : [],
     );
-    const errors = this.#hosts.flatMap((one) => (one.isWitness && one.error) || []);
-    const needed = lists.length === 1 && mayTrustOne(this.#cluster.login, true, errors) ? 1 : 2;
+    const needed = lists.length === 1 && mayTrustOne(this.#cluster.login) ? 1 : 2;
     if (lists.length < 2 && !this.#hasWarned) {
       this.#hasWarned = true;
       const effect = needed === 1 ? 'they are unconfirmed' : 'none are offered';
@@ -236,7 +235,7 @@ export class RemoteAgent {
     const hosts = this.#hosts.filter((host) =>
       this.#keysOf(host).some(({ keyId }) => keyId === key.keyId),
     );
-    const { signature } = await this.#cluster.signUnchecked(key.keyId, message, {
+    const { signature } = await this.#cluster.signWithKey(key.keyId, message, {
       publicKey: toHex(key.publicKey),
       timeoutMs,
       signal,

@@ -23,7 +23,7 @@ export const bind = (isForwarded: boolean): Uint8Array =>
     .bytes();
 
 /** RFC 4252, section 7, with the host key that OpenSSH adds. */
-export const login = (user = 'deploy'): Uint8Array =>
+export const login = (user = 'deploy', key = blob()): Uint8Array =>
   new SshWriter()
     .string(new Uint8Array(32).fill(3))
     .u8(50)
@@ -32,7 +32,7 @@ export const login = (user = 'deploy'): Uint8Array =>
     .string('publickey-hostbound-v00@openssh.com')
     .u8(1)
     .string('ssh-ed25519')
-    .string(blob())
+    .string(key)
     .string(blob(HOST))
     .bytes();
 

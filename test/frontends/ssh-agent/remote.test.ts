@@ -1,4 +1,5 @@
 /** The remote agent's choice of keys and hosts. test/lan/laptop.test.ts runs it with real hosts. */
+
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
@@ -12,16 +13,29 @@ import { encodeSignature, FAILURE, SUCCESS } from '../../../src/frontends/ssh-ag
 import { RemoteAgent } from '../../../src/frontends/ssh-agent/remote.ts';
 import { systemClock } from '../../../src/system/system.ts';
 import { KEY as KEY_RESPONSE } from '../../api/fake-node.ts';
-import { bind, fileHash, KEY, LIST, login, signing } from './messages.ts';
+import { signedByTestKey, TEST_PUBLIC_KEY } from '../../support/sign-response.ts';
+import {
+  bind,
+  blob,
+  fileHash,
+  LIST,
+  login as loginWith,
+  signing as signingWith,
+} from './messages.ts';
 
 const ADA = {
   ...KEY_RESPONSE,
   name: 'ada',
   purpose: 'ssh',
-  publicKey: Buffer.from(KEY).toString('hex'),
+  publicKey: TEST_PUBLIC_KEY,
 };
 const BEN = { ...ADA, name: 'ben', keyId: 'b'.repeat(64), publicKey: '09'.repeat(32) };
-const SIGNED = encodeSignature(new Uint8Array(64).fill(1));
+const KEY = blob(Buffer.from(TEST_PUBLIC_KEY, 'hex'));
+const login = () => loginWith('deploy', KEY);
+const signing = (data: Uint8Array) => signingWith(data, KEY);
+const replyTo = (data: Uint8Array) =>
+  encodeSignature(Buffer.from(signedByTestKey(data).signature, 'hex'));
+const SIGNED = replyTo(login());
 
 const failing = (code: ErrorCode) => (): Promise<never> =>
   Promise.reject(new BzzzError(code, `failed with ${code}`));
@@ -30,7 +44,7 @@ class FakeHost {
   signRequests = 0;
   operationId: string | undefined;
   call: (route: string, input?: unknown) => Promise<unknown>;
-  sign: () => Promise<unknown> = async () => ({ signature: '01'.repeat(64) });
+  sign: (message: Uint8Array) => Promise<unknown> = async (message) => signedByTestKey(message);
 
   constructor(...keys: readonly object[]) {
     this.call = async () => keys;
@@ -42,14 +56,14 @@ function setup(...fakes: readonly FakeHost[]) {
     (fake, index): Host => ({
       id: `host${index}`,
       name: `host${index}`,
-      async send({ path, headers }) {
+      async send({ path, headers, body }) {
         const [route = '', query] = path.split('?');
         if (route === '/v1/sign') {
           fake.operationId = headers?.[OPERATION_HEADER];
           fake.signRequests++;
         }
         const result = await (route === '/v1/sign'
-          ? fake.sign()
+          ? fake.sign(body as Uint8Array)
           : fake.call(`GET ${route}`, query));
         return {
           status: 200,
@@ -87,6 +101,12 @@ it('offers each key of any host once, and signs through a host that listed the k
   expect(await names()).toEqual(['ada', 'ben']);
   expect(await request(signing(login()))).toEqual(SIGNED);
   expect(hosts.map((host) => host.signRequests)).toEqual([0, 1]);
+});
+
+it('returns no false signature', async () => {
+  const host = new FakeHost(ADA);
+  host.sign = async () => signedByTestKey('another message');
+  expect(await setup(host).request(signing(login()))).toEqual(FAILURE);
 });
 
 it.each([0, 1])('signs through the other host if host %i has stopped the key', async (stopped) => {
@@ -140,7 +160,7 @@ it('does not wait for a host that never responds', async () => {
 it('signs only logins on a bound connection', async () => {
   const host = new FakeHost(ADA);
   const { reports, request } = setup(host);
-  expect(await request(signing(fileHash()))).toEqual(SIGNED);
+  expect(await request(signing(fileHash()))).toEqual(replyTo(fileHash()));
   expect(await request(bind(true))).toEqual(SUCCESS);
   expect(await request(signing(fileHash()))).toEqual(FAILURE);
   expect(host.signRequests).toBe(1);

@@ -20,7 +20,6 @@ import {
   signifyText,
 } from '../../../formats/files/minisign.ts';
 import { documentSignature, openPgpText, trailerOf } from '../../../formats/files/openpgp-write.ts';
-import { verifyEd25519 } from '../../../formats/files/plain-check.ts';
 import { NAMESPACE, sshSignatureText } from '../../../formats/files/ssh.ts';
 import type { FileFormat } from '../../../formats/files/types.ts';
 import { isSshSuite } from '../../../formats/types.ts';
@@ -102,12 +101,6 @@ const WRITERS: Readonly<Record<Format, FormatWriter>> = {
     async write({ options, key, publicKey, hash, bytes, sign }) {
       const digest = hash.digest();
       const signature = await sign(digest, bytes);
-      // The response starts the next message, so a host could have any bytes signed in its place.
-      if (!verifyEd25519(publicKey, digest, signature)) {
-        throw new BzzzError('BAD_MESSAGE', 'the host returned an invalid signature', {
-          hint: 'tell an administrator, because the host may be compromised',
-        });
-      }
       const comment = options.comment ?? defaultComment(options.file);
       // minisign needs a second signature, over the first signature and the comment. The signing
       // hosts get the file's digest too, to check which file the first signature covers. For a

@@ -99,7 +99,7 @@ export function keysText(keys: readonly KeyView[], members: Names, isFull: boole
         k.name,
         k.suite,
         `${k.threshold}/${k.parties.length}`,
-        statusText(k, members),
+        k.unverifiedHolders ? 'unverified' : statusText(k, members),
         publicKey(k.publicKey),
       ]),
       isFull ? 1_000 : undefined,
