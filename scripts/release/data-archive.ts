@@ -33,8 +33,8 @@ const UNDECIDED = 'ucxl://shared:notes@recorded:locks/undecided';
 
 /** The keys with signing rules, and their options for `bzzz key create`. */
 const RULED_KEYS: Readonly<Record<string, string>> = {
-  tls: "--suite ecdsa-p256 --allow 'x509:dns=*.lab,max=90d,purpose=server'",
-  jwt: '--allow jws:iss=lab,max=1h',
+  tls: "--suite ecdsa-p256 --allow 'x509:dns=*.lab,wildcard=yes,max=90d,purpose=server'",
+  jwt: '--allow jws:iss=lab,max=1h,claim=any',
   ssh: '--allow ssh-cert:principal=deploy,max=8h',
   derived: "--allow 'raw:path=m/0/*'",
 };

@@ -59,6 +59,13 @@ export function oidcCredential(
   };
 }
 
+/** Issuers at which anyone can run a job. Others may be private, or have other claims for the owner. */
+export const PUBLIC_ISSUERS: readonly string[] = [
+  'https://token.actions.githubusercontent.com',
+  'https://gitlab.com',
+  'https://agent.buildkite.com',
+];
+
 /** Returns the user's workload credentials that other customers of their issuer can match too. */
 export const ownerlessCredentials = ({ credentials }: User): readonly OidcCredential[] =>
   credentials

@@ -91,6 +91,10 @@ export const mayUseKey = (list: AccessList, user: User, { scope, keyId, label }:
       (one.label === undefined || one.label === label),
   );
 
+/** Whether a user has `decrypt:KEY/LABEL`, which also limits the key's owner. */
+export const isLimitedToLabels = (list: AccessList, user: User, keyId: KeyId): boolean =>
+  permissionsOf(user).some((one) => 'label' in one && keyIdIn(list, one.key) === keyId);
+
 /** Returns the rules within which a user may sign with a key, in the syntax of `--allow`. */
 export const signingRulesOf = (list: AccessList, user: User, keyId: KeyId): readonly string[] =>
   user.allow.flatMap(([key, rule]) => (keyIdIn(list, key) === keyId ? rule : []));

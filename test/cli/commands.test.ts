@@ -765,44 +765,6 @@ describe('human-readable output', () => {
     expect(bad.stderr).toContain('try: see `bzzz invite --help`');
   });
 
-  it.each([['create', '--threshold', '2'], ['rules']])(
-    'key %s warns about rules that combine raw with other formats',
-    async (verb, ...options) => {
-      const stderr = async (...rules: readonly string[]): Promise<string> => {
-        const allow = rules.flatMap((rule) => ['--allow', rule]);
-        const ran = await run(['key', verb, 'release', ...options, ...allow]);
-        expect(ran.code, ran.stderr).toBe(0);
-        return ran.stderr;
-      };
-      expect(await stderr('jws:max=1h,claim=none', 'raw')).toMatch(
-        /^warning: these rules combine raw with jws/,
-      );
-      expect([await stderr('raw'), await stderr('ssh', 'x509')]).toEqual(['', '']);
-      expect(await stderr('anything')).toBe('');
-    },
-  );
-
-  it.each([['create', '--threshold', '2'], ['rules']])(
-    'key %s asks on a terminal only before it uses a risky eth-tx rule',
-    async (verb, ...options) => {
-      const answer = (input: string, ...more: readonly string[]): Promise<Ran> =>
-        inProcess(['key', verb, 'release', ...options, '--allow', ...more], {
-          home: h.dir,
-          env: { BZZZ_CONTROL_SOCKET: h.path },
-          input,
-          terminal: true,
-        });
-      const rule = 'eth-tx:chain=1,value=1ether';
-      const declined = await answer('\n', rule);
-      expect(declined.stderr).toMatch(/whole balance on fees.*\[y\/N\].*not confirmed/s);
-      expect([declined.code, h.node.calls]).toEqual([2, []]);
-      expect((await answer('y\n', rule)).code).toBe(0);
-      expect((await answer('', rule, '--yes')).code).toBe(0);
-      const warned = await answer('', 'jws:max=1h');
-      expect([warned.code, warned.stderr]).toEqual([0, expect.stringContaining('any other claim')]);
-    },
-  );
-
   it('has no colour or progress messages without a terminal', async () => {
     const ran = await run(['key', 'create', 'release', '--threshold', '2']);
     expect(ran.stderr).toBe('');

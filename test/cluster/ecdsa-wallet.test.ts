@@ -249,7 +249,7 @@ it('pasted hex is signed as a transaction, and a near miss names its option', as
 
   const asText = ['--hash', 'keccak256', '--file', file];
   for (const [args, code, advice] of [
-    [['payroll', ...asText], 2, 'with --hex'],
+    [['payroll', '--path', 'm/0/7', ...asText], 2, 'with --hex'],
     [['payroll', '--hex', `${tx} \r`], 7, 'use --hash keccak256'],
     [['wallet', ...asText, '--json'], 0, 'with --hex'],
     [['wallet', '--hex', tx], 0, 'use --hash keccak256'],
@@ -261,8 +261,12 @@ it('pasted hex is signed as a transaction, and a near miss names its option', as
   }
 });
 
+const ANY_TYPED = 'eth-typed:chain=any,token-to=any,token-amount=any';
+
 it('the viem account signs legacy transactions, messages and typed data under rules', async () => {
-  await create('dapp', { allow: ['eth-tx:chain=1', 'eth-message', 'eth-typed:chain=any'] });
+  await create('dapp', {
+    allow: ['eth-tx:chain=1,fee=any,path=m/1', 'eth-message:path=m/1', `${ANY_TYPED},path=m/1`],
+  });
   const printed = await runProgram(`
     import { connect } from 'bzzz/client';
     import * as viem from 'viem';
@@ -361,9 +365,9 @@ describe('with a fourth host that ignores signing rules', () => {
     modified = await addPatchedDaemon(cluster, 'faulty/unchecked-requester.ts');
     const allow = [
       `eth-tx:chain=1,to=${RECIPIENT},value=0.5ether,fee=0.01ether`,
-      'eth-typed:chain=1',
+      'eth-typed:chain=1,token-to=any,token-amount=any',
     ];
-    const tokens = `eth-tx:call=0xa9059cbb,token-to=${RECIPIENT},token-amount=100`;
+    const tokens = `eth-tx:chain=1,fee=any,to=${CONTRACT},call=0xa9059cbb,token-to=${RECIPIENT},token-amount=100`;
     // That host has a share, so a single honest holder that agreed would complete the signature.
     await create('limited', { allow }, [a, b, c, modified]);
     await create('tokens', { allow: [tokens] }, [a, b, c, modified]);

@@ -143,7 +143,7 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
     const refusals = [
       ['sign', 'release', '--hex', Buffer.from(certificate).toString('hex'), ...wait],
       ['sign', 'release', '--message', `${'0f'.repeat(32)}  a.deb\n<b>second</b> line`, ...wait],
-      ['key', 'rules', 'release', '--policy', 'auto', '--allow', 'jws:aud=wiki', ...wait],
+      ['key', 'rules', 'release', '--policy', 'auto', '--allow', 'jws:max=1h,claim=none', ...wait],
     ].map((args) => expect(requester.json(args)).rejects.toThrow());
 
     const questions = section(page, 'Pending approvals');
@@ -153,12 +153,12 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
       'permit-pty',
       '| <b>second</b> line',
       'auto; was approve',
-      'added: jws:aud=wiki',
+      'added: jws:max=1h,claim=none',
     ]) {
       await questions.getByText(value, { exact: true }).waitFor();
     }
     const top = await type(cluster.founder, 'bzzz top --once');
-    for (const text of ['  root\n', '| <b>second</b> line', 'added: jws:aud=wiki']) {
+    for (const text of ['  root\n', '| <b>second</b> line', 'added: jws:max=1h,claim=none']) {
       expect(top).toContain(text);
     }
     for (const width of [400, 1_100]) {

@@ -82,7 +82,7 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
 
   it('keeps all revocations of an adopted root, including one made during the approval', async () => {
     const old = '--ca mca-old --ca-cert @old.crt';
-    await json(`key create mca-old ${HOLDERS} --allow x509:dns=*.lab`);
+    await json(`key create mca-old ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=any`);
     await json('cert ca mca-old --subject Old --out @old.crt');
     for (const name of ['a', 'b', 'c']) await issue(name, `${old} --days 5`);
     await json(`cert revoke ${old} --crl @old.crl --create @a.crt`);

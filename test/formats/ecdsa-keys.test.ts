@@ -101,7 +101,7 @@ describe('an ECDSA key', () => {
   it('has the SSH formats only on P-256', () => {
     expect(why(P256, sshSig, 'ssh-sig:namespace=git')).toBeUndefined();
     expect(why(SECP256K1, sshSig, 'raw')).toContain('accept the message as ssh-sig');
-    expect(checkRules(['ssh', 'x509', 'jws'], 'ecdsa-p256')).toHaveLength(3);
+    expect(checkRules(['ssh', 'x509', 'jws:max=1h,claim=none'], 'ecdsa-p256')).toHaveLength(3);
     expect(() => checkRules(['ssh-login'], 'ecdsa-secp256k1')).toThrow('do not support');
   });
 

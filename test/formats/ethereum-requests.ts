@@ -15,7 +15,7 @@ import {
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import type { EcdsaHash } from '../../src/formats/types.ts';
-import { checkRules } from '../../src/mpc/changes/rule-checks.ts';
+import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
 import { hashRequest } from '../../src/mpc/policy/request.ts';
 import { requestDetails } from '../../src/mpc/review/message.ts';
@@ -44,7 +44,7 @@ export const parse = (...args: Parameters<typeof request>) => request(...args).p
 export const rows = (...args: Parameters<typeof request>) =>
   Object.fromEntries(requestDetails(request(...args)).map(({ name, values }) => [name, values]));
 export const refusal = (rules: string, ...args: Parameters<typeof request>) =>
-  whyNotAllowed(checkRules(rules.split(' '), suite), parse(...args), 0);
+  whyNotAllowed(parseRules(rules.split(' ')), parse(...args), 0);
 
 export const transfer = (change: object = {}): Hex =>
   serializeTransaction({

@@ -10,7 +10,7 @@ import {
   toFunctionSelector,
 } from 'viem';
 import { describe, expect, it } from 'vitest';
-import { checkRules } from '../../src/mpc/changes/rule-checks.ts';
+import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { ruleWarnings } from '../../src/mpc/policy/formats/warnings.ts';
 import { stableSummary } from '../../src/mpc/policy/stable-summary.ts';
 import {
@@ -19,7 +19,6 @@ import {
   parse,
   refusal,
   rows,
-  suite,
   TO,
   transfer,
   typedMessage,
@@ -172,12 +171,12 @@ describe('warnings', () => {
   const limited = `token-to=${OTHER},token-amount=5`;
   const unlimited = 'token-to=any,token-amount=any';
   const expectWarnings = (rule: string, parts: readonly string[]): void =>
-    expect(ruleWarnings(checkRules([rule], suite))).toEqual(
+    expect(ruleWarnings(parseRules([rule]))).toEqual(
       parts.map((part) => expect.stringContaining(part)),
     );
 
   it.each<readonly [string, readonly string[]]>([
-    ['eth-tx', []],
+    ['eth-tx', ['fee=any', 'chain=any']],
     [safe, []],
     [`eth-tx:chain=1,to=${TO},value=0.5ether`, ['fee=any']],
     ['eth-tx:value=1ether,gas-price=1gwei', ['fee=any', 'chain=any']],

@@ -17,7 +17,6 @@ import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
 import {
-  confirmRules,
   type NewKeyOptions,
   newKeyFields,
   notesOn,
@@ -75,7 +74,6 @@ export async function importPrivateKey(
   const { curve, secret, isExposed } = await readKeyFile(context, file, options.passphraseFile);
   using _owned = secret;
   const suite = chooseSuite(curve, options.suite, file);
-  await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`splitting key ${name} among the holders...`);
@@ -98,6 +96,7 @@ export async function importPrivateKey(
       : `${original} still contains the full private key, which works without the holders and their rules; check that key ${name} works and back up the cluster, then delete the file and its copies, or move them offline. Before you do, note that key ${name} ${LIMITS_BY_CURVE[curve]}`,
     ...(isExposed ? [`${sourceName(file)} has permissions that let other users read it`] : []),
   ];
+  context.warn(key.ruleWarnings ?? []);
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
   context.result(
     { state: 'done', waitingFor: [], key, warnings },

@@ -12,10 +12,8 @@ import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
 import {
-  ACCEPT_RULES,
   ALLOW,
   APPROVALS,
-  confirmRules,
   GUARD,
   type GuardOptions,
   guardOf,
@@ -23,7 +21,6 @@ import {
   POLICY,
   type RuleOptions,
   ruleList,
-  warningsFor,
 } from '../terminal/key-options.ts';
 import { addKeyRetire } from './key-retire.ts';
 import { resharePrompt } from './prompts.ts';
@@ -53,9 +50,7 @@ async function change(
   });
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
-  // New rules have had their own warnings before the request.
-  const shown = 'allow' in body ? warningsFor(key.allow ?? []) : [];
-  if (verb === 'rules') context.warn(key.ruleWarnings?.filter((one) => !shown.includes(one)) ?? []);
+  if (verb === 'rules') context.warn(key.ruleWarnings ?? []);
   if (verb === 'rules') await reportConfirmation(context, client, key);
   await printKey(context, client, key);
 }
@@ -185,17 +180,14 @@ on either the old or the new epoch when they reconnect.`,
     .option('--policy <policy>', POLICY)
     .option('--named-tokens', NAMED_TOKENS)
     .option('--no-named-tokens', 'Accept requests from all clients again')
-    .option(...ACCEPT_RULES)
     .addHelpText(
       'after',
       '\nOperators on a threshold of the current holders must approve the change.',
     )
     .action(
-      act<RulesOptions>(async (context, options, [name = '']) => {
-        const rules = rulesOf(options);
-        await confirmRules(context, options);
-        await change(context, name, 'rules', rules);
-      }),
+      act<RulesOptions>((context, options, [name = '']) =>
+        change(context, name, 'rules', rulesOf(options)),
+      ),
     );
   key
     .command('repair')

@@ -16,7 +16,6 @@ import { groupCommands } from '../terminal/help-groups.ts';
 import { parseInteger } from '../terminal/input.ts';
 import {
   addNewKeyOptions,
-  confirmRules,
   type NewKeyOptions,
   notesOn,
   optionalKeyFields,
@@ -61,7 +60,6 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const threshold =
     options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold);
   const fields = optionalKeyFields(options);
-  await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
   const { defaultSize } = await import('../../client/checks/key-defaults.ts');
   const { isOwnedName } = await import('../../client/checks/owned-key.ts');
@@ -88,6 +86,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
+  context.warn(key.ruleWarnings ?? []);
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
   context.result(
     key,

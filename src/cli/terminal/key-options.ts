@@ -6,13 +6,10 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
-import { ruleWarnings } from '../../mpc/policy/formats/warnings.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import { isDecryptionSuite, isEcdsaSuite } from '../../threshold/suite-names.ts';
-import type { Context } from './context.ts';
 import type { Command } from './examples.ts';
-import { commaList, composition, oneOf, parseInteger, readLine } from './input.ts';
+import { commaList, composition, oneOf, parseInteger } from './input.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
@@ -23,45 +20,8 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
   rule,
 ];
 
-/** The option that skips the prompt of {@link confirmRules}. */
-export const ACCEPT_RULES = [
-  '--yes',
-  'Do not ask before using an eth-tx rule that has a warning',
-] as const;
-
 export interface RuleOptions {
   readonly allow?: readonly string[];
-  readonly yes?: boolean;
-}
-
-export function warningsFor(rules: readonly string[]): readonly string[] {
-  try {
-    return ruleWarnings(parseRules(rules));
-  } catch (thrown) {
-    // The daemon decides which rules are valid, because it may be newer than this command.
-    if (thrown instanceof BzzzError) return [];
-    throw thrown;
-  }
-}
-
-/**
- * Warns about risky values of `--allow`. A prompt would stall a script that is run from a terminal,
- * so it appears only for `eth-tx` rules, where the risk is an irreversible loss of funds.
- * @throws BAD_USAGE if the user declines.
- */
-export async function confirmRules(
-  context: Context,
-  { allow = [], yes }: RuleOptions,
-): Promise<void> {
-  context.warn(warningsFor(allow));
-  if (yes === true || context.json || !context.interactive) return;
-  if (warningsFor(allow.filter((rule) => rule.trim().startsWith('eth-tx'))).length === 0) return;
-  context.io.err.write('Use these rules anyway? [y/N] ');
-  if (/^y(?:es)?$/i.test(await readLine(context.io.stdin))) return;
-  throw new BzzzError('BAD_USAGE', 'the signing rules were not confirmed', {
-    why: 'nothing was changed',
-    hint: 'change the rules as the warning suggests, or add --yes',
-  });
 }
 
 export const POLICY = "Approval by the hosts' operators instead of users: auto or approve";
@@ -177,7 +137,6 @@ export function addNewKeyOptions(command: Command): Command {
       oneOf('--policy', POLICIES),
     )
     .option('--named-tokens', NAMED_TOKENS)
-    .option(...ACCEPT_RULES)
     .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
     .option('--meta <text>', 'Note to attach to the session, shown by `session show`');
 }

@@ -15,6 +15,8 @@ const PRIVATE_KEY = /PRIVATE KEY ?-{4}|PuTTY-User-Key-File|AGE-SECRET-KEY-|bzzz-
 const KEY_LINE = /(?:ssh|ecdsa|sk)-[\w@.-]{1,64}\s+(AAAA[A-Za-z0-9+/]*)/g;
 /** Alone, or in a line from `ssh-keygen -l`. */
 const FINGERPRINT = /^(?:\d+\s+)?(SHA256:[A-Za-z0-9+/]{43})=?(?:\s|$)/;
+/** The options that limit who can use a key, as opposed to what an SSH session may do. */
+const LOGIN_RESTRICTION = /\b(?:(?:from|expiry-time)(?==)|verify-required)/i;
 const KEY_START = /^[([]?(?:(?:ssh|ecdsa|sk)-|SHA256:)/;
 const BEGIN = '---- BEGIN SSH2 PUBLIC KEY ----';
 const END = '---- END SSH2 PUBLIC KEY ----';
@@ -97,6 +99,13 @@ function readLine(line: string, where: string): Uint8Array | string {
     throw invalid(
       `${where} is not a user's key`,
       'it is marked as a certificate authority or as revoked',
+    );
+  const [option] = LOGIN_RESTRICTION.exec(line.slice(0, keys[0]?.index ?? 0)) ?? [];
+  if (option !== undefined)
+    throw invalid(
+      `${where} has the option ${option}, which would have no effect`,
+      'only sshd reads the options of an authorized_keys file',
+      'remove the options before the key type',
     );
   if (keys.length > 1)
     throw invalid(

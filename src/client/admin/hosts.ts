@@ -30,6 +30,7 @@ export interface ClusterKey {
   /** Set if the key can act as an SSH key. */
   readonly fingerprint?: string;
   readonly guard?: { readonly approvals: number } | undefined;
+  readonly allow?: readonly string[] | undefined;
   /** Set for a managed CA. */
   readonly ca?: object | undefined;
 }

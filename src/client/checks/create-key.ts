@@ -60,7 +60,7 @@ function mismatchOf(key: Key, wanted: Wanted): string | undefined {
   if (key.status === 'retired') return 'status';
   const hasSize = (wanted.parties ?? wanted.participants ?? wanted.composition) !== undefined;
   if (!hasSize && key.parties.length < MIN_HOLDERS) return 'parties';
-  const field = differingField(key, { ...expectedConfig(wanted), imported: false });
+  const field = differingField(key, { ...expectedConfig(wanted, key.allow), imported: false });
   // Replacing a host reshares its keys, which must not make the call fail.
   return field ?? holderMismatch({ ...key, configNumber: 0 }, wanted);
 }

@@ -7,9 +7,10 @@
 import type { HostAddress } from '../../access/types.ts';
 import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import { newRuleTexts } from '../../mpc/policy/formats/new-rules.ts';
 import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
 import { resolveMember } from '../../roster/reference.ts';
+import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { configOf, differenceOf, type Key } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { pinName } from '../known-names.ts';
@@ -146,8 +147,19 @@ export async function create<T>(
   }
 }
 
-/** The fields that a new key must have, apart from its holders. Null means absent. */
-export function expectedConfig(body: Omit<Request, keyof Holders>): object {
+/** Applies the defaults of new rules before a request is signed, so that all holders read it alike. */
+export const withRuleDefaults = <R extends Pick<Partial<Request>, 'allow' | 'suite'>>(
+  body: R,
+): R =>
+  body.allow
+    ? { ...body, allow: newRuleTexts(body.allow, (body.suite ?? DEFAULT_SUITE) as Key['suite']) }
+    : body;
+
+/**
+ * The fields that a new key must have, apart from its holders. Null means absent.
+ * @param stored the rules of the key, if an earlier request may have created it.
+ */
+export function expectedConfig(body: Omit<Request, keyof Holders>, stored?: Key['allow']): object {
   const { suite, policy, purpose = '', guard = null, ca = null, allow } = body;
   const { namedTokens, ...limits } = body.limits ?? {};
   return {
@@ -157,7 +169,7 @@ export function expectedConfig(body: Omit<Request, keyof Holders>): object {
     purpose,
     guard,
     ca,
-    allow: allow ? parseRules(allow).map((rule) => ruleText(rule)) : null,
+    allow: allow ? newRuleTexts(allow, suite as Key['suite'], { stored }) : null,
     limits: withDefaultLimits(suite as Key['suite'], {
       ...limits,
       ...(namedTokens && { namedTokens }),
@@ -174,7 +186,7 @@ export async function createKey(
 ): Promise<Key> {
   const trusted = await trustedHosts(client);
   if (trusted === undefined) return client.unchecked('POST /v1/keys', input);
-  const body = withPeerIds(input.body, trusted);
+  const body = withRuleDefaults(withPeerIds(input.body, trusted));
   const created = await create(client, body.name, () =>
     client.unchecked('POST /v1/keys', { ...input, body }),
   );

@@ -13,7 +13,7 @@ import { pinName, viewOfKey } from '../known-names.ts';
 import { bestEffortRead, quorumRead } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
 import { falseResult, keyAfterChange } from './key-change.ts';
-import { expectedConfig, trustedHosts, withPeerIds } from './new-key.ts';
+import { expectedConfig, trustedHosts, withPeerIds, withRuleDefaults } from './new-key.ts';
 
 type Input = RouteInput<'POST /v1/owned-keys'>;
 type AnyGuard = Omit<Input, 'body'> & {
@@ -57,7 +57,7 @@ function mismatchIn(key: Key, request: Input['body']): string | undefined {
     { ...key, participants, parties: participants.length },
     {
       name,
-      ...expectedConfig({ ...request, suite, policy, guard }),
+      ...expectedConfig({ ...request, suite, policy, guard }, key.allow),
       threshold,
       parties,
       participants: request.participants?.toSorted(),
@@ -93,7 +93,7 @@ export async function createOwnedKey(client: HostClient, input: AnyGuard): Promi
     });
   let key = await quorumRead(client, read, (one) => one && factOf(one)).catch(() => null);
   if (key === null || !isComplete(key)) {
-    await client.unchecked('POST /v1/owned-keys', { ...input, body });
+    await client.unchecked('POST /v1/owned-keys', { ...input, body: withRuleDefaults(body) });
     key = await keyAfterChange(client, `key ${name}`, name, factOf, isComplete);
   }
   if (!isComplete(key)) throw falseResult(`key ${name} was not completed`, 'repeat the request');

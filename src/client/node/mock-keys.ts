@@ -13,7 +13,8 @@ import { createKeyRequest, verifyRequest } from '../../mpc/api/requests.ts';
 import { exportQuery } from '../../mpc/api/responses.ts';
 import { checkComposition } from '../../mpc/composition.ts';
 import { exportPublicKey } from '../../mpc/keys/public-export.ts';
-import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import { newRuleTexts } from '../../mpc/policy/formats/new-rules.ts';
+import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
 import {
   parseOptions,
   prepareSigning,
@@ -97,7 +98,7 @@ function newKey(body: unknown): Entry {
     limits: withDefaultLimits(suite.name, { ...limits, ...(namedTokens && { namedTokens }) }),
     guard: guard ?? undefined,
     ca,
-    allow: allow && parseRules(allow).map((rule) => ruleText(rule)),
+    allow: allow && newRuleTexts(allow, suite.name),
     imported: false,
     ...(suite.name === 'secp256k1-tr' && {
       taproot: { outputKey: toHex(publicKey), scriptPubKey: toHex(taprootScript(publicKey)) },

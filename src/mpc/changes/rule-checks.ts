@@ -14,8 +14,9 @@ import { isSshSuite, isStandardSuite } from '../../formats/types.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isDerivationSuite, type SuiteName } from '../../threshold/suite-names.ts';
 import { allow } from '../key-config.ts';
+import { newRules } from '../policy/formats/new-rules.ts';
 import { limitsPath } from '../policy/formats/path-limit.ts';
-import { parseRules } from '../policy/formats/rule-text.ts';
+import { parseRules, ruleText } from '../policy/formats/rule-text.ts';
 import { needsUpgrade } from '../request-errors.ts';
 import { badRequest, membership } from '../runtime/plan.ts';
 import { checkMember } from '../selection.ts';
@@ -44,14 +45,8 @@ function supportsFormat(suite: SuiteName, format: string): boolean {
   return format.startsWith('ssh') ? isSshSuite(suite) : suite === 'ed25519';
 }
 
-/**
- * Parses and validates message format rules.
- * @param requested in the syntax of `key create --allow`.
- * @throws BAD_REQUEST if the rules are malformed, too many or ambiguous, or name a format that the
- * suite cannot sign.
- */
-export function checkRules(requested: readonly string[], suite: SuiteName): readonly FormatRule[] {
-  const rules = parseRules(requested);
+/** @throws BAD_REQUEST if a rule names a format or a path that the suite cannot sign. */
+export function checkRulesFitSuite(rules: readonly FormatRule[], suite: SuiteName): void {
   for (const rule of rules.filter(isEthereumRule)) checkEthereumRule(rule, suite);
   const other = rules.find((rule) => !isEthereumRule(rule) && !supportsFormat(suite, rule.form));
   if (other !== undefined) {
@@ -62,6 +57,22 @@ export function checkRules(requested: readonly string[], suite: SuiteName): read
   }
   if (rules.some(limitsPath) && !isDerivationSuite(suite))
     throw badRequest(`${suite} keys do not support derivation paths`, 'remove the limit path');
+}
+
+/**
+ * Parses and validates a key's rules, and applies the defaults of new ones.
+ * @param requested in the syntax of `key create --allow`.
+ * @param current the rules that the key has now.
+ * @throws BAD_REQUEST if the rules are too many; the errors of {@link checkRulesFitSuite} and
+ * `newRules`.
+ */
+export function checkRules(
+  requested: readonly string[],
+  suite: SuiteName,
+  current: readonly FormatRule[] = [],
+): readonly FormatRule[] {
+  checkRulesFitSuite(parseRules(requested), suite);
+  const rules = newRules(requested, suite, { stored: current.map((rule) => ruleText(rule)) });
   if (allow.safeParse(rules).success) return rules;
   throw badRequest(
     `signing rules exceed the limit for one key (${counted(rules.length, 'rule')} specified)`,

@@ -8,6 +8,7 @@
 import { checkUnexpired, userOf } from '../../access/identity.ts';
 import {
   findUser,
+  isLimitedToLabels,
   keyIdIn,
   mayUseKey,
   ownsPrefix,
@@ -190,7 +191,8 @@ function checkPermission(
   const isOwner = ownsPrefix(user, key.owner?.prefix);
   if (operation.action === 'decrypt' || operation.action === 'decrypt-age') {
     const label = operation.action === 'decrypt' ? operation.label : null;
-    if (isOwner || mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
+    if (mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
+    if (isOwner && !isLimitedToLabels(list, user, keyId)) return;
     const what = label ? ` the label "${label}"` : '';
     throw userRefusal('user', key, `user ${name} may not decrypt${what} with key ${key.name}`);
   }
@@ -200,10 +202,11 @@ function checkPermission(
   }
   // A new action must get its own permission check, or this line does not compile.
   operation.action satisfies 'sign';
-  if (isOwner || mayUseKey(list, user, { scope: 'sign', keyId })) return;
   const rules = signingRulesOf(list, user, keyId);
-  if (rules.length === 0)
+  if (rules.length === 0) {
+    if (isOwner || mayUseKey(list, user, { scope: 'sign', keyId })) return;
     throw userRefusal('user', key, `user ${name} may not sign with key ${key.name}`);
+  }
   const why = refusing('user-rule', key, () => whyOutside(rules, operation.content, wallMs));
   if (why !== undefined)
     throw userRefusal(

@@ -34,12 +34,42 @@ describe('adding and editing users', () => {
     [{ allow: [['release', 'x509:dsn=a']] }, 'unknown limit'],
     [{ allow: [['release', 'eth-tx']] }, 'do not support the eth-tx format'],
     [{ allow: [['release', 'x509']], may: ['sign:release'] }, 'both a limited and an unlimited'],
+    [{ allow: [['release', 'x509:dns=a']] }, 'never expire'],
+    [{ allow: [['release', 'x509:dns=a,max=1d,acme=any']] }, 'would have no effect'],
+    [{ may: ['revoke:release'] }, 'revoke:release would have no effect'],
+    [{ may: ['decrypt:backups/db'] }, 'decrypt:backups/db would have no effect'],
+    [{ may: ['write', 'write:a/'] }, 'write:a/ would have no effect'],
+    [{ may: ['read:a/'], admin: true }, 'read:a/ would have no effect'],
+    [
+      { credentials: [oidcCredential('https://gitlab.com', undefined, [['ref', 'main']])] },
+      'anyone who can run a job',
+    ],
     [{ credentials: user('bob').credentials }, 'already belongs to user bob'],
     [{ name: 'bob' }, 'user bob already exists'],
   ])('refuses an invalid user before signing: %j', async (fields, message) => {
     const { ada } = lab();
     await expect(ada.run(addUser(user('cy', fields)))).rejects.toThrow(message);
     expect(ada.reviewed).toEqual([]);
+  });
+
+  it('stores a new ECDSA rule with path=m, and keeps the meaning of a stored one', async () => {
+    const { ada, attic, hosts } = lab();
+    const rulesOf = (name: string) => findUser(attic.head.list, name)?.allow.map(([, one]) => one);
+    await ada.run(addUser(user('old', { allow: [['release', 'raw']] })));
+    for (const host of hosts) host.clusterKeys = [{ ...RELEASE, suite: 'ecdsa-secp256k1' }];
+    await ada.run(editUser('old', { add: { allow: [['release', 'eth-message']] } }));
+    expect(rulesOf('old')).toEqual(['raw', 'eth-message:path=m']);
+
+    for (const _ of [1, 2]) await ada.run(addUser(user('cy', { allow: [['release', 'raw']] })));
+    expect(rulesOf('cy')).toEqual(['raw:path=m']);
+  });
+
+  it("does not ask for a limit that the key's own rules impose", async () => {
+    const { ada, attic, hosts } = lab();
+    for (const host of hosts) host.clusterKeys = [{ ...RELEASE, allow: ['x509:max=90d'] }];
+    const allow = [['release', 'x509:dns=a']] as const;
+    await ada.run(addUser(user('cy', { allow })));
+    expect(findUser(attic.head.list, 'cy')).toMatchObject({ allow });
   });
 
   it('warns when a workload that anyone can match gains rights, until it names its owner', async () => {
@@ -80,7 +110,8 @@ describe('adding and editing users', () => {
   });
 
   it('accepts directories, patterns and labels', async () => {
-    const { ada, attic } = lab();
+    const { ada, attic, hosts } = lab();
+    for (const host of hosts) host.clusterKeys = [{ ...RELEASE, name: 'backups', suite: 'tdh2' }];
     const may = ['read:a/', 'write:b/**', 'unseal:c.txt', 'decrypt:backups/db', 'approve:backups'];
     await ada.run(addUser(user('cy', { may })));
     expect(findUser(attic.head.list, 'cy')?.may).toEqual(may);
@@ -127,8 +158,8 @@ describe('adding and editing users', () => {
     );
     expect(bob()?.credentials).toHaveLength(2);
     const remove = { credentials: [fingerprintOfKey(keyOf('bob'))], allow: ['release'] };
-    await ada.run(editUser('bob', { remove, add: { allow: [['release', 'jws']] } }));
-    expect(bob()).toMatchObject({ credentials, allow: [['release', 'jws']], expires: 9 });
+    await ada.run(editUser('bob', { remove, add: { allow: [['release', 'ssh']] } }));
+    expect(bob()).toMatchObject({ credentials, allow: [['release', 'ssh']], expires: 9 });
     await ada.run(editUser('bob', { expires: null }));
     expect(bob()).not.toHaveProperty('expires');
   });

@@ -4,17 +4,10 @@ import { expect, it } from 'vitest';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { findNearMiss } from '../../../src/formats/ethereum/near-miss.ts';
 import type { EcdsaHash } from '../../../src/formats/types.ts';
-import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
 import { explainRefusal } from '../../../src/mpc/policy/ethereum-mistakes.ts';
+import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { checkMessage } from '../../../src/mpc/policy/policy.ts';
-import {
-  key,
-  members,
-  request,
-  suite,
-  transfer,
-  typedMessage,
-} from '../../formats/ethereum-requests.ts';
+import { key, members, request, transfer, typedMessage } from '../../formats/ethereum-requests.ts';
 
 const tx = transfer();
 const typed = {
@@ -32,7 +25,7 @@ function errorOf(
   shown?: string,
   rules = ['eth-tx:chain=1', 'eth-typed'],
 ) {
-  const signer = { ...key, name: 'k', allow: checkRules(rules, suite) };
+  const signer = { ...key, name: 'k', allow: parseRules(rules) };
   let hashed: ReturnType<typeof request> | undefined;
   try {
     hashed = request(message, shown, hash, signer);

@@ -116,6 +116,19 @@ describe('a reported user', () => {
     expect(attempt({ allow: [['release', 'raw:future=1']] })).toThrow('unknown limit');
   });
 
+  it("is bound by its own rules and labels, even as the key's owner", () => {
+    const key = { ...open, owner: { prefix: 'rel', user: 'dev' } } as KeyInfo;
+    const asOwner = (operation: Operation, more: readonly string[], allow: User['allow']) => () =>
+      authorize(listWith({ may: ['keys:rel', ...more], allow }), { ...plain, key, operation }, now);
+    const labeled = (label: string): Operation => ({ action: 'decrypt', label, point: one });
+    expect(asOwner(plain.operation, [], [['other', 'ssh']])).not.toThrow();
+    expect(asOwner(plain.operation, [], [['release', 'raw']])).not.toThrow();
+    expect(asOwner(plain.operation, [], [['release', 'ssh']])).toThrow('do not allow format raw');
+    expect(asOwner(labeled('b'), ['decrypt:other/a'], [])).not.toThrow();
+    expect(asOwner(labeled('a'), ['decrypt:release/a'], [])).not.toThrow();
+    expect(asOwner(labeled('b'), ['decrypt:release/a'], [])).toThrow('may not decrypt');
+  });
+
   it('signs only leaf certificates with a limited X.509 permission', () => {
     const revocations = encodeRevocationList(encodeName([['CN', 'Lab CA']]), now, now + DAY, []);
     const content = SIGNED.map(({ message, groupKey }) =>

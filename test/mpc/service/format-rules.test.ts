@@ -240,11 +240,12 @@ describe('a key for tokens whose requester skips its own checks', () => {
     expectRefusal(request(`,"exp":${exp}`, header), reason),
   );
 
-  it('warns about unlisted claims until a rule limits them', async () => {
-    const made = await createOn(hosts(1, 2, 3), 'open', 'jws:max=1h');
-    expect(made.ruleWarnings).toEqual([expect.stringContaining('any other claim')]);
-    const changed = cluster.node(1).party.changeRules({ key: 'open', allow: [RULE] }, forever());
-    expect(await changed).not.toHaveProperty('ruleWarnings');
+  it('refuses a rule that leaves the claims open, for a new key and in a change', async () => {
+    const allow = ['jws:max=1h'];
+    await expect(createOn(hosts(1, 2, 3), 'open', 'jws:max=1h')).rejects.toThrow('any other claim');
+    await createOn(hosts(1, 2, 3), 'open', RULE);
+    const changed = cluster.node(1).party.changeRules({ key: 'open', allow }, forever());
+    await expect(changed).rejects.toThrow('any other claim');
   });
 });
 
@@ -260,8 +261,7 @@ describe('logins and tokens', () => {
     cluster = await TestCluster.start(4);
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId);
     for (const name of ['tokens', 'notes']) {
-      const allow = name === 'tokens' ? ['jws'] : ['raw'];
-      const config = { name, allow, suite: 'ed25519', threshold: 2, participants };
+      const config = { name, suite: 'ed25519', threshold: 2, participants };
       await cluster.node(0).party.createKey(config, forever());
     }
     const { nodes } = cluster;
@@ -305,6 +305,16 @@ describe('logins and tokens', () => {
       expect(storedAt(signature)).toEqual([]);
       for (const peer of receiversOf(signature)) expect(holders).toContain(peer);
     }
+  });
+
+  it('stay private in an encoding that only a lenient verifier accepts', async () => {
+    const header = Buffer.from('{"alg":"EdDSA","crit":["exp"]}').toString('base64url');
+    const token = Buffer.from(claims('odd'))
+      .toString()
+      .replace(/^[^.]+/, header);
+    expect(await sign(cluster.node(0), 'tokens', utf8Bytes(token))).toMatchObject({
+      address: null,
+    });
   });
 
   it('are resent to parties that missed the end of the session, but not to other members', async () => {

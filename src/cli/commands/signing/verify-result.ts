@@ -30,17 +30,16 @@ export function savedSignature(
 
 /**
  * Returns the path at which a named key must have signed a result. The result cannot choose it, or a user
- * who may sign at one path could pass for the key itself. Released scripts rely on that for ECDSA, the
- * only suite with a hash, so it causes only a warning there.
+ * who may sign at one path could pass for the key itself.
  */
 export function expectedPath(
   context: Context,
-  { hash, path = 'm' }: Pick<CheckOptions, 'hash' | 'path'>,
+  { path = 'm' }: Pick<CheckOptions, 'path'>,
   options: Pick<CheckOptions, 'path'>,
 ): string | undefined {
-  if (options.path !== undefined || path === 'm') return options.path;
-  context.warn([`the signature is from the derived key at ${path}; specify the expected --path`]);
-  return hash === undefined ? undefined : path;
+  if (options.path === undefined && path !== 'm')
+    context.warn([`the signature is from the derived key at ${path}; specify the expected --path`]);
+  return options.path;
 }
 
 /**

@@ -53,6 +53,7 @@ const keysSchema = z.array(
     suite: z.enum(SUITES),
     publicKey: name,
     guard: z.object({ approvals: z.int() }).optional(),
+    allow: z.array(z.string()).optional(),
     ca: z.object({}).optional(),
   }),
 );

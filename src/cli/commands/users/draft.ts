@@ -1,6 +1,6 @@
 /**
  * Turns the users that an administrator wants into a list. It resolves key names, and checks what
- * the rules in src/access cannot: paths, signing rules, suites and the cluster's own keys.
+ * the rules in src/access cannot: new permissions (grants.ts) and the cluster's own keys.
  * @module
  */
 
@@ -17,10 +17,9 @@ import {
   prefixesOf,
 } from '../../../access/permissions.ts';
 import type { AccessList, User } from '../../../access/types.ts';
-import { permissionPattern } from '../../../auth/permissions.ts';
 import type { KeyId } from '../../../base/brands.ts';
 import { counted } from '../../../base/counted.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import { quoteIfOdd } from '../../../base/escape.ts';
 import { rulesOf } from '../../../client/admin/differences.ts';
 import {
@@ -30,9 +29,7 @@ import {
   type ListHost,
   mainFailure,
 } from '../../../client/admin/hosts.ts';
-import { checkRules } from '../../../mpc/changes/rule-checks.ts';
-import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
-import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
+import { checkGrants } from './grants.ts';
 
 /** `keys` may lack names that the users' permissions have. */
 export type Draft = Pick<AccessList, 'quorum' | 'keys' | 'users'>;
@@ -105,11 +102,12 @@ export async function resolveDraft(
       `in the access list, ${name} means the key with ID ${id}, which ${key ? `is named ${key.name}` : 'was not found'}; to change that, edit "keys" in the output of \`bzzz access export\``,
     );
   }
-  for (const user of added) {
-    checkNotClusterKey(user, answers);
-    checkPermissions(user, keys);
-    warnings.push(...missingSlashes(user), ...sharedPrefixes(user, draft));
-  }
+  const users = draft.users.map((user, i) => {
+    const gained = added[i] ?? user;
+    checkNotClusterKey(gained, answers);
+    warnings.push(...missingSlashes(gained), ...sharedPrefixes(gained, draft));
+    return checkGrants(user, gained, keys);
+  });
   for (const user of draft.users) {
     const old = current && findUser(current.list, user.name);
     const { credentials, may, allow } = additions(old, user);
@@ -132,7 +130,7 @@ export async function resolveDraft(
       );
     }
   }
-  return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
+  return { resolved: { quorum: draft.quorum, users, keys: [...ids] }, warnings };
 }
 
 /** A list drops a name with its last permission, so the next permission may get another key. */
@@ -227,31 +225,5 @@ function checkNotClusterKey({ name, credentials }: User, answers: HostKeys): voi
         hint: 'use a key that only the user has; `ssh-keygen -t ed25519` creates one',
       },
     );
-  }
-}
-
-function checkPermissions(user: User, keys: ReadonlyMap<string, ClusterKey>): void {
-  const checkSuite = (name: string, isDecryption: boolean): void => {
-    const suite = keys.get(name)?.suite;
-    if (suite === undefined || isDecryptionSuite(suite) === isDecryption) return;
-    throw new BzzzError('BAD_REQUEST', `key ${name} cannot ${isDecryption ? 'decrypt' : 'sign'}`, {
-      why: `its suite is ${suite}`,
-      hint: `use the permission ${isDecryption ? 'sign' : 'decrypt'}:${name}, or another key`,
-    });
-  };
-  try {
-    for (const one of permissionsOf(user)) {
-      if ('path' in one) permissionPattern(one.path, one.scope);
-      if ('key' in one && one.scope !== 'approve') checkSuite(one.key, one.scope === 'decrypt');
-    }
-    for (const [name, rule] of user.allow) {
-      checkSuite(name, false);
-      const suite = keys.get(name)?.suite;
-      if (suite === undefined) parseRule(rule);
-      else checkRules([rule], suite);
-    }
-  } catch (thrown) {
-    const { code, message, reason, hint } = toBzzzError(thrown);
-    throw new BzzzError(code, `user ${user.name}: ${message}`, { why: reason, hint });
   }
 }

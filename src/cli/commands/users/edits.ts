@@ -69,7 +69,11 @@ export const addUser =
     const old = findUser(list, user.name);
     if (old === undefined) return proposalOf(found, deps, { users: [...list.users, user] });
     const users = list.users.map((one) => (one === old ? user : one));
-    if (differences(list, { ...list, users }).length === 0) return undefined;
+    const withOldRules = users.map((one) => (one === user ? { ...user, allow: old.allow } : one));
+    const isSameOtherwise = differences(list, { ...list, users: withOldRules }).length === 0;
+    // The rules may differ only by their defaults.
+    if (isSameOtherwise && (await proposalOf(found, deps, { users })) === undefined)
+      return undefined;
     throw new BzzzError('CONFLICT', `user ${user.name} already exists`, {
       why: 'the existing user has other credentials, permissions or another expiry',
       hint: `change the user with \`bzzz user edit ${user.name}\`, or choose another name`,
@@ -247,7 +251,18 @@ export const cosign =
         hint: 'ask its author to send the file again',
       });
     }
-    const { warnings } = await resolveDraft(deps, [...heads.keys()], base, next.list);
+    const { resolved, warnings } = await resolveDraft(deps, [...heads.keys()], base, next.list);
+    const defaults = differences(next.list, { ...next.list, users: resolved.users });
+    if (defaults.length > 0) {
+      throw new BzzzError(
+        'BAD_REQUEST',
+        'the change has a rule that allows every derivation path',
+        {
+          why: `it should be: ${defaults.join('; ')}`,
+          hint: 'ask its author to add path=m or path=any to the rule, and to send you the new file',
+        },
+      );
+    }
     const proposal = { next, parents, warnings };
     return {
       ...proposal,

@@ -1,13 +1,13 @@
 /**
  * The limit `path`, which every format has, as in `raw:path=m/0/*`. A `*` matches one index.
  *
- * A rule without the limit allows every path of an ECDSA key. For the other suites, it allows only the
- * key itself, because such a rule may be older than their derivation.
+ * A new rule without the limit allows only the key itself. A stored rule of an ECDSA key without it
+ * allows every path, so new ones are stored with `path=m` (new-rules.ts).
  * @module
  */
 import { formatList } from '../../../formats/display-text.ts';
 import { type DerivationPath, formatPath } from '../../../threshold/derivation/path.ts';
-import { isEcdsaSuite, type SuiteName } from '../../../threshold/suite-names.ts';
+import { isDerivationSuite, isEcdsaSuite, type SuiteName } from '../../../threshold/suite-names.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../../../threshold/suite-sizes.ts';
 import type { FormatRule } from '../../types.ts';
 import { ANY, type Limit, orAny, valuesOf } from './limit.ts';
@@ -47,3 +47,6 @@ export const PATH_LIMIT: Limit = orAny({
 });
 
 export const limitsPath = (rule: FormatRule): boolean => valuesOf(rule, 'path').length > 0;
+
+export const impliesEveryPath = (rule: FormatRule, suite: SuiteName): boolean =>
+  isEcdsaSuite(suite) && isDerivationSuite(suite) && !limitsPath(rule);

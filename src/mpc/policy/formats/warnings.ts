@@ -1,11 +1,14 @@
 /**
- * Warnings about valid signing rules that probably allow more than their author meant. A warning
- * never changes what a rule means.
+ * Finds the faults of valid signing rules: ways in which they allow more than they appear to. A new
+ * rule with a fault is refused (new-rules.ts). A stored one keeps its meaning, and gets a warning.
+ * Each fault completes the sentence "rule TEXT …", and has its remedy after a semicolon.
  * @module
  */
+import type { SuiteName } from '../../../threshold/suite-names.ts';
 import type { FormatRule, Guard, KeyConfig } from '../../types.ts';
 import { ANY, valuesOf } from './limit.ts';
 import { covers, FORMAT_WARNINGS, limitOf } from './limits.ts';
+import { impliesEveryPath } from './path-limit.ts';
 import { ruleText } from './rule-text.ts';
 import { isAcmeRule } from './x509-limits.ts';
 
@@ -18,26 +21,42 @@ const repeatedLimits = (rule: FormatRule): readonly string[] =>
 /** Detects values that have no effect, because another value of the same limit allows more. */
 const overriddenValues = (rule: FormatRule): readonly string[] =>
   repeatedLimits(rule).flatMap((name) => {
-    const { isMaximum, acceptsAny } = limitOf(rule.form, name) ?? {};
+    const { bound, acceptsAny } = limitOf(rule.form, name) ?? {};
     if (acceptsAny && valuesOf(rule, name).includes(ANY))
       return `has ${name}=${ANY}, so its other ${name} values have no effect; remove ${name}=${ANY}`;
-    return isMaximum ? `repeats ${name}, so only the largest value applies; keep one value` : [];
+    return bound ? `repeats ${name}, so only the largest value applies; keep one value` : [];
   });
 
-/**
- * Detects a rule whose limits have no effect, because another rule allows the format without any.
- * A limit with a default can allow more than its absence does, so it always has an effect.
- */
-function overriddenRule(rule: FormatRule, rules: readonly FormatRule[]): readonly string[] {
-  const wider = rules.find((other) => other.limits.length === 0 && covers(other, rule.form));
-  // Only ECDSA keys have Ethereum rules, and their default is every path.
-  const isNarrowing = ([name, value]: readonly [string, string]): boolean =>
-    name === 'path' && (value === 'm' || rule.form.startsWith('eth-'));
-  const mayWiden = rule.limits.some(
-    (limit) => limitOf(rule.form, limit[0])?.hasDefault && !isNarrowing(limit),
+/** Whether one rule's values of a limit allow at least as much as another's. */
+function allowsAsMuch(wide: FormatRule, narrow: FormatRule, name: string): boolean {
+  const { bound, acceptsAny, hasDefault } = limitOf(narrow.form, name) ?? {};
+  // Only ECDSA keys have Ethereum rules, so a stored one without `path` allows every path.
+  const paths = name === 'path' ? [narrow.form.startsWith('eth-') ? ANY : 'm'] : [];
+  const [ours = [], theirs = []] = [wide, narrow].map((rule) =>
+    valuesOf(rule, name).length > 0 ? valuesOf(rule, name) : paths,
   );
-  if (wider === undefined || rule.limits.length === 0 || mayWiden) return [];
-  return [`has no effect, because rule ${wider.form} allows more; remove rule ${wider.form}`];
+  if (ours.length === 0) return !hasDefault;
+  if (acceptsAny && ours.includes(ANY)) return true;
+  const isWithin = (value: string, other: string): boolean => {
+    const [amount, most] = [bound?.(value), bound?.(other)];
+    return amount === undefined || most === undefined ? value === other : amount <= most;
+  };
+  return theirs.length > 0 && theirs.every((value) => ours.some((other) => isWithin(value, other)));
+}
+
+/** Detects a rule whose limits have no effect, because another rule allows all that it does. */
+function overriddenRule(rule: FormatRule, rules: readonly FormatRule[]): readonly string[] {
+  if (rule.limits.length === 0 || isAcmeRule(rule)) return [];
+  const wider = rules.find(
+    (other) =>
+      ruleText(other) !== ruleText(rule) &&
+      covers(other, rule.form) &&
+      !isAcmeRule(other) &&
+      [...other.limits, ...rule.limits].every(([name]) => allowsAsMuch(other, rule, name)),
+  );
+  if (wider === undefined) return [];
+  const text = ruleText(wider);
+  return [`has no effect, because rule ${text} allows more; remove rule ${text}`];
 }
 
 /** Detects alternating limits, as in `user=a,host=A,user=b,host=B`, which read like pairs. */
@@ -66,15 +85,23 @@ function mixedRaw(rules: readonly FormatRule[]): readonly string[] {
   ];
 }
 
+/** The faults that are specific to a rule's format. Most are a missing limit. */
+export const formatFaults = (rule: FormatRule): readonly string[] =>
+  FORMAT_WARNINGS.get(rule.form)?.((name) => valuesOf(rule, name)) ?? [];
+
+/** The faults that a rule of any format can have. */
+export const ruleFaults = (rule: FormatRule, rules: readonly FormatRule[]): readonly string[] => [
+  ...overriddenValues(rule),
+  ...overriddenRule(rule, rules),
+  ...apparentPairs(rule),
+];
+
 /** Returns all warnings about a key's rules. Each names its rule and says what to do. */
 export function ruleWarnings(rules: readonly FormatRule[] = []): readonly string[] {
   const ofRule = (rule: FormatRule): readonly string[] =>
-    [
-      ...(FORMAT_WARNINGS.get(rule.form)?.((name) => valuesOf(rule, name)) ?? []),
-      ...overriddenValues(rule),
-      ...overriddenRule(rule, rules),
-      ...apparentPairs(rule),
-    ].map((warning) => `rule ${ruleText(rule)} ${warning}`);
+    [...formatFaults(rule), ...ruleFaults(rule, rules)].map(
+      (fault) => `rule ${ruleText(rule)} ${fault}`,
+    );
   return [...new Set([...rules.flatMap(ofRule), ...mixedRaw(rules)])];
 }
 
@@ -93,9 +120,16 @@ export function configWarnings(
 }
 
 /** The field of an API response that has the warnings, if there are any. */
-export function warningsField({ allow, guard }: Pick<KeyConfig, 'allow' | 'guard'>): {
+export function warningsField({
+  allow = [],
+  guard,
+  suite,
+}: Pick<KeyConfig, 'allow' | 'guard'> & { readonly suite?: SuiteName }): {
   readonly ruleWarnings?: readonly string[];
 } {
-  const warnings = configWarnings(allow, guard);
+  const everyPath = allow
+    .filter((rule) => suite !== undefined && impliesEveryPath(rule, suite))
+    .map((rule) => `rule ${ruleText(rule)} allows every path; add path=m, or path=${ANY}`);
+  const warnings = [...configWarnings(allow, guard), ...everyPath];
   return warnings.length === 0 ? {} : { ruleWarnings: warnings };
 }

@@ -2,9 +2,10 @@
 import { expect, it } from 'vitest';
 import { encodeJws } from '../../../../src/formats/jws.ts';
 import { parseMessage } from '../../../../src/formats/parse-message.ts';
+import { newRuleTexts } from '../../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
-import { ruleWarnings } from '../../../../src/mpc/policy/formats/warnings.ts';
+import { ruleWarnings, warningsField } from '../../../../src/mpc/policy/formats/warnings.ts';
 import { stableSummary } from '../../../../src/mpc/policy/stable-summary.ts';
 import { changeDetails } from '../../../../src/mpc/review/change.ts';
 
@@ -28,9 +29,39 @@ it.each([
   ['jws:iss=a,aud=x,iss=b,aud=y,max=1h,claim=none', 'every combination of its iss and aud'],
   ['ssh ssh-login:user=deploy', 'has no effect, because rule ssh allows more'],
   ['eth-message eth-message:path=m/0/1', 'has no effect, because rule eth-message allows more'],
-  ['ssh raw', 'combine raw with ssh'],
-])('warns about %s', (rules, warning) => {
+  ['eth-tx:chain=1', 'spend the whole balance on fees'],
+  ['eth-tx:fee=any', 'applies to every chain'],
+  ['eth-tx:chain=1,fee=any,value=9ether eth-tx:chain=1,fee=1gwei,value=1ether', 'has no effect'],
+])('refuses %s if it is new, and warns if it is stored', (rules, warning) => {
   expect(ruleWarnings(rulesOf(rules))).toEqual([expect.stringContaining(warning)]);
+  const texts = rules.split(' ');
+  const stored = texts.slice(0, -1);
+  expect(() => newRuleTexts(texts, 'ed25519', { stored })).toThrow(warning);
+  expect(newRuleTexts(texts, 'ecdsa-secp256k1', { stored: texts })).toEqual(texts);
+});
+
+it('accepts raw beside another format, with a warning', () => {
+  expect(newRuleTexts(['ssh', 'raw'], 'ed25519')).toEqual(['ssh', 'raw']);
+  expect(ruleWarnings(rulesOf('ssh raw'))).toEqual([expect.stringContaining('combine raw')]);
+});
+
+it.each(['ed25519', 'secp256k1-tr', 'ecdsa-secp256k1'] as const)(
+  'a new rule of an %s key without a path allows only the key itself',
+  (suite) => {
+    const texts = newRuleTexts(['raw'], suite);
+    const note = parseMessage({ message: Uint8Array.of(1), groupKey: new Uint8Array(32) });
+    const why = (...path: number[]) =>
+      whyNotAllowed(parseRules(texts), note, 0, undefined, { suite, path });
+    expect([why(), why(0, 8)]).toEqual([undefined, expect.stringContaining('path m/0/8')]);
+    expect(newRuleTexts(texts, suite)).toEqual(texts);
+    expect(warningsField({ allow: parseRules(texts), suite })).toEqual({});
+  },
+);
+
+it('warns about a stored ECDSA rule without a path', () => {
+  expect(warningsField({ allow: rulesOf('raw'), suite: 'ecdsa-secp256k1' })).toEqual({
+    ruleWarnings: [expect.stringContaining('allows every path')],
+  });
 });
 
 it.each([
@@ -38,6 +69,7 @@ it.each([
   'jws:max=1h,max=1h,claim=none',
   'ssh-cert:principal=a,principal=b,command=ls,command=sh,max=any',
   'ssh-cert',
+  'eth-tx:chain=1,fee=any,value=1ether eth-tx:chain=1,fee=1gwei,value=9ether',
   'raw raw:path=m/0/*',
   'ssh-cert:principal=a,max=1h,principal=b',
   'ssh-cert:principal=a,max=1h ssh-cert:principal=b,max=8h',
