@@ -2,16 +2,19 @@
  * Forks a key's history between real daemons, and runs the commands of
  * docs/how-to/resolve-key-conflicts.md.
  */
+import { resolve as pathOf } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { withApprovals } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
+import { patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 let cluster: Cluster;
 let [a, b, c, d] = [] as unknown as [TestNode, TestNode, TestNode, TestNode];
 beforeAll(async () => {
-  cluster = await Cluster.start(4);
+  const launches = await Promise.all([0, 1, 2, 3].map(patchedLaunchOptions));
+  cluster = await Cluster.start(4, {}, (i) => launches[i]);
   [a, b, c, d] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
 });
 afterAll(() => cluster?.stop());
@@ -23,11 +26,19 @@ const knows = async (node: TestNode, name: string) =>
     (key) => key.name === name && key.status !== 'pending',
   );
 
-/** Two holders change the rate limit while the other two are down. */
+function spawnFaulty(node: TestNode): void {
+  const { program } = node;
+  const support = pathOf(import.meta.dirname, '../support');
+  node.program = pathOf(support, 'patched-daemon.ts');
+  node.spawn({ CHANGE: pathOf(support, 'faulty/no-majority.ts') });
+  node.program = program;
+}
+
+/** Two faulty holders change the rate limit while the other two are down. */
 async function changeAlone(up: readonly TestNode[], down: readonly TestNode[], rate: string) {
-  for (const node of down) if (node.running) await node.kill('SIGTERM');
+  for (const node of [...down, ...up]) if (node.running) await node.kill('SIGTERM');
   // Without a majority of the voters they never report ready, but they can change a key.
-  for (const node of up) if (!node.running) node.spawn();
+  for (const node of up) spawnFaulty(node);
   for (const node of up) {
     await until(`${node.name} is connected`, async () => {
       const peers = await node.get<{ connected: boolean }[]>('/v1/peers');

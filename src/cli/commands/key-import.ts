@@ -16,11 +16,7 @@ import { isTemporary } from '../local-cluster/folder.ts';
 import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
-import {
-  type NewKeyOptions,
-  newKeyFields,
-  notesOn,
-} from '../terminal/key-options.ts';
+import { type NewKeyOptions, newKeyFields, notesOn } from '../terminal/key-options.ts';
 import { askPassphrase } from '../terminal/passphrase-prompt.ts';
 import { readSecretInput } from '../terminal/secret-input.ts';
 import { whileRunning } from './signing/session-progress.ts';

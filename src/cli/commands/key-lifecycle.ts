@@ -148,7 +148,7 @@ on either the old or the new epoch when they reconnect.`,
     .option(...YES)
     .addHelpText(
       'after',
-      '\nOperators on a threshold of the current holders must approve the change. The command\n' +
+      '\nA threshold and a majority of the holders must approve the change. The command\n' +
         'prints what to run on those hosts. If it times out, run it again to keep waiting.\n' +
         'If a departing holder refuses or does not respond, the reshare is retried without it.\n' +
         'Removed holders delete their shares when they receive the change. Backups still contain\n' +
@@ -180,10 +180,7 @@ on either the old or the new epoch when they reconnect.`,
     .option('--policy <policy>', POLICY)
     .option('--named-tokens', NAMED_TOKENS)
     .option('--no-named-tokens', 'Accept requests from all clients again')
-    .addHelpText(
-      'after',
-      '\nOperators on a threshold of the current holders must approve the change.',
-    )
+    .addHelpText('after', '\nA threshold and a majority of the holders must approve the change.')
     .action(
       act<RulesOptions>((context, options, [name = '']) =>
         change(context, name, 'rules', rulesOf(options)),

@@ -35,12 +35,12 @@ function lastShareText({ threshold, parties, redundancy }: KeyView): string {
 }
 
 function effectText(key: KeyView, wipe: boolean): string {
-  const { suite, threshold, parties } = key;
+  const { suite } = key;
   const name = visible(key.name);
   const wiping = wipe ? "This host's share will be deleted immediately.\n" : '';
   if (isRetired(key)) return `Key ${name} is already retired.\n${wiping}`;
   return (
-    `Key ${name} will be stopped on this host. Once ${threshold} of its ${parties.length} holders approve, the key\n` +
+    `Key ${name} will be stopped on this host. Once enough of its holders approve, the key\n` +
     `can no longer ${verbOf(suite)} and its name cannot be reused. This cannot be undone.\n` +
     wiping +
     (wipe ? lastShareText(key) : '')

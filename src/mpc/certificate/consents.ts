@@ -8,7 +8,8 @@
  * not say who asked for it, so the same request made on two hosts is one change. It is agreed once
  * the operators of *t* persistent holders (hosts that store a share on disk) have consented, where
  * the threshold *t* and the holders are those of the old configuration. With a smaller quorum,
- * fewer than *t* hosts could take over the key.
+ * fewer than *t* hosts could take over the key. A host also waits for a majority of the holders
+ * (changes/pending-change.ts), but the certificate records only *t* consents.
  *
  * A consent refers to the configuration and not to the current shares, so a refresh does not
  * invalidate it. A dealer's signature on the result of a reshare cannot replace a consent, because

@@ -6,9 +6,10 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ChangeId } from '../../base/brands.ts';
+import type { Denial } from '../certificate/consents.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
-import type { PendingChange } from './pending-change.ts';
+import { type PendingChange, withVotes } from './pending-change.ts';
 import type { ChangeSession } from './view.ts';
 
 const MAX_ENDED_CHANGES = 64;
@@ -38,6 +39,13 @@ export class EndedChanges {
 
   add(id: ChangeId, ended: EndedChange): void {
     this.#ended.set(id, ended);
+  }
+
+  /** Records late denials, so that a withdrawn consent does not count if the change is reopened. */
+  addDenials(id: ChangeId, denials: readonly Denial[]): void {
+    const ended = this.#ended.get(id);
+    if (ended === undefined || denials.length === 0) return;
+    this.#ended.set(id, { ...ended, pending: withVotes(ended.pending, { denials }) });
   }
 
   delete(id: ChangeId): void {

@@ -6,7 +6,7 @@
  *
  * | state  | event                                                   | next   |
  * | ------ | ------------------------------------------------------- | ------ |
- * | open   | a threshold of holders have consented                   | agreed |
+ * | open   | a threshold and a majority of holders have consented    | agreed |
  * | open   | 24 h have passed, or denials make a quorum impossible   | over   |
  * | agreed | the key's certificate has the new configuration         | done   |
  * | agreed | the consents expire or are withdrawn before the reshare | open   |
@@ -57,8 +57,10 @@ export interface PendingChange {
   readonly voteCounts: ReadonlyMap<PeerId, number>;
 }
 
+type Votes = Omit<PendingChange, 'change' | 'before' | 'sinceMs' | 'initiator'>;
+
 /** The vote fields of a new change. */
-export const noVotes = (): Omit<PendingChange, 'change' | 'before' | 'sinceMs' | 'initiator'> => ({
+export const noVotes = (): Votes => ({
   pastDenials: new Map(),
   consents: new Map(),
   lastQuorum: new Map(),
@@ -109,6 +111,18 @@ function validConsents(
 }
 
 /**
+ * Returns the number of consents that a change needs. With a majority, any two agreed changes have a
+ * holder in common (withdrawal.ts). Removed holders do not count, so that a key can outlive them.
+ */
+export function consentsNeeded(
+  config: Pick<KeyConfig, 'threshold' | 'parties'>,
+  isMember: (peer: PeerId) => boolean,
+): number {
+  const voters = persistentHolders(config).filter(isMember).length;
+  return Math.max(config.threshold, Math.floor(voters / 2) + 1);
+}
+
+/**
  * Derives the state of a change.
  * @param now this host's current state of the key.
  */
@@ -128,18 +142,20 @@ export function progressOf(
     };
   }
   const consents = validConsents(pending, now, context);
-  if (consents.length >= key.threshold) {
+  const needed = consentsNeeded(key, context.isMember);
+  if (consents.length >= needed) {
     return { state: 'agreed', consents: consents.slice(0, key.threshold) };
   }
   const open = persistentHolders(key).filter((peer) => !denials.has(peer));
-  if (open.length < key.threshold) return { state: 'over', reason: denialsText(pending) };
+  const possible = needed > key.threshold ? open.filter(context.isMember) : open;
+  if (possible.length < needed) return { state: 'over', reason: denialsText(pending) };
   if (context.nowMs - sinceMs >= CONSENT_TTL_MS) {
     return { state: 'over', reason: 'the change did not receive enough approvals within 24 hours' };
   }
   const consenting = new Set(consents.map(({ by }) => by));
   return {
     state: 'open',
-    needs: key.threshold - consents.length,
+    needs: needed - consents.length,
     waitingFor: open.filter((peer) => !consenting.has(peer) && context.isMember(peer)),
   };
 }
@@ -160,17 +176,15 @@ const MIN_VOTE_INTERVAL_MS = 10_000;
 const MAX_VOTES_PER_HOST = 64;
 
 /** Returns the time of a host's latest vote, or undefined if it has not voted. */
-const lastVoteTime = (
-  { consents, denials, pastDenials }: PendingChange,
-  by: PeerId,
-): number | undefined => consents.get(by)?.timeMs ?? denials.get(by)?.timeMs ?? pastDenials.get(by);
+const lastVoteTime = ({ consents, denials, pastDenials }: Votes, by: PeerId): number | undefined =>
+  consents.get(by)?.timeMs ?? denials.get(by)?.timeMs ?? pastDenials.get(by);
 
 /**
  * Returns the timestamp for a host's next vote, which is later than its last vote whatever its
  * clock says.
  * @throws BUSY if the other hosts would ignore the vote.
  */
-export function nextVoteTime(pending: PendingChange, by: PeerId, nowMs: number): number {
+export function nextVoteTime(pending: Votes, by: PeerId, nowMs: number): number {
   if ((pending.voteCounts.get(by) ?? 0) >= MAX_VOTES_PER_HOST) {
     throw new BzzzError(
       'BUSY',

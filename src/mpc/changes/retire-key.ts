@@ -1,7 +1,7 @@
 /**
  * Operator commands that disable a key. `key stop` and `key start` affect only this host and take
- * effect immediately. `key retire` disables the key everywhere, once the operators of a threshold
- * of holders have consented (manager.ts).
+ * effect immediately. `key retire` disables the key everywhere, once the operators of enough
+ * holders have consented (manager.ts).
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * Persistent store of proposed key changes that have not ended, with the operators' signed votes
- * (consents and denials). Only the key change manager writes to it.
+ * (consents and denials), and of this host's latest consent for each key. Only the key change manager writes to it.
  * @module
  */
 
@@ -11,7 +11,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
+import type { Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import {
   CLOCK_TOLERANCE_MS,
   type Consent,
@@ -28,6 +28,7 @@ import { keyConfigOf } from '../key-config.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import { noVotes, type PendingChange, withVotes } from './pending-change.ts';
 import type { ChangeMessage } from './wire.ts';
+import type { OwnConsent } from './withdrawal.ts';
 
 const rowSchema = z.strictObject({
   v: z.literal(1),
@@ -37,6 +38,13 @@ const rowSchema = z.strictObject({
   sinceMs: field.uint,
   opener: field.peerId,
 });
+
+/** The prefix of the rows with this host's latest consents. The key's ID follows it. */
+const OWN = 'consent/';
+const ownSchema = rowSchema
+  .pick({ v: true, body: true })
+  .extend({ consent: field.bytesUpTo(MAX_VOTE_BYTES) });
+const ROW_BYTES = MAX_CHANGE_BYTES + 64 * MAX_VOTE_BYTES;
 
 export interface ChangeStoreDeps {
   readonly kv: KeyValue;
@@ -57,6 +65,8 @@ export class ChangeStore {
    * reshare may have completed anyway, and its proof may still arrive, so their consents are kept.
    */
   readonly #late = new BoundedMap<ChangeId, PendingChange>(MAX_LATE_CHANGES);
+  /** These outlast the denial or end of their changes (withdrawal.ts). */
+  readonly #own = new Map<KeyId, OwnConsent>();
 
   constructor(deps: ChangeStoreDeps) {
     this.#deps = deps;
@@ -87,17 +97,33 @@ export class ChangeStore {
   /**
    * Writes to disk, then to memory.
    * @param sync whether to fsync.
+   * @param consent the consent that this host has just signed, if any.
    */
-  async put(pending: PendingChange, sync: boolean): Promise<void> {
-    const { id } = pending.change;
+  async put(pending: PendingChange, sync: boolean, consent?: Consent): Promise<void> {
+    const { change } = pending;
+    const { id, keyId } = change;
     const { denials, body } = messageOf(pending);
     const { sinceMs, initiator } = pending;
     const votes = new Map([...pending.lastQuorum, ...pending.consents]);
     const consents = [...votes.values()].map(({ envelope }) => envelope);
     const row = encode({ v: 1, body, consents, denials, sinceMs, opener: initiator });
-    await this.#deps.kv.put(id, row, { sync });
+    const ops: KeyValueOp[] = [{ type: 'put', key: id, value: row }];
+    if (consent !== undefined) {
+      const value = encode({ v: 1, body, consent: consent.envelope });
+      ops.push({ type: 'put', key: OWN + keyId, value });
+    }
+    await this.#deps.kv.batch(ops, { sync });
+    if (consent !== undefined) this.#own.set(keyId, { change, consent });
     this.#pending.set(id, pending);
     this.#late.delete(id);
+  }
+
+  ownConsent(keyId: KeyId): OwnConsent | undefined {
+    return this.#own.get(keyId);
+  }
+
+  async dropOwnConsent(keyId: KeyId): Promise<void> {
+    if (this.#own.delete(keyId)) await this.#deps.kv.del(OWN + keyId, { retry: true });
   }
 
   /** Moves an ended change to {@link late}, and keeps its row. */
@@ -140,9 +166,15 @@ export class ChangeStore {
   }
 
   #load(row: string, bytes: Uint8Array): void {
-    const { keyring, log } = this.#deps;
+    const { keyring, clusterId, log } = this.#deps;
     try {
-      const stored = decode('change', rowSchema, bytes, MAX_CHANGE_BYTES + 64 * MAX_VOTE_BYTES);
+      if (row.startsWith(OWN)) {
+        const { body, consent } = decode('consent', ownSchema, bytes, ROW_BYTES);
+        const change = decodeChange(body);
+        this.#own.set(change.keyId, { change, consent: openConsent(consent, clusterId) });
+        return;
+      }
+      const stored = decode('change', rowSchema, bytes, ROW_BYTES);
       const change: DecodedChange = decodeChange(stored.body);
       const key = keyring.byId(change.keyId)?.key;
       if (key === undefined) return;

@@ -131,6 +131,102 @@ describe('a hostile takeover', () => {
   });
 });
 
+describe('two changes to one configuration', () => {
+  const start = async (holders = 3) =>
+    (await startWithKey({ count: holders, holders, threshold: 2 }, { consents: () => false })) as [
+      TestNode,
+      TestNode,
+      TestNode,
+      ...TestNode[],
+    ];
+  const limit = ({ party }: TestNode, perMinute: number) =>
+    party.changeRules({ key: 'release', limits: { perMinute }, timeoutMs: 1 }, forever());
+  const rateAt = ({ party }: TestNode) => party.key('release').limits.perMinute;
+  /** Proposes a rate limit, and returns the change's ID once these hosts know it. */
+  async function propose(by: TestNode, perMinute: number, to: readonly TestNode[]) {
+    const error = await failure(limit(by, perMinute));
+    expect(error).toMatchObject({ code: 'SESSION_EXPIRED' });
+    const id = String(error.details.sessionId);
+    await until('the change has spread', () =>
+      to.every(({ party }) => party.key('release').changes?.some((one) => one.sessionId === id)),
+    );
+    return id;
+  }
+  const restart = async (node: TestNode) => {
+    await cluster.kill(node);
+    await cluster.boot(node);
+  };
+
+  it('get one consent from a holder, until it withdraws the first', async () => {
+    const [a, b, c] = await start();
+    const first = await propose(b, 10, [a, c]);
+    const second = await propose(c, 20, [a, b]);
+    await restart(b);
+    for (const work of [
+      () => limit(b, 30),
+      () => b.party.sessions.approve(second),
+      () => b.party.retireKey({ key: 'release' }),
+    ]) {
+      const error = await failure(work());
+      expect([error.code, error.hint]).toEqual(['CONFLICT', expect.stringContaining('deny')]);
+    }
+    await b.party.sessions.deny(first, '');
+    await until('b is connected', () => b.deps.direct.connected().length === 2);
+    await b.party.sessions.approve(second);
+    await until('the second is in effect', () => [a, b, c].every((one) => rateAt(one) === 20));
+  });
+
+  it.each(['denied', 'expired'])(
+    'cannot both take effect if a holder applied the first before it was %s',
+    async (end) => {
+      const [a, b, c] = await start();
+      const first = await propose(b, 10, [a, c]);
+      await Promise.all([cluster.kill(b), cluster.kill(c)]);
+      await a.party.sessions.approve(first);
+      await until('a has applied it', () => rateAt(a) === 10);
+      await cluster.kill(a);
+      await cluster.boot(b);
+      if (end === 'denied') await b.party.sessions.deny(first, '');
+      await restart(b);
+      if (end === 'expired') {
+        b.clock.wallMs = () => Date.now() + 2 * 86_400_000;
+        await until('it has expired', () => !b.party.key('release').changes);
+        await restart(b);
+      }
+      await cluster.boot(c);
+      await until('b reaches c', () => b.deps.direct.connected().length === 1);
+      expect(await failure(limit(b, 20))).toMatchObject({
+        code: 'PEER_UNREACHABLE',
+        details: { waitingFor: [a.peerId] },
+      });
+
+      cluster.remove(a);
+      const rules = { key: 'release', requesters: [b.peerId], timeoutMs: 1 };
+      const next = await failure(b.party.changeRules(rules, forever()));
+      expect(next.message).toContain('waiting for approval');
+    },
+  );
+
+  it('do not revive a withdrawn consent if the first is proposed again', async () => {
+    const [a, b, c] = await start();
+    const first = await propose(b, 10, [a, c]);
+    for (const { party } of [a, c]) await party.sessions.deny(first, '');
+    await until('it is over', () => [a, b, c].every(({ party }) => !party.key('release').changes));
+    await propose(b, 20, [a, c]);
+    await propose(c, 10, [a]);
+    expect(c.party.sessions.get(first).change).toMatchObject({ state: 'open', needs: 1 });
+  });
+
+  it('each need a majority of the holders that are still members', async () => {
+    const [a, b, c, d] = await start(4);
+    const id = await propose(a, 10, [b, c]);
+    await b.party.sessions.approve(id);
+    expect(b.party.sessions.get(id).change).toMatchObject({ state: 'open', needs: 1 });
+    cluster.remove(d as TestNode);
+    await until('two of three suffice', () => [a, b, c].every((one) => rateAt(one) === 10));
+  });
+});
+
 describe('a change that the holders agree to', () => {
   it('lists the missing operators, and the same command on another host adds its consent', async () => {
     const nodes = await startWithKey(
@@ -293,31 +389,24 @@ describe('a change that the holders agree to', () => {
   });
 
   it('is refused if its host has 4 open changes for the key or 64 in total', async () => {
-    const nodes = await startWithKey(
-      { count: 2, holders: 2, threshold: 2 },
-      { consents: () => false },
-    );
-    const [a, b] = nodes as [TestNode, TestNode];
+    cluster = await TestCluster.start(3, { consents: () => false });
+    // A holder could have only one, so they come from a requester without a share.
+    const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
+    const config = { suite: 'ed25519', threshold: 2, participants: idsOf([b, c]) };
+    for (const name of ['release', ...Array.from({ length: 16 }, (_, i) => `key${i + 1}`)])
+      await b.party.createKey({ ...config, name, requesters: [a.peerId] }, forever());
+    await until('a has all keys', () => a.party.keyCount === 17);
     const ask = (key: string, perMinute: number) =>
       failure(a.party.changeRules({ key, limits: { perMinute }, timeoutMs: 1 }, forever()));
     for (let n = 1; n <= 4; n++) {
       expect(await ask('release', n)).toMatchObject({ code: 'SESSION_EXPIRED' });
     }
     expect(await ask('release', 5)).toMatchObject({ code: 'BUSY' });
-    for (let i = 1; i <= 16; i++) {
-      const keyRequest = {
-        name: `key${i}`,
-        suite: 'ed25519',
-        threshold: 2,
-        participants: idsOf(nodes),
-      };
-      await a.party.createKey(keyRequest, forever());
-    }
     for (let i = 1; i <= 15; i++) for (let n = 1; n <= 4; n++) await ask(`key${i}`, n);
     expect(await ask('key16', 1)).toMatchObject({ code: 'BUSY' });
     // Another host can still request a change, even an identical one.
     const same = { key: 'key1', limits: { perMinute: 1 } };
-    await b.party.changeRules(same, forever());
+    await Promise.all([b, c].map(({ party }) => party.changeRules(same, forever())));
     await until('a has it too', () => a.party.key('key1').limits.perMinute === 1);
   });
 

@@ -154,6 +154,12 @@ describe('a holder that withholds its statement', () => {
     await converged([a, b, faulty], 1);
     await fixture.restart(a, b);
     await expect(refresh(faulty)).rejects.toThrow(/while a reshare is unfinished/);
+    for (const { party } of [a, b, faulty]) {
+      for (const { sessionId } of party.key(key).changes ?? []) {
+        // It fails while the other holders' approvals still suffice, but is recorded.
+        await party.sessions.deny(sessionId, '').catch(() => undefined);
+      }
+    }
     await tighten();
     await expect(refresh(faulty)).rejects.toThrow(/while a reshare is unfinished/);
 

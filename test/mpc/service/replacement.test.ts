@@ -221,6 +221,11 @@ it('tells the operator of a reshare or a replacement who refused it, and for how
   await lose(old);
   await approve(a);
   await approve(b);
+  await until(
+    'the other change',
+    () => planOn(a).keys[0]?.reason?.includes('session deny') === true,
+  );
+  await a.party.sessions.deny(a.party.key('k').changes?.[0]?.sessionId ?? '', '');
   await until('the refusal', () => planOn(a).keys[0]?.reason?.includes('refused') === true);
   expect(planOn(a).keys[0]?.reason).toMatch(new RegExp(`${b.peerId}.*within 11 minutes`));
   expect(planOn(a).keys[0]?.reason).not.toContain(old.peerId);

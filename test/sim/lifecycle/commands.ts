@@ -27,7 +27,7 @@ export async function command<T>(
   const earlier = new Set(approvers.flatMap((one) => waitingOn(world, one)));
   let result: T | undefined;
   let outcome: string | undefined;
-  call(process.party, new AbortController().signal).then(
+  withdrawing(world, process.party, (party) => call(party, new AbortController().signal)).then(
     (value) => {
       result = value;
       outcome = (value as { state?: string } | undefined)?.state ?? 'ok';
@@ -48,11 +48,32 @@ export async function command<T>(
     for (const approver of approvers) {
       for (const id of waitingOn(world, approver).filter((one) => !earlier.has(one))) {
         // The host may refuse the approval, in which case the command fails.
-        approver.process?.party?.sessions.approve(id).catch(() => {});
+        const party = approver.process?.party;
+        if (party) withdrawing(world, party, () => party.sessions.approve(id)).catch(() => {});
       }
     }
   }
   return world.fail('ANSWER', `${text} never returns on ${host.name}`);
+}
+
+/** Follows the advice to withdraw the approval of an earlier change, and then tries again. */
+async function withdrawing<T>(
+  world: World,
+  party: Party,
+  call: (party: Party) => Promise<T>,
+  mayRetry = true,
+): Promise<T> {
+  try {
+    return await call(party);
+  } catch (thrown) {
+    const { message, hint, details } = toBzzzError(thrown);
+    if (message.includes('is not settled')) world.unsettled.push(...(details.waitingFor ?? []));
+    const [, earlier] = /approval with `bzzz session deny (\w+)/.exec(hint) ?? [];
+    if (earlier === undefined || !mayRetry) throw thrown;
+    // A denial that comes too late is still recorded.
+    await party.sessions.deny(earlier, '').catch(() => {});
+    return withdrawing(world, party, call, false);
+  }
 }
 
 /** Operators approve only the changes that one of them has asked for. */

@@ -49,7 +49,13 @@ async function insist(
       world.fail('RECOVERABLE', `a threshold of honest holders cannot ${goal}`);
     world.advisedWaitMs = 0;
     readKeyShow(world, world.online);
+    world.unsettled = [];
     await run();
+    const [by] = quorumOf(world);
+    for (const host of world.hostsOf([...new Set(world.unsettled)])) {
+      const isLost = world.isFaulty(host) || !host.up;
+      if (by && isLost && world.isMember(host)) world.rosterLog.remove(by, host);
+    }
     // A host that has just begun to protect the key asks for its operator's approval again.
     if (await setListIfAdvised(world)) await approveChanges(world);
     // Holders that refused the change get it again later, and their operators then approve it.

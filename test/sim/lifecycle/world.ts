@@ -97,6 +97,8 @@ export class World extends Cluster {
   crash: PlannedCrash | undefined;
   /** How long the last command has told its operator to wait. */
   advisedWaitMs = 0;
+  /** The holders that did not confirm the withdrawal of an approval. Commands advise removing them. */
+  unsettled: string[] = [];
   /** The errors and hints that commands have printed since the operators last asked for advice. */
   printed: string[] = [];
   /** The hosts on one side of a network partition. */

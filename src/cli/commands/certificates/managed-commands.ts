@@ -93,7 +93,7 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nThe key keeps its rules, unless --names, --principals or --allow replace them.\n' +
-        'Operators on a threshold of the holders must approve the change, which is permanent.\n' +
+        'A threshold and a majority of the holders must approve the change, which is permanent.\n' +
         'The files are checked before the proposal, and uploaded after its approval.\n' +
         'If the command ends before that, run it again. Also repeat it to add further files.',
     )
