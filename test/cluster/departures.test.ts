@@ -47,14 +47,16 @@ it('a busy host leaves past a frozen member, and no write that it acknowledged i
     expect(await read(cluster.founder, path)).toBe(bytes.toString('hex'));
 });
 
-it('a dead host is removed at once, and the command names the lost file before and after', async () => {
+it('a dead host with a file is removed only by force, and the command names the lost file before and after', async () => {
   await cluster.meshed();
   const dead = await cluster.add('persistent', { BZZZ_DHT_BACKEND: 'mock' });
   await put(dead, 'only-there', randomBytes(100_000));
   const history = `/v1/records/history?address=${encodeURIComponent(at('only-there'))}`;
   await until('the version has arrived', () => cluster.founder.get(history));
   await dead.kill();
-  const { code, stderr } = await cluster.founder.cli(['roster', 'remove', dead.peerId]);
+  const remove = ['roster', 'remove', dead.peerId];
+  expect((await cluster.founder.cli([...remove, '--json'])).code).toBe(8);
+  const { code, stderr } = await cluster.founder.cli([...remove, '--force']);
   expect(code).toBe(0);
   expect(stderr).toMatch(/No other online host has the content of 1 file.*lost \S*only-there/s);
 });

@@ -16,7 +16,7 @@ import { SLOW_MS } from '../terminal/while-waiting.ts';
 
 export const FORCE = [
   '--force',
-  'Do not wait for the host to hand over its data, even if some is lost',
+  'Skip the handover, and proceed even if files or keys are lost',
 ] as const;
 
 export interface DepartureFlags {
@@ -77,9 +77,9 @@ export async function riskText(
     const { loss } = await client.invoke('GET /v1/roster/loss', { query });
     if (loss === undefined) return '';
     const writes = WRITES[loss.writes];
-    const outcome = writes
+    const outcome = force
       ? 'It will be lost unless an offline host has it'
-      : 'It will be lost unless the handover succeeds or an offline host has it';
+      : 'The removal will be refused unless the host hands it over';
     return [
       loss.count > 0 && `No other online host has the content of ${filesText(loss)}. ${outcome}.\n`,
       writes && `Without a handover, the cluster may lose ${writes}.\n`,
@@ -90,8 +90,7 @@ export async function riskText(
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     if (code === 'INTERRUPTED') throw thrown;
-    // Older releases lack the route.
-    return code === 'NOT_FOUND' ? '' : `Cannot check for data loss: ${visible(message)}.\n`;
+    return `Cannot check for data loss: ${visible(message)}.\n`;
   }
 }
 

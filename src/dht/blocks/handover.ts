@@ -76,7 +76,7 @@ export class ContentHandover {
     const { store } = this.#deps;
     const roots = pins.map(({ root }) => root);
     const outcomes: string[] = [];
-    for (const root of await this.missingOn(peers, roots, signal)) {
+    for (const root of await this.#missingOn(peers, roots, signal)) {
       const pin = store.pinned(root);
       if (pin === undefined) continue;
       const outcome = await this.#place(pin, holderOrder(root, peers), true, signal, onSent);
@@ -90,19 +90,15 @@ export class ContentHandover {
       : new BzzzError('PEER_UNREACHABLE', `no other host has fetched ${contents}`);
   }
 
-  /**
-   * Returns the contents that none of `peers` has.
-   * @param ifSilent what to assume if one of them does not respond.
-   */
-  async missingOn(
+  /** Returns the contents that none of `peers` has confirmed. */
+  async #missingOn(
     peers: readonly PeerId[],
     roots: readonly string[],
     signal: AbortSignal,
-    ifSilent: 'missing' | 'held' = 'missing',
   ): Promise<readonly string[]> {
     const { answers } = await this.#deps.survey.ask(roots, () => peers, signal);
     return roots.filter((root) =>
-      peers.every((peer) => (answers.get(root)?.get(peer) ?? ifSilent) === 'missing'),
+      peers.every((peer) => (answers.get(root)?.get(peer) ?? 'missing') === 'missing'),
     );
   }
 

@@ -1,76 +1,81 @@
 /**
- * The one way in which an operator takes a host out of the cluster: its data is handed over, the roster
- * changes, and any loss is reported. A host that leaves drives its own handover (handover.ts). For
- * any other host, the remaining ones decide how long to wait (removal-wait.ts).
+ * The one way in which an operator takes a host out of the cluster. The host hands over its data
+ * (handover.ts), this host checks that nothing would be lost (losses.ts), and only then does the roster
+ * change. A forced departure skips both, and reports its losses.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
-import { BzzzError, errorText } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { pause } from '../../base/pause.ts';
-import { endorsersOf } from '../../roster/endorsement.ts';
-import { majority } from '../../roster/entry.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { pause, unlessAborted } from '../../base/pause.ts';
+import { endorsersOf, quorumFor } from '../../roster/endorsement.ts';
+import type { Endorsements } from '../../roster/endorsements.ts';
 import { checkChange } from '../../roster/membership.ts';
-import type { DataLoss } from '../../schemas/schemas.ts';
-import { nextTurn } from '../../system/system.ts';
-import { NAMESPACES } from '../../ucxl/namespaces.ts';
-import { Handover } from './handover.ts';
-import { type RemovalWaitDeps, waitForData } from './removal-wait.ts';
-import { LeasedRuns, pollUntil, pushRpc, RUN_BYTES } from './requests.ts';
+import { Handover, type OnSent } from './handover.ts';
+import { Losses, type LossesDeps, type LossReport } from './losses.ts';
+import { awaitHandover, catchUp, type Push, renewHandover, type WaitDeps } from './removal-wait.ts';
+import { LeasedRuns, pushRpc, RUN_BYTES } from './requests.ts';
 import { handoverStores, type StoresDeps } from './stores.ts';
 import { VersionCopies } from './version-copies.ts';
 
+export interface DeparturesDeps extends Omit<StoresDeps, 'copies'>, LossesDeps {
+  readonly endorsements: Pick<Endorsements, 'isApproved' | 'pending'>;
+}
+
 export interface DepartureOptions {
-  /** Skips the handover. */
+  /** Skips the handover and the checks. */
   readonly force?: boolean | undefined;
+  /** The hosts that the same request removes. */
+  readonly together?: readonly PeerId[];
   /** Aborts this host's own departure. Another host's removal continues without its client. */
   readonly signal: AbortSignal;
   /** Called with the number of bytes that have been copied so far. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
-/** Empty if no data is at risk. */
-type LossReport = { readonly loss?: DataLoss };
-
 interface Wait {
-  readonly isCopied: Promise<boolean>;
+  /** Rejects if the removal is refused. */
+  readonly checked: Promise<void>;
   readonly end: AbortController;
   /** That of the latest request. */
   onProgress: DepartureOptions['onProgress'];
 }
 
-/** The time limits of the search for lost files. One before a removal must not delay it. */
+/** The time limits of the search for a report. One before a removal must not delay it. */
 const SEARCH_MS = { before: 2_000, after: 10_000 } as const;
-const MAX_FILES = 100;
-/** Versions scanned before yielding to the event loop. */
-const YIELD_EVERY = 256;
 /** How long a host that has left refuses writes while its own roster still lists it. */
 const REMOVAL_ENTRY_MS = 60_000;
+
+const removalOf = (peer: PeerId) => ({ kind: 'remove', peer, reason: 'removed' }) as const;
 
 /** Serves peers from construction on. */
 export class Departures {
   readonly handover: Handover;
-  readonly #deps: Omit<StoresDeps, 'copies'>;
+  readonly #deps: DeparturesDeps;
+  readonly #waitDeps: WaitDeps;
+  readonly #losses: Losses;
   readonly #copies: VersionCopies;
   readonly #pushes: LeasedRuns;
   readonly #waits = new Map<PeerId, Wait>();
-  /** The hosts whose latest removal came after a copy of all their versions. */
-  readonly #copied = new Set<PeerId>();
+  /** Ends the renewal of each handover that this host has requested. */
+  readonly #leases = new Map<PeerId, AbortController>();
+  /** The hosts whose latest removal came after a complete handover. */
+  readonly #handedOver = new Set<PeerId>();
   readonly #stop = new AbortController();
   #ownLoss: LossReport = {};
   #leftAt = Number.NEGATIVE_INFINITY;
 
-  constructor(deps: Omit<StoresDeps, 'copies'>) {
-    const { roster, network, records, clock } = deps;
-    const { direct, tags } = network;
+  constructor(deps: DeparturesDeps) {
+    const { roster, network, records, clock, log } = deps;
+    const { direct } = network;
     this.#deps = deps;
+    this.#waitDeps = { clock, log, connected: () => direct.connected() };
+    this.#losses = new Losses(deps);
     this.#pushes = new LeasedRuns(clock);
     this.#copies = new VersionCopies({
       ...deps,
       self: roster.self,
       direct,
-      tags,
       store: records.files.store,
       contents: records.files.contents,
       transfer: records.transfer,
@@ -82,14 +87,15 @@ export class Departures {
       direct,
       isMember: () => roster.status === 'member',
       hasLeft: () => clock.now() < this.#leftAt + REMOVAL_ENTRY_MS,
+      canBeRemovedBy: (requesters) => this.#canBeRemovedBy(requesters),
     });
     pushRpc.handle(direct, async (from, { run }) => {
-      // Check every request, so that a demotion ends the sender's lease.
-      const { view } = roster;
-      if (!(view.hardenedAt === undefined ? view.voters : endorsersOf(view)).includes(from))
+      // Check every request, so that the lease of a former endorser ends.
+      if (!endorsersOf(roster.view).includes(from))
         throw new BzzzError('NOT_A_VOTER', `${from} cannot remove this host`);
       const push = (signal: AbortSignal): Promise<void> => this.#push(from, signal);
-      return { isDone: await this.#pushes.poll(from, toHex(run), push) };
+      const isDone = await this.#pushes.poll(from, toHex(run), push);
+      return { isDone, sentBytes: this.handover.sentBytes };
     });
     roster.onChange(({ members }) => {
       for (const [peer, { end }] of this.#waits) if (!members.has(peer)) end.abort();
@@ -103,24 +109,26 @@ export class Departures {
   }
 
   /**
-   * Hands over a host's data, and then calls `remove`. In a hardened cluster, `remove` records the
-   * approval, so neither another endorser nor a retry can complete a removal that is still waiting.
-   * @throws the errors of `remove`; for this host, those of {@link Handover.run}; INTERRUPTED after
-   * {@link cancel}.
+   * Hands over a host's data, checks for losses, and then calls `remove`. That records this host's
+   * approval, so every endorser checks for itself, and none can complete a removal that another has
+   * refused or is still waiting for.
+   * @throws CONFLICT if something would be lost; the errors of `remove`; for this host, those of
+   * {@link Handover.run}; INTERRUPTED after {@link cancel}.
    */
   async depart<T>(peer: PeerId, options: DepartureOptions, remove: () => Promise<T>): Promise<T> {
     const { roster } = this.#deps;
     const { membership, genesis } = roster.chain;
     if (!roster.view.members.has(peer)) return remove();
-    checkChange(membership, genesis.policy, { kind: 'remove', peer, reason: 'removed' }, undefined);
-    this.#copied.delete(peer);
+    checkChange(membership, genesis.policy, removalOf(peer), undefined);
+    this.#handedOver.delete(peer);
     // A host that has left cannot ask the others what they have.
     if (peer === roster.self)
       this.#ownLoss = options.force ? await this.predictLoss([peer], true) : {};
     if (options.force) return remove();
-    if (peer !== roster.self) return this.#removeOther(peer, options, remove);
-    const signal = AbortSignal.any([options.signal, this.#stop.signal]);
-    return this.handover.run({ ...options, signal }, remove);
+    if (peer === roster.self) return this.#removeSelf(options, remove);
+    // `remove` explains why this host cannot remove another.
+    if (!endorsersOf(roster.view).includes(roster.self)) return remove();
+    return this.#removeOther(peer, options, remove);
   }
 
   /** Leaves the cluster. @throws the errors of {@link depart} and `MembershipRequests.leave`. */
@@ -140,120 +148,137 @@ export class Departures {
     return wait !== undefined;
   }
 
+  /** The other members whose removal is under way here, or can take effect without another check. */
+  #alsoDeparting(peer: PeerId, named: readonly PeerId[] = []): readonly PeerId[] {
+    const { roster, endorsements } = this.#deps;
+    return [...roster.view.members.keys()].filter(
+      (one) =>
+        one !== peer &&
+        (named.includes(one) || this.#waits.has(one) || endorsements.isApproved(removalOf(one))),
+    );
+  }
+
+  async #check(peer: PeerId, named?: readonly PeerId[]): Promise<void> {
+    // The first check is instant. The second sees the changes made while the readers were listed.
+    this.#losses.checkKeys(peer, this.#alsoDeparting(peer, named));
+    await this.#losses.checkReaders(peer, this.#alsoDeparting(peer, named));
+    this.#losses.checkKeys(peer, this.#alsoDeparting(peer, named));
+  }
+
+  #catchUp(signal: AbortSignal, onSent: OnSent): Promise<void> {
+    const pull = this.#copies.pull.bind(this.#copies);
+    return catchUp(this.#waitDeps, this.#deps.roster.self, pull, signal, onSent);
+  }
+
+  async #removeSelf<T>(options: DepartureOptions, remove: () => Promise<T>): Promise<T> {
+    const { self } = this.#deps.roster;
+    const signal = AbortSignal.any([options.signal, this.#stop.signal]);
+    options.onProgress?.(0);
+    await unlessAborted(signal, this.#check(self));
+    // Other hosts may have files for which this one is the only reader.
+    await this.#catchUp(signal, () => {});
+    return this.handover.run({ ...options, signal }, async () => {
+      await unlessAborted(signal, this.#check(self, this.#copies.leavingPeers));
+      return remove();
+    });
+  }
+
   /** A repeated request joins the running wait. */
   async #removeOther<T>(
     peer: PeerId,
-    { onProgress }: DepartureOptions,
+    { onProgress, together }: DepartureOptions,
     remove: () => Promise<T>,
   ): Promise<T> {
-    const wait = this.#waits.get(peer) ?? this.#beginWait(peer);
+    this.#losses.checkKeys(peer, this.#alsoDeparting(peer, together));
+    const wait = this.#waits.get(peer) ?? this.#beginWait(peer, together);
     this.#waits.set(peer, wait);
     wait.onProgress = onProgress;
     onProgress?.(0);
     try {
-      if (await wait.isCopied) this.#copied.add(peer);
-      this.#stop.signal.throwIfAborted();
-      const { reason } = wait.end.signal;
-      if (reason instanceof BzzzError) throw reason;
+      await wait.checked.catch((thrown: unknown) => {
+        // Other endorsers may have completed the removal.
+        if (this.#deps.roster.view.members.has(peer)) throw thrown;
+      });
       return await remove();
     } finally {
       wait.end.abort();
     }
   }
 
-  #beginWait(peer: PeerId): Wait {
+  #beginWait(peer: PeerId, together?: readonly PeerId[]): Wait {
     const end = new AbortController();
     const signal = AbortSignal.any([end.signal, this.#stop.signal]);
+    const push = this.#lease(peer, signal);
     let bytes = 0;
-    const isCopied = waitForData(this.#waitDeps(), peer, signal, (more) => {
+    const onSent: OnSent = (more) => {
       bytes += more;
       this.#waits.get(peer)?.onProgress?.(bytes);
-    });
-    return {
-      end,
-      onProgress: undefined,
-      isCopied: isCopied.finally(() => this.#waits.delete(peer)),
     };
-  }
-
-  #waitDeps(): RemovalWaitDeps {
-    const { roster, network, records, clock, random, log } = this.#deps;
-    const { direct, tags } = network;
-    const { blocks } = records.content;
-    const { self } = roster;
-    return {
-      self,
-      clock,
-      log,
-      connected: () => direct.connected(),
-      isLearner: () => records.transfer.isLearner,
-      pull: async (peer, ...rest) => {
-        if (!tags.supports(peer, 'handover/1'))
-          throw new BzzzError('NOT_SUPPORTED', `${peer} runs an older release`);
-        await this.#copies.pull(peer, ...rest);
-      },
-      async push(target, signal) {
-        if (!tags.supports(target, 'handover/1')) return;
-        const request = { run: random.bytes(RUN_BYTES) };
-        const ask = async (): Promise<boolean> =>
-          (await pushRpc.call(direct, target, request)).isDone;
-        await pollUntil(clock, signal, ask);
-        // Renew the lease. Otherwise the target would accept writes again before its removal.
-        pollUntil(clock, signal, async () => ask().then(() => false)).catch((thrown: unknown) => {
-          if (!signal.aborted) log.debug({ target, error: errorText(thrown) }, 'lost a handover');
-        });
-      },
-      large: {
-        async absent(signal) {
-          const roots = new Set<string>();
-          const { store } = records.files;
-          let left = store.end;
-          for await (const { pin, size } of store.feed(0)) {
-            if (pin !== null && size > LIMITS.contentBytes && !blocks.has(pin)) roots.add(pin);
-            if (--left <= 0 || signal.aborted) break;
-            if (left % YIELD_EVERY === 0) await nextTurn();
-          }
-          return [...roots];
+    const check = async (): Promise<void> => {
+      const isHandedOver = await awaitHandover(this.#waitDeps, peer, push, signal, onSent).catch(
+        (thrown: unknown) => {
+          const { message, reason } = toBzzzError(thrown);
+          const remedy = 'check the hosts with `bzzz peers`, and try again';
+          throw this.#losses.refusal([peer], `its handover failed: ${message}; ${reason}`, remedy);
         },
-        async onlyOn(target, roots, signal) {
-          const others = direct.connected().filter((peer) => peer !== target);
-          const absent = roots.filter((root) => !blocks.has(root));
-          const lacking = await blocks.handover.missingOn(others, absent, signal);
-          const denied = new Set(
-            await blocks.handover.missingOn([target], lacking, signal, 'held'),
-          );
-          return lacking.filter((root) => !denied.has(root));
-        },
-        async fetch(target, root) {
-          const list = (await records.backends.store.get(NAMESPACES.content, root))?.value;
-          if (list === undefined) throw new BzzzError('NOT_FOUND', `${root} has no block list`);
-          await blocks.takeOver(target, list);
-          await records.backends.store.put(NAMESPACES.content, root, list);
-        },
-        receivedBytes: (root) => blocks.receivedBytes(root),
-      },
+      );
+      await this.#catchUp(signal, onSent);
+      signal.throwIfAborted();
+      if (isHandedOver) this.#handedOver.add(peer);
+      else await this.#losses.checkContent(peer);
+      await this.#check(peer, together);
     };
+    const checked = unlessAborted(signal, check()).finally(() => this.#waits.delete(peer));
+    return { end, checked, onProgress: undefined };
   }
 
-  #isLearner(peer: PeerId): boolean {
-    const { roster, records, network } = this.#deps;
-    if (peer === roster.self) return records.transfer.isLearner;
-    return network.announcer.latest(peer)?.announcement.learner !== undefined;
+  /** Begins a new handover of `peer`, which lasts as long as the request or this host's approval. */
+  #lease(peer: PeerId, request: AbortSignal): Push {
+    const { roster, network, endorsements, random } = this.#deps;
+    const run = random.bytes(RUN_BYTES);
+    const push: Push = () => pushRpc.call(network.direct, peer, { run });
+    const lease = new AbortController();
+    this.#leases.get(peer)?.abort();
+    this.#leases.set(peer, lease);
+    const isWanted = (): boolean =>
+      roster.view.members.has(peer) &&
+      (!request.aborted || endorsements.isApproved(removalOf(peer)));
+    const signal = AbortSignal.any([lease.signal, this.#stop.signal]);
+    void renewHandover(this.#waitDeps, peer, push, signal, isWanted);
+    return push;
   }
 
-  /**
-   * Hands over at the request of a host that is about to remove this one, and then refuses writes until
-   * the lease ends. In a hardened cluster it keeps accepting them, because no single host may stop it.
-   */
+  /** Whether these endorsers, and those that have approved already, are enough to remove this host. */
+  #canBeRemovedBy(requesters: readonly PeerId[]): boolean {
+    const { roster, endorsements } = this.#deps;
+    const { self, view } = roster;
+    // One voter of release 0.7 can remove a host from a cluster that is not hardened yet.
+    if (view.hardenedAt === undefined) return true;
+    const removal = removalOf(self);
+    const approvers = endorsements
+      .pending()
+      .flatMap(({ change, endorsedBy }) =>
+        change.kind === 'remove' && change.peer === self ? endorsedBy : [],
+      );
+    const own = endorsements.isApproved(removal) ? [self] : [];
+    return new Set([...requesters, ...approvers, ...own]).size >= quorumFor(view, removal).need;
+  }
+
+  /** Hands over at the request of a host that wants to remove this one, until its lease ends. */
   #push(from: PeerId, signal: AbortSignal): Promise<void> {
     const { roster, clock, log } = this.#deps;
-    const staysWritable = roster.view.hardenedAt !== undefined;
     log.info({ peer: from }, 'handing over the data, because another host is removing this one');
     return new Promise((resolve, reject) => {
       this.handover
-        .run({ signal, staysWritable }, () => {
+        .run({ signal, requestedBy: from }, async () => {
+          // Only this host has learned which others are leaving at the same time.
+          const leaving = this.#copies.leavingPeers;
+          if (leaving.length > 0) {
+            this.#losses.checkKeys(roster.self, leaving);
+            await this.#losses.checkReaders(roster.self, leaving);
+          }
           resolve();
-          return pause(clock, Number.POSITIVE_INFINITY, signal);
+          await pause(clock, Number.POSITIVE_INFINITY, signal);
         })
         .catch(reject);
     });
@@ -261,41 +286,17 @@ export class Departures {
 
   /** What the removal of these hosts would lose. Files count even if a handover may save them. */
   predictLoss(peers: readonly PeerId[], force: boolean): Promise<LossReport> {
-    const { roster } = this.#deps;
-    const online = this.#online();
-    const members = peers.filter((peer) => roster.view.members.has(peer));
-    return this.#loss(members, (peer) => !force && online.includes(peer), SEARCH_MS.before);
+    const { online } = this.#losses;
+    const members = peers.filter((peer) => this.#deps.roster.view.members.has(peer));
+    const handsOver = (peer: PeerId): boolean => !force && online.includes(peer);
+    return this.#losses.report(members, handsOver, SEARCH_MS.before);
   }
 
   /** What the removal of these hosts has lost. Hosts that are still members are ignored. */
   async lossAfter(peers: readonly PeerId[]): Promise<LossReport> {
     const { self, view } = this.#deps.roster;
     if (peers.includes(self)) return this.#ownLoss;
-    const removed = peers.filter((peer) => !view.members.has(peer));
-    return this.#loss(removed, (peer) => this.#copied.has(peer), SEARCH_MS.after);
-  }
-
-  #online(): readonly PeerId[] {
-    return [this.#deps.roster.self, ...this.#deps.network.direct.connected()];
-  }
-
-  async #loss(
-    without: readonly PeerId[],
-    handsOver: (peer: PeerId) => boolean,
-    timeoutMs: number,
-  ): Promise<LossReport> {
-    const { roster, records } = this.#deps;
-    if (without.length === 0) return {};
-    const found = await records.lostContent.find({ without, limit: MAX_FILES, timeoutMs });
-    const members = new Set([...roster.view.members.keys(), ...without]).size;
-    const informed = this.#online().filter(
-      (peer) => !without.includes(peer) && !this.#isLearner(peer),
-    );
-    const missesQuorum = members - informed.length >= majority(members);
-    const writes = without.every(handsOver) ? 'none' : missesQuorum ? 'any' : 'below-quorum';
-    const count = found.lost.count + found.unreachable.count;
-    if (count === 0 && found.isComplete && writes === 'none') return {};
-    const files = [...found.lost.files, ...found.unreachable.files].slice(0, MAX_FILES);
-    return { loss: { count, files, complete: found.isComplete, writes } };
+    const removed = peers.filter((peer) => !view.members.has(peer) && !this.#handedOver.has(peer));
+    return this.#losses.report(removed, () => false, SEARCH_MS.after);
   }
 }

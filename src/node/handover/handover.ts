@@ -48,14 +48,19 @@ export interface HandoverDeps extends Pick<Env, 'clock' | 'log'> {
   readonly isMember: () => boolean;
   /** Whether the voters have removed this host, although its own roster does not say so yet. */
   readonly hasLeft: () => boolean;
+  /** Whether the removal can take effect once these hosts approve it. */
+  readonly canBeRemovedBy: (requesters: readonly PeerId[]) => boolean;
 }
 
 export interface HandoverOptions {
   readonly signal: AbortSignal;
   /** Called with the number of bytes that have been copied so far. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  /** Accepts writes during the final pass too. They may be lost. */
-  readonly staysWritable?: boolean;
+  /**
+   * The host that wants to remove this one. No single host may stop another, so writes are refused
+   * only once enough hosts want the removal. The last of them then gets a final pass without writes.
+   */
+  readonly requestedBy?: PeerId;
 }
 
 /** A member that makes no progress for this long is given up. */
@@ -76,15 +81,20 @@ export class Handover {
   readonly #deps: HandoverDeps;
   /** A member runs one copy at a time for this host, so passes must not overlap. */
   readonly #passes = new SerialQueue();
-  /** The number of handovers for which this host refuses writes. */
-  #fences = 0;
+  /** The handovers that have begun their final pass. */
+  readonly #finishing = new Set<Pick<HandoverOptions, 'requestedBy'>>();
+  /** The bytes that all handovers have copied. */
+  sentBytes = 0;
 
   constructor(deps: HandoverDeps) {
     this.#deps = deps;
   }
 
   get refusesWrites(): boolean {
-    return this.#fences > 0 || this.#deps.hasLeft();
+    if (this.#deps.hasLeft()) return true;
+    if (this.#finishing.size === 0) return false;
+    const requesters = [...this.#finishing].flatMap(({ requestedBy }) => requestedBy ?? []);
+    return requesters.length < this.#finishing.size || this.#deps.canBeRemovedBy(requesters);
   }
 
   /**
@@ -106,11 +116,12 @@ export class Handover {
    * @throws if no member has taken some state; the signal's reason; the errors of `leave`.
    */
   async run<T>(options: HandoverOptions, leave: () => Promise<T>): Promise<T> {
-    const { signal, onProgress, staysWritable = false } = options;
+    const { signal, onProgress } = options;
     const failed = new Map(this.#deps.stores.map((store) => [store, new Set<PeerId>()]));
     let bytes = 0;
     const onSent: OnSent = (more) => {
       bytes += more;
+      this.sentBytes += more;
       onProgress?.(bytes);
     };
     const pass = (isFinal: boolean): Promise<void> =>
@@ -120,16 +131,17 @@ export class Handover {
       );
     onSent(0);
     await pass(false);
-    if (!staysWritable) this.#fences++;
+    const finishing = { ...options };
+    this.#finishing.add(finishing);
     try {
       await pass(true);
       return await leave();
     } finally {
-      if (!staysWritable) this.#fences--;
+      this.#finishing.delete(finishing);
     }
   }
 
-  /** A store that fails does not stop the others, because the host may be removed anyway. */
+  /** A store that fails does not stop the others, because the departure may then be forced. */
   async #pass(
     stores: ReadonlyMap<HandoverStore, Set<PeerId>>,
     shared: Pick<Pass, 'isFinal' | 'signal' | 'onSent'>,

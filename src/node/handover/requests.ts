@@ -1,5 +1,5 @@
 /**
- * The requests of a handover, which need the tag `handover/1`. Each starts work that may take hours.
+ * The requests of a handover. Each starts work that may take hours.
  * The sender repeats it with the same `run` until the work is done (long polling). That also renews
  * the work's lease, so the work ends when its sender gives up.
  *
@@ -38,10 +38,17 @@ export const pullRpc = rpc(
   messageCodec('copy progress', pullResponse, MESSAGE_BYTES),
 );
 
+const pushResponse = wireObject({
+  isDone: z.boolean(),
+  /** A counter that grows while the handover makes progress. Release 0.7 omits it. */
+  sentBytes: field.uint.exactOptional(),
+});
+export type PushResponse = z.infer<typeof pushResponse>;
+
 export const pushRpc = rpc(
   'handover/push',
   messageCodec('handover request', wireObject({ run }), MESSAGE_BYTES),
-  messageCodec('handover progress', wireObject({ isDone: z.boolean() }), MESSAGE_BYTES),
+  messageCodec('handover progress', pushResponse, MESSAGE_BYTES),
 );
 
 /** Repeats `check` until it returns true. @throws its error, or the signal's reason. */

@@ -129,14 +129,13 @@ async function caState({ authorities }: StoresDeps, pass: Pass): Promise<void> {
   if (left) throw new BzzzError('NOT_FOUND', `no other host knows CA ${left.state.key.name}`);
 }
 
-/** Best effort, because a member's only witness has no heir, and release 0.6 inherits nothing. */
+/** Best effort, because a member's only witness has no heir. */
 async function auditCheckpoints(deps: StoresDeps, pass: Pass): Promise<void> {
-  const { audit, roster, network, log } = deps;
+  const { audit, roster, log } = deps;
   // The heirs get newer checkpoints from their signers.
   if (pass.isFinal) return;
   await pass
     .toEach(async (heir, signal) => {
-      if (!network.tags.supports(heir, 'handover/1')) return;
       for (const member of roster.view.members.keys()) {
         signal.throwIfAborted();
         if (member !== heir) await audit.witness.bequeath(member, heir);

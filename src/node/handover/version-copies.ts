@@ -3,26 +3,19 @@
  * verify everything themselves.
  * @module
  */
-import type { PeerId, VersionId } from '../../base/brands.ts';
+import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
-import { contentPin } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { pause } from '../../base/pause.ts';
 import type { Direct, Env } from '../../base/ports.ts';
-import type { TagSupport } from '../../base/tags.ts';
-import { parseSeries } from '../../ucxl/parse.ts';
 import type { StateTransfer } from '../../ucxl/versions/quorum/state-transfer.ts';
 import type { ContentStore } from '../../ucxl/versions/store/content-store.ts';
 import type { VersionStore } from '../../ucxl/versions/store/store.ts';
-import { VersionSyncClient } from '../../ucxl/versions/sync/sync-client.ts';
-import { encodePush, MAX_WANTS, TOPICS } from '../../ucxl/versions/sync/wire.ts';
-import type { OnSent, Pass } from './handover.ts';
+import type { Pass } from './handover.ts';
 import { LeasedRuns, type PullResponse, pollUntil, pullRpc, RUN_BYTES } from './requests.ts';
 
 export interface VersionCopiesDeps extends Env {
   readonly self: PeerId;
   readonly direct: Direct;
-  readonly tags: Pick<TagSupport, 'support'>;
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly transfer: Pick<StateTransfer, 'copyFrom' | 'sync' | 'isLearner'>;
@@ -30,15 +23,11 @@ export interface VersionCopiesDeps extends Env {
   readonly isLeaving: () => boolean;
 }
 
-/** How long a host of release 0.6 gets to pull before it is checked again. */
-const RECHECK_MS = 1_000;
-
 /** Serves peers from construction on. */
 export class VersionCopies {
   readonly #deps: VersionCopiesDeps;
   readonly #runs: LeasedRuns;
-  /** For hosts of release 0.6, the offset in this host's feed up to which they have everything. */
-  readonly #checked = new Map<PeerId, number>();
+  readonly #leaving = new Set<PeerId>();
 
   constructor(deps: VersionCopiesDeps) {
     this.#deps = deps;
@@ -50,17 +39,23 @@ export class VersionCopies {
     return this.#runs.stop();
   }
 
+  /**
+   * The members that refused the latest handover because they are leaving too. Each host refuses
+   * before its own final pass, so of two that leave at once, at least one learns of the other.
+   */
+  get leavingPeers(): readonly PeerId[] {
+    return [...this.#leaving];
+  }
+
   get #storedBytes(): number {
     const { store, contents } = this.#deps;
     return store.usage.bytes + contents.usage.bytes;
   }
 
   async handOver({ isFinal, toEach }: Pass): Promise<void> {
-    const { self, tags, clock, store } = this.#deps;
-    if (!isFinal) this.#checked.clear();
+    const { self, store } = this.#deps;
+    if (!isFinal) this.#leaving.clear();
     await toEach(async (peer, signal, onSent) => {
-      await pollUntil(clock, signal, async () => tags.support(peer, 'handover/1') !== 'unknown');
-      if (tags.support(peer, 'handover/1') === 'no') return this.#readBack(peer, signal, onSent);
       // A member cannot gain time by reporting more than this host has.
       const most = this.#storedBytes;
       let [first, sent]: [number | undefined, number] = [undefined, 0];
@@ -69,6 +64,9 @@ export class VersionCopies {
         const more = Math.max(0, Math.min(most, storedBytes - first) - sent);
         sent += more;
         onSent(more);
+      }).catch((thrown: unknown) => {
+        if (toBzzzError(thrown).code === 'DRAINING') this.#leaving.add(peer);
+        throw thrown;
       });
     }).catch((thrown: unknown) => {
       // A host without files has nothing to lose, even if it does not replicate.
@@ -122,47 +120,4 @@ export class VersionCopies {
       throw thrown;
     }
   }
-
-  /**
-   * A host of release 0.6 can be asked to sync, but does not say when it is done. This host therefore
-   * reads its versions back from there, with the contents of the latest ones. The peer may have
-   * pruned the others.
-   */
-  async #readBack(peer: PeerId, signal: AbortSignal, onSent: OnSent): Promise<void> {
-    const { store, contents, direct, clock } = this.#deps;
-    const { end } = store;
-    const [ids, pins] = [new Map<string, VersionId>(), new Set<string>()];
-    for (let n = this.#checked.get(peer) ?? 0; n < end; n++) {
-      const { id, envelope, at, pin } = await store.at(n);
-      ids.set(contentPin(envelope), id);
-      const isLatest = pin !== null && (await store.latest(parseSeries(at)))?.id === id;
-      if (isLatest && (await contents.has(pin))) pins.add(pin);
-      signal.throwIfAborted();
-    }
-    const peering = { syncPeers: () => [peer], isEnabled: () => true, onRollback: () => {} };
-    const client = new VersionSyncClient({ ...this.#deps, ...peering }, peer, signal);
-    const check = async <T>(wanted: readonly T[], ask: (page: T[]) => Wants): Promise<void> => {
-      for (let at = 0; at < wanted.length; ) {
-        const response = await client.get(ask(wanted.slice(at, at + MAX_WANTS)));
-        for (const bytes of [...response.versions, ...response.contents]) {
-          const hash = contentPin(bytes);
-          const [isVersion, isContent] = [ids.delete(hash), pins.delete(hash)];
-          if (isVersion || isContent) onSent(bytes.length);
-        }
-        at += response.done;
-      }
-    };
-    for (;;) {
-      await check([...ids.values()], (page) => ({ ids: page, pins: [] }));
-      await check([...pins], (page) => ({ ids: [], pins: page }));
-      // A purge or the retention policy may have deleted a content since.
-      for (const pin of pins) if (!(await contents.has(pin))) pins.delete(pin);
-      if (ids.size + pins.size === 0) break;
-      await direct.request(peer, TOPICS.push, encodePush({ versions: [], contents: [] }));
-      await pause(clock, RECHECK_MS, signal);
-    }
-    this.#checked.set(peer, end);
-  }
 }
-
-type Wants = Parameters<VersionSyncClient['get']>[0];

@@ -84,12 +84,12 @@ export class FileReaders {
   }
 
   /** Lists the files that {@link isUnreadable} selects. */
-  async list(without: readonly string[]): Promise<UnreadableResponse> {
+  async list(without: readonly string[], waitMs = WAIT_MS): Promise<UnreadableResponse> {
     this.#requested ??= Promise.withResolvers();
     this.#retryAtMs = 0;
     this.#task.wake();
     const timer = new AbortController();
-    const timeout = pause(this.#deps.clock, WAIT_MS, timer.signal).then(() => false);
+    const timeout = pause(this.#deps.clock, waitMs, timer.signal).then(() => false);
     const complete = await Promise.race([this.#requested.promise, timeout]);
     timer.abort();
     const files = this.#select(without);

@@ -5,7 +5,13 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { Handover, type Send } from '../../../src/node/handover/handover.ts';
-import { type RemovalWaitDeps, waitForData } from '../../../src/node/handover/removal-wait.ts';
+import { keysLosingThreshold } from '../../../src/node/handover/losses.ts';
+import {
+  awaitHandover,
+  catchUp,
+  type Push,
+  renewHandover,
+} from '../../../src/node/handover/removal-wait.ts';
 import { LeasedRuns } from '../../../src/node/handover/requests.ts';
 import { quietLogger as log, type TestClock, testClock } from '../../support/world.ts';
 
@@ -42,6 +48,7 @@ describe('a host that leaves', () => {
       direct: { connected: () => peers, onPeer: () => () => {} },
       isMember,
       hasLeft: () => false,
+      canBeRemovedBy: (requesters) => new Set(requesters).size >= 2,
     });
   const leave = (handover: Handover, until = signal) =>
     handover.run({ signal: until }, async () => {});
@@ -106,6 +113,18 @@ describe('a host that leaves', () => {
     await expect(second).rejects.toMatchObject({ code: 'DRAINING' });
   });
 
+  it('refuses writes from the final pass for the second host that wants to remove it', async () => {
+    const refusals: boolean[] = [];
+    const handover: Handover = leaving(async () => void refusals.push(handover.refusesWrites), [A]);
+    await handover.run({ signal, requestedBy: A }, async () => {
+      await handover.run({ signal, requestedBy: B }, async () => {
+        await expect(handover.guardWrite(never)).rejects.toMatchObject({ code: 'DRAINING' });
+      });
+      expect(await handover.guardWrite(async () => 'stored')).toBe('stored');
+    });
+    expect(refusals).toEqual([false, false, false, true]);
+  });
+
   it('accepts writes again when its client goes away', async () => {
     const client = new AbortController();
     const handover: Handover = leaving(async () => {
@@ -119,90 +138,75 @@ describe('a host that leaves', () => {
 });
 
 describe('the removal of a host', () => {
-  const wait = (deps: Partial<RemovalWaitDeps>, large: Partial<RemovalWaitDeps['large']> = {}) => {
-    const all: RemovalWaitDeps = {
-      self: A,
-      clock,
-      log,
-      connected: () => [B, TARGET],
-      isLearner: () => false,
-      pull: never,
-      push: never,
-      large: {
-        absent: async () => ['root'],
-        onlyOn: async () => [],
-        fetch: never,
-        receivedBytes: () => 0,
-        ...large,
-      },
-      ...deps,
-    };
-    return seconds(waitForData(all, TARGET, signal, () => {}));
-  };
   const elapsed = (): number => clock.now() / 1_000;
+  const deps = (connected = (): PeerId[] => [B, TARGET]) => ({ clock, log, connected });
 
-  it('does not wait if it is offline, or has handed over', async () => {
-    expect(await wait({ connected: () => [B] })).toBe(0);
-    expect(await wait({ pull: async () => {}, push: async () => {} })).toBe(0);
+  /** @returns the seconds that the wait took, and its result or the code of its error. */
+  async function wait(push: Push, connected?: () => PeerId[]): Promise<unknown[]> {
+    const outcome = awaitHandover(deps(connected), TARGET, push, signal, () => {}).catch(
+      ({ code }: BzzzError) => code,
+    );
+    return [await seconds(outcome), await outcome];
+  }
+
+  it('does not wait if it is offline', async () => {
+    expect(await wait(never, () => [B])).toEqual([0, false]);
   });
 
-  it('waits three seconds for a silent host, if the others lack nothing', async () => {
-    expect(await wait({})).toBe(3);
+  it('waits as long as its handover makes progress', async () => {
+    const push = async () => ({ isDone: elapsed() >= 200, sentBytes: elapsed() * 16_384 });
+    expect(await wait(push)).toEqual([200, true]);
   });
 
-  it('waits while large content arrives, and ten seconds more', async () => {
-    const receivedBytes = (): number => Math.min(elapsed(), 50) * MIB;
-    expect(await wait({}, { onlyOn: async (_, roots) => roots, receivedBytes })).toBe(60);
+  it('waits for release 0.7, which reports no progress', async () => {
+    expect(await wait(async () => ({ isDone: elapsed() >= 200 }))).toEqual([200, true]);
   });
 
-  it('does not wait for content that arrives a byte at a time', async () => {
-    expect(await wait({}, { onlyOn: async (_, roots) => roots, receivedBytes: elapsed })).toBe(10);
+  it('fails if the handover stalls', async () => {
+    expect(await wait(async () => ({ isDone: false, sentBytes: 9 }))).toEqual([63, 'TIMEOUT']);
   });
 
-  it('does not wait for content that arrives at the minimum rate of other transfers', async () => {
-    const receivedBytes = (): number => elapsed() * 8_192;
-    expect(await wait({}, { onlyOn: async (_, roots) => roots, receivedBytes })).toBe(10);
+  it('fails with the handover, unless the host turns out to be offline', async () => {
+    const push = () => Promise.reject(new BzzzError('TOO_LARGE', 'no space'));
+    expect(await wait(push, () => (elapsed() < 2 ? [TARGET] : []))).toEqual([2, false]);
+    expect(await wait(push)).toEqual([3, 'TOO_LARGE']);
   });
 
-  it('does not count content that the host stops claiming as progress', async () => {
-    const roots = Array.from({ length: 100 }, (_, n) => `root ${n}`);
-    const onlyOn = async () => roots.slice(Math.floor(elapsed()));
-    expect(await wait({}, { absent: async () => roots, onlyOn })).toBe(10);
+  it('keeps the handover alive through failures, until the approval ends', async () => {
+    let renewals = 0;
+    const push = () => Promise.reject(new Error(`failure ${++renewals}`));
+    await seconds(renewHandover(deps(), TARGET, push, signal, () => elapsed() <= 30));
+    expect(renewals).toBe(30);
   });
 
-  const copying = (stored: () => number): Partial<RemovalWaitDeps> => ({
-    async pull(_peer, _source, until, onReport) {
-      while (!until.aborted) {
-        onReport({ isDone: false, storedBytes: stored() });
-        await pause(clock, 1_000, until);
-      }
-    },
+  it('waits while this host catches up, and ten seconds more', async () => {
+    const copied = catchUp(
+      deps(),
+      A,
+      async (_peer, _source, until, onReport) => {
+        while (!until.aborted) {
+          onReport({ isDone: false, storedBytes: Math.min(40, elapsed()) * 16_384 });
+          await pause(clock, 1_000, until);
+        }
+      },
+      signal,
+      () => {},
+    );
+    expect(await seconds(copied)).toBe(50);
   });
+});
 
-  it('waits while this host catches up as a learner', async () => {
-    const growing = copying(() => Math.min(40, elapsed()) * MIB);
-    expect(await wait({ ...growing, isLearner: () => true })).toBe(50);
-  });
-
-  it('does not wait for the progress that another member reports', async () => {
-    expect(await wait(copying(() => elapsed() * MIB))).toBe(3);
-  });
-
-  it('keeps the host from accepting writes after the wait, and reports a failed handover', async () => {
-    const signals: AbortSignal[] = [];
-    const large = {
-      absent: async () => [],
-      onlyOn: async () => [],
-      fetch: never,
-      receivedBytes: () => 0,
-    };
-    const deps = { self: A, clock, log, connected: () => [TARGET], isLearner: () => false, large };
-    const isHandedOver = (push: RemovalWaitDeps['push']) =>
-      waitForData({ ...deps, pull: async () => {}, push }, TARGET, signal, () => {});
-    expect(await isHandedOver(async (_, until) => void signals.push(until))).toBe(true);
-    expect(signals[0]?.aborted).toBe(false);
-    expect(await isHandedOver(() => Promise.reject(new Error('failed')))).toBe(false);
-  });
+it.each([
+  ['a spare holder remains', [A], [A, B, C], [A, B, C], false],
+  ['a dead spare holder goes', [A], [A, B, C], [B, C], false],
+  ['two holders go together', [A, B], [A, B, C], [A, B, C], true],
+  ['the spare holder was removed before', [A], [A, B], [A, B], true],
+  ['the spare holder is offline', [A], [A, B, C], [A, B], true],
+  ['a dead holder could still return', [A], [A, B], [B], true],
+  ['the threshold is lost already', [A], [A], [A], false],
+])('counts the holders of a 2-of-3 key if %s', (_, departing, members, online, isLost) => {
+  const keys = [{ name: 'release', threshold: 2, holders: [A, B, C] }];
+  expect(keysLosingThreshold(keys, departing, { members, online })).toEqual(isLost ? keys : []);
 });
 
 describe('work for a peer', () => {

@@ -8,6 +8,7 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { firstAccessList } from '../../../src/storage/pending-setup.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
+import { newEncryptionKey } from '../../../src/ucxl/encrypted/keys.ts';
 import { contentLocation } from '../../../src/ucxl/locations.ts';
 import { approve, type Host, startHost } from '../../budget/world.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
@@ -42,7 +43,7 @@ async function admit(name: string): Promise<Host> {
   await joinNode(join(dir, name), invitation);
   const host = await start(name);
   const knows = ({ node }: Host, { peerId }: Host): boolean =>
-    node.network.tags.support(peerId, 'handover/1') === 'yes' && !node.records.transfer.isLearner;
+    node.network.announcer.latest(peerId) !== undefined && !node.records.transfer.isLearner;
   await vi.waitUntil(() => knows(host, founder) && knows(founder, host), WAIT);
   return host;
 }
@@ -99,15 +100,6 @@ it('leaves the others its versions, contents, blocks, keep statements and journa
   await expectOnFounder(files);
 });
 
-it('does the same for members of release 0.6', async () => {
-  const host = await admit('newer');
-  vi.spyOn(host.node.network.tags, 'support').mockReturnValue('no');
-  const files = await storeLocally(host, 'newer');
-  await host.call('POST', '/v1/leave');
-  await stop(host);
-  await expectOnFounder(files);
-});
-
 it('does the same when another host removes it', async () => {
   const host = await admit('removed');
   const files = await storeLocally(host, 'removed');
@@ -116,18 +108,34 @@ it('does the same when another host removes it', async () => {
   await expectOnFounder(files);
 });
 
-it('is copied by the host that removes it, if it makes no handover', async () => {
-  const host = await admit('older');
+it('is removed only by force if its handover fails', async () => {
+  const host = await admit('faulty');
   vi.spyOn(host.node.departures.handover, 'run').mockRejectedValue(new Error('no handover'));
-  const { large, small } = await storeLocally(host, 'older');
-  const { namespace, suffix } = contentLocation(large.pin);
-  const list = host.node.records.content.blocks.describe(large.pin).list!;
-  await founder.node.records.backends.store.put(namespace, suffix, list);
-  // Without a handover, the host could have accepted a last write.
-  expect(await remove(host)).toMatchObject({ loss: { count: 0, writes: 'below-quorum' } });
+  await expect(remove(host)).rejects.toThrow(/its handover failed.*--force/);
+  expect(await remove(host, true)).toMatchObject({ loss: { count: 0, writes: 'below-quorum' } });
   await stop(host);
-  for (const { address, hash } of [large, small])
-    expect(contentPin((await founder.node.records.resolver.resolve(address)).bytes)).toBe(hash);
+});
+
+it('stays while it holds a share that a key needs, or is the only reader of a file', async () => {
+  const host = await admit('needed');
+  const expectRefusals = async (reason: RegExp): Promise<void> => {
+    await expect(host.call('POST', '/v1/leave')).rejects.toThrow(reason);
+    await expect(remove(host)).rejects.toThrow(reason);
+  };
+  const file = { address: at('secret'), bytes: '00' };
+  const { preamble } = newEncryptionKey(host.node.roster.view.clusterId, file.address, [
+    host.peerId,
+  ]);
+  const bytes = Buffer.concat([preamble, randomBytes(64)]).toString('hex');
+  await founder.call('POST', '/v1/records/put', { ...file, bytes, readers: 'some' });
+  await expectRefusals(/1 encrypted file would have no reader/);
+  await founder.call('POST', '/v1/records/put', { ...file, readers: 'all' });
+  const participants = [founder.peerId, host.peerId];
+  const key = { name: 'both', suite: 'ed25519', threshold: 2, participants };
+  await founder.call('POST', '/v1/keys', key);
+  await expectRefusals(/1 key would have fewer holders than the threshold: both/);
+  await host.call('POST', '/v1/leave?force=true');
+  await stop(host);
 });
 
 it('stays, and accepts writes, if no other host has space', async () => {
@@ -146,12 +154,14 @@ it('stays, and accepts writes, if no other host has space', async () => {
   await stop(host);
 });
 
-it('reports what a forced removal loses, before and after', async () => {
+it('loses the files of a dead host only by force, and reports them before and after', async () => {
   const host = await admit('stolen');
   const { large } = await storeLocally(host, 'stolen');
   const files = expect.arrayContaining([{ address: large.address, version: 1 }]);
   const report = { loss: { files, complete: true, writes: 'below-quorum' } };
   expect(await founder.call('GET', '/v1/roster/loss?hosts=stolen&force')).toMatchObject(report);
+  await stop(host);
+  await expect(remove(host)).rejects.toThrow(/it is offline, and no online host has the content/);
   expect(await remove(host, true)).toMatchObject(report);
 });
 

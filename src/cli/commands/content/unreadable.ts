@@ -63,9 +63,6 @@ export async function lostFilesText(
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     if (code === 'INTERRUPTED') throw thrown;
-    // Older releases lack the route.
-    return code === 'NOT_FOUND'
-      ? ''
-      : `Cannot check for files that lose their last reader: ${visible(message)}.\n`;
+    return `Cannot check for files that lose their last reader: ${visible(message)}.\n`;
   }
 }
