@@ -2,13 +2,15 @@
  * An operator who adds, removes and replaces hosts by the steps of docs/how-to/manage-hosts.md and
  * replace-a-host.md, while the clients work and faults occur.
  *
- * - Add: invite and join. Clients use the host as soon as it is ready. Wait until it votes.
- * - Remove: reshare the keys, and send no further writes to the host. Repeat `leave` or
- *   `roster remove` until no roster lists it. Send it a few consistent reads, and erase it.
+ * - Add: invite, join, and approve on a second host. Clients use the host as soon as it is ready. Wait until it votes.
+ * - Remove: reshare the keys, and take the host away from the clients. Repeat `leave` or
+ *   `roster remove` on two hosts until no roster lists it. Send it a few consistent reads, and erase it.
  * - Replace a healthy host: add its successor, remove the host, and only then wait for three voters.
  * - Replace a lost host: kill and erase it, run `roster remove`, add its successor, run
  *   `roster replace` on both other holders, and wait for three voters and the replicas of large
  *   files. The next host is lost no sooner than a minute after the join.
+ * - Remove hosts while others are behind: add two hosts, move the keys to them, and kill them. Write
+ *   many files, start the two on a slow link, and remove the three old hosts without waiting.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Faults } from './faults.ts';
@@ -17,8 +19,10 @@ import type { Host } from './harness/host.ts';
 import { type Goal, pollFor } from './harness/poll.ts';
 import { mapOutput, must, now, ok } from './history.ts';
 import type { Round } from './round.ts';
+import { slowLink } from './slowdowns.ts';
 import { HOLDERS, type StoredData, THRESHOLD } from './stored-data.ts';
-import { read, writesByAddress } from './work/file-client.ts';
+import { newWrite, read, write, writesByAddress } from './work/file-client.ts';
+import { requestChange } from './work/members.ts';
 
 /** A step may have to copy the whole store. */
 const STEP_MS = 600_000;
@@ -48,6 +52,7 @@ export const CHANGES = {
   resize: (operator) => (operator.size < 5 ? operator.grow() : operator.shrink()),
   replace: (operator) => operator.replaceHealthyHosts(),
   'replace-lost': (operator) => operator.replaceLostHosts(),
+  behind: (operator) => operator.removeWhileBehind(),
 } as const satisfies Record<string, (operator: Operator) => Promise<void>>;
 
 export type Change = keyof typeof CHANGES;
@@ -128,7 +133,7 @@ class Operator {
         await this.#round.cluster.discard(old);
         return ok({});
       });
-      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
+      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'lost'));
       const remaining = [...this.#hosts];
       const unapproved = new Set(remaining);
       const [added] = await this.#add(1);
@@ -149,6 +154,36 @@ class Operator {
         }),
       );
     }
+  }
+
+  /** In the end, only hosts that missed the writes remain. */
+  async removeWhileBehind(): Promise<void> {
+    const { cluster, recorder, name } = this.#round;
+    const old = [...this.#hosts];
+    const behind = await this.#add(2);
+    await this.#reshare(behind);
+    await this.#awaitVoters();
+    const hosts = behind.map((host) => host.name);
+    const fault = { fault: 'behind', hosts };
+    let isRemoved = Promise.resolve();
+    await recorder.record('fault', hosts.join(), fault, async () => {
+      this.#hosts.splice(old.length);
+      await Promise.all(behind.map((host) => host.stop('SIGKILL')));
+      await this.#data.addBacklog(name);
+      for (const host of behind) host.start();
+      const repairs = await Promise.all(behind.map((host) => slowLink(host, cluster.network)));
+      this.#hosts.push(...behind);
+      isRemoved = (async () => {
+        for (const host of old) await this.#retire(host, false);
+      })();
+      await Promise.allSettled([isRemoved]);
+      await Promise.all(repairs.map((repair) => repair()));
+      return ok({});
+    });
+    await isRemoved;
+    await this.#add(1);
+    await this.#reshare(this.#hosts);
+    await this.#awaitVoters();
   }
 
   async #step(goal: string, isReached: Goal): Promise<void> {
@@ -175,10 +210,15 @@ class Operator {
     const { cluster, recorder } = this.#round;
     const added: Host[] = [];
     while (added.length < count) added.push(await cluster.newHost());
+    const inviter = this.#round.anyHost();
     await this.#duringFault(`${added.map(({ name }) => name)} can serve requests`, () =>
       forAll(added, async (host) => {
-        if (host.peerId === '') await cluster.join(host, this.#round.anyHost());
-        return (await statusOf(host)).ready;
+        if (host.peerId === '') await cluster.join(host, inviter);
+        if ((await statusOf(host)).ready) return true;
+        // A cluster of one host has no second approver until the first new host has joined.
+        const others = [...this.#hosts, ...added].filter((one) => one !== inviter && one !== host);
+        await cluster.approve(host, others[0]!);
+        return false;
       }),
     );
     for (const { name } of added) recorder.observe('new-host', name, {});
@@ -221,11 +261,11 @@ class Operator {
   }
 
   /** Takes a healthy host away from the clients, removes it, and erases it. */
-  async #retire(old: Host): Promise<void> {
+  async #retire(old: Host, leaves = this.#faults.chance(0.5)): Promise<void> {
     const round = this.#round;
     this.#hosts.splice(this.#hosts.indexOf(old), 1);
     await this.#step(`${old.name} has answered its clients`, () => old.isIdle);
-    if (this.#faults.chance(0.5)) {
+    if (leaves) {
       await this.#duringFault(
         `${old.name} leaves`,
         () => this.#remove(old, 'leave'),
@@ -238,17 +278,29 @@ class Operator {
       await this.#step(`${old.name} is connected`, () =>
         forAll(all, async (host) => (await statusOf(host)).peers >= all.length - 1),
       );
-      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove'));
+      // No write that it acknowledges by itself may be lost with it.
+      let isRemoving = true;
+      const writing = (async () => {
+        for (const address = `${round.name}/leaving-${old.name}`; isRemoving; await sleep(POLL_MS))
+          await write(round, old, newWrite(round, address, { ack: 'local' }));
+      })();
+      await this.#step(`${old.name} is removed`, () => this.#remove(old, 'remove')).finally(() => {
+        isRemoving = false;
+        return writing;
+      });
     }
     // A former member must not answer from its outdated copy.
     for (const address of [...writesByAddress(round).keys()].slice(0, 4)) {
-      await round.waitAtMost(500, read(round, old, address, true));
+      await round.waitAtMost(500, read(round, old, address));
     }
     await round.cluster.discard(old);
   }
 
-  /** Requests a removal, which may fail while data is being copied. @returns whether it is done. */
-  async #remove(old: Host, change: 'leave' | 'remove'): Promise<boolean> {
+  /**
+   * Requests a removal, which may fail while data is being copied. That of a lost host is forced if
+   * it is refused. @returns whether it is done.
+   */
+  async #remove(old: Host, change: 'leave' | 'remove' | 'lost'): Promise<boolean> {
     const isGone = (): Promise<boolean> =>
       forAll(this.#hosts, async (host) =>
         must(await host.get<Roster>('/v1/roster')).members.every(
@@ -256,14 +308,14 @@ class Operator {
         ),
       );
     if (await isGone()) return true;
-    const [host, route, body] =
-      change === 'leave'
-        ? [old, '/v1/leave', {}]
-        : [this.#round.anyHost(), '/v1/roster/remove', { peer: old.peerId }];
+    if (change !== 'leave') {
+      await requestChange(this.#round, 'remove', old, change === 'lost');
+      return isGone();
+    }
     const input = { change, member: old.name };
     must(
-      await this.#round.recorder.record('change-member', host.name, input, async () =>
-        mapOutput(await host.post<{ epoch: number }>(route, body), ({ epoch }) => ({ epoch })),
+      await this.#round.recorder.record('change-member', old.name, input, async () =>
+        mapOutput(await old.post<{ epoch: number }>('/v1/leave', {}), ({ epoch }) => ({ epoch })),
       ),
     );
     return isGone();

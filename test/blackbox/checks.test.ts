@@ -43,7 +43,12 @@ const address = 'file';
 /** A number is the version that a quorum acknowledged. */
 type Result = number | Outcome<Output<'write'>>;
 
-const put = (at: string, value: Value, result: Result, rest: Partial<WriteRequest> = {}) =>
+const put = (
+  at: string,
+  value: Value,
+  result: Result,
+  rest: Partial<WriteRequest> = { ack: 'local' },
+) =>
   op(
     at,
     'write',
@@ -51,8 +56,7 @@ const put = (at: string, value: Value, result: Result, rest: Partial<WriteReques
     typeof result === 'number' ? ok({ version: result, ack: 'quorum' }) : result,
   );
 const swap = (at: string, value: Value, result: Result) => put(at, value, result, { ifVersion: 0 });
-const quorum = (at: string, value: Value, result: Result) =>
-  put(at, value, result, { ack: 'quorum' });
+const quorum = (at: string, value: Value, result: Result) => put(at, value, result, {});
 const read = (
   at: string,
   value: Value,
@@ -218,11 +222,7 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       quorum('h1 9', 'last', 3),
       final([['first'], ['b', 'a'], ['last']]),
     ],
-    good: [
-      [put('h1 1', 'b', LOST)],
-      [put('h1 2', 'b', 2)],
-      [put('h1 1', 'b', ok({ version: 2, ack: 'local' }))],
-    ],
+    good: [[put('h1 1', 'b', LOST)], [put('h1 2', 'b', 2)], [put('h1 1', 'b', 2)]],
     bad: [[put('h1 1', 'b', LOST, { ifVersion: 1 })], [quorum('h1 1', 'b', 2)]],
   },
   'conditional-linear': {
@@ -280,6 +280,7 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       [read('h2 1', 'a', 1)],
       [read('h2 2', 'a', 1, { consistent: false })],
       [read('h2 2', 'c', 2, { conflicts: 1 })],
+      [quorum('h3 1', 'c', 2), read('h2 2', 'c', 2)],
     ],
     bad: [[read('h2 2', 'a', 1)], [read('h2 2', null, 0)], [read('h2 2', 'c', 2)]],
   },
@@ -324,8 +325,16 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     bad: [[pausedRead('h2 2', 1)]],
   },
   'conflict-reported': {
-    good: [[final([['a', 'b']], { conflicts: 1 })], [final([['a', 'b'], ['c']])]],
-    bad: [[final([['a', 'b']])], [final([['a']], { conflicts: 1 })]],
+    good: [
+      [final([['a', 'b']], { conflicts: 1 })],
+      [final([['a', 'b'], ['c']])],
+      [quorum('h1 1', 'a', 1), final([['a', 'b']])],
+    ],
+    bad: [
+      [final([['a', 'b']])],
+      [final([['a']], { conflicts: 1 })],
+      [quorum('h1 1', 'a', 1), read('h1 2', 'a', 1, { conflicts: 1 })],
+    ],
   },
   'files-converge': {
     given: [final([['a', 'b']], { host: 'h2' })],
@@ -598,8 +607,8 @@ describe('the report', () => {
     counts.add(historyOf([...displaced, put('h1 4', 'c', LOST), partition('1 2', 'h1')]), []);
     expect(counts.operations['write conditional']).toEqual({ ok: 1, failed: 0, unknown: 1 });
     expect(counts.faults).toEqual({ partition: 1 });
-    expect(counts.withoutSuccess(['sign', 'write plain', 'purge'])).toEqual([
-      'write plain',
+    expect(counts.withoutSuccess(['sign', 'write offline', 'purge'])).toEqual([
+      'write offline',
       'purge',
     ]);
   });

@@ -25,7 +25,8 @@ export interface WriteRequest {
   readonly key: string;
   readonly value: Value;
   readonly ifVersion?: number;
-  readonly ack?: 'local' | 'one' | 'quorum';
+  /** Absent for a default write, which needs a quorum. */
+  readonly ack?: 'local' | 'one';
 }
 
 export interface Session {
@@ -49,7 +50,8 @@ type StoredKind =
 interface Kinds {
   write: [WriteRequest, { version: number; ack: string }];
   read: [
-    { address: string; consistent: boolean; isHostPaused?: true },
+    /** A read is `consistent` unless it has the option `stale`. A listing reads each of its files. */
+    { address: string; consistent: boolean; isHostPaused?: true; isListing?: true },
     Latest & { matchesHash: boolean; stale: boolean },
   ];
   purge: [{ address: string }, { version: number }];

@@ -4,7 +4,7 @@
  * Runs clients against real daemons during faults, and checks their history against the manual.
  * Exits with 1 if a property is violated. See test/blackbox/README.md.
  *
- *   --cluster KIND   three (default), five, hardened, upgrade, resize, replace or replace-lost
+ *   --cluster KIND   three (default), five, hardened, upgrade, resize, replace, replace-lost or behind
  *   --minutes N      Time after which no further fault or change of hosts starts (default: 1)
  *   --rounds N       Least number of rounds (default: 1)
  *   --fill N         Number of small files at the start, which scales all other data (default: 5000)
@@ -20,12 +20,14 @@
  *
  * Clusters:
  *   three, five    That many hosts
- *   hardened       Three hosts of a hardened cluster
+ *   hardened       Three hosts that start with an administrator
  *   upgrade        Three hosts. Every other round puts them on the previous release, and upgrades
  *                  them one at a time between other faults.
  *   resize         One host at first. Each round adds two hosts, or removes the two oldest of five.
  *   replace        Three hosts. Each round replaces all of them in turn, while they are healthy.
  *   replace-lost   The same, but each old host is killed and erased first.
+ *   behind         Three hosts. Each round adds two, which miss many writes and return over a slow
+ *                  link. The three old hosts are then removed at once.
  * @module
  */
 import { randomInt } from 'node:crypto';
@@ -54,7 +56,7 @@ interface ClusterKind {
 /** These get a quorum's acknowledgment for every write, so they survive the loss of a host. */
 const QUORUM_WORK = ['conditional', 'quorum', 'stored'];
 /** The other workloads need the same hosts for a whole round. */
-const FILE_WORK = [...QUORUM_WORK, 'plain', 'mixed', 'conflicts', 'purges'];
+const FILE_WORK = [...QUORUM_WORK, 'offline', 'mixed', 'conflicts', 'purges'];
 
 const CLUSTERS: Readonly<Record<string, ClusterKind>> = {
   three: { size: 3 },
@@ -64,6 +66,7 @@ const CLUSTERS: Readonly<Record<string, ClusterKind>> = {
   resize: { size: 1, change: 'resize', work: FILE_WORK },
   replace: { size: 3, change: 'replace', work: FILE_WORK },
   'replace-lost': { size: 3, change: 'replace-lost', work: QUORUM_WORK },
+  behind: { size: 3, change: 'behind', work: FILE_WORK },
 };
 
 const LARGE_FILE_BYTES = 3_000_000;
@@ -131,13 +134,14 @@ await runMain(import.meta, async () => {
     change,
     fill: { files, largeFiles: Math.ceil(files / 500), largeFileBytes: LARGE_FILE_BYTES },
     rounds: positive('rounds', values.rounds),
-    isHardened: kind === 'hardened',
+    // After an upgrade, a cluster that is not hardened cannot change its members.
+    isHardened: kind === 'hardened' || kind === 'upgrade',
     minutes: positive('minutes', values.minutes),
     rate: positive('rate', values.rate),
     work: someOf('work', values.work, work),
     faults: values.faults === 'none' ? [] : someOf('faults', values.faults, faults),
     build: buildAt(resolve(values.checkout)),
-    oldBuild: kind === 'upgrade' ? buildAt(oldCheckout()) : undefined,
+    oldBuild: kind === 'upgrade' ? buildAt(oldCheckout(), true) : undefined,
     ignored,
     seed,
     out,

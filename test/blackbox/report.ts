@@ -38,12 +38,13 @@ function labelOf(op: Operation): string {
   if ('address' in op.input && op.input.address.startsWith('stored/')) return `${op.kind} stored`;
   if (op.kind === 'write') {
     const { value, ifVersion, ack } = (op as Operation<'write'>).input;
-    const mode = ifVersion !== undefined ? 'conditional' : ack === 'quorum' ? 'quorum' : 'plain';
+    const mode = ifVersion !== undefined ? 'conditional' : ack ? 'offline' : 'quorum';
     return `${value === null ? 'delete' : 'write'} ${mode}`;
   }
   const { input } = op;
   if ('isHostPaused' in input) return 'read paused';
-  if ('consistent' in input) return input.consistent ? 'read consistent' : 'read ordinary';
+  if ('isListing' in input) return 'read listing';
+  if ('consistent' in input) return input.consistent ? 'read consistent' : 'read stale';
   if ('call' in input) return `library ${input.call}`;
   if ('event' in input) return `${op.kind} ${input.event}`;
   if ('change' in input) return `${op.kind} ${input.change}`;

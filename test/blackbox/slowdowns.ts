@@ -38,6 +38,16 @@ async function hold([program, ...args]: readonly string[]): Promise<Repair> {
   };
 }
 
+function limitRate({ place }: Host, network: Network, bucket: string): Repair {
+  const ends = [{ ...place, device: 'eth0' }, network.portOf(place)];
+  const qdisc = (verb: string, ...args: string[]): void => {
+    for (const { prefix, device } of ends)
+      run([...prefix, 'tc', 'qdisc', verb, 'dev', device, 'root', ...args]);
+  };
+  qdisc('add', ...bucket.split(' '));
+  return () => qdisc('del');
+}
+
 export const SLOWDOWNS: Readonly<Record<string, Slowdown>> = {
   'stalled-disk': {
     needs: ['fsfreeze', 'mkfs.ext4', '/dev/loop-control'],
@@ -87,15 +97,7 @@ export const SLOWDOWNS: Readonly<Record<string, Slowdown>> = {
   },
   'low-bandwidth': {
     needs: ['tc'],
-    cause({ place }, network) {
-      const ends = [{ ...place, device: 'eth0' }, network.portOf(place)];
-      const qdisc = (verb: string, ...args: string[]): void => {
-        for (const { prefix, device } of ends)
-          run([...prefix, 'tc', 'qdisc', verb, 'dev', device, 'root', ...args]);
-      };
-      qdisc('add', ...TOKEN_BUCKET.split(' '));
-      return () => qdisc('del');
-    },
+    cause: (host, network) => limitRate(host, network, TOKEN_BUCKET),
   },
   'packet-loss': {
     needs: ['nft'],
@@ -124,3 +126,9 @@ export const lacking = (name: string): string[] =>
       ? !existsSync(need)
       : spawnSync('sh', ['-c', 'command -v "$0"', need]).status !== 0,
   );
+
+/** Makes a host take long to catch up, but lets it finish. */
+export const slowLink = (host: Host, network: Network): Repair | Promise<Repair> =>
+  network.limitation === undefined && lacking('low-bandwidth').length === 0
+    ? limitRate(host, network, 'tbf rate 4mbit burst 32kb latency 400ms')
+    : SLOWDOWNS['starved-cpu']!.cause(host, network);

@@ -29,7 +29,7 @@ import {
   ok,
   Recorder,
 } from './history.ts';
-import { fetchLatest, pinOf, ROOT, write } from './work/file-client.ts';
+import { fetchLatest, pinOf, ROOT, readOptions, write, writeOptions } from './work/file-client.ts';
 import { bare, exportKey, requestSignature, verifies } from './work/signatures.ts';
 
 const KEY = 'stored';
@@ -93,9 +93,12 @@ async function insist<T>(what: string, request: () => Promise<Outcome<T>>): Prom
 
 async function hashOfFile(host: Host, address: string): Promise<Outcome<string>> {
   const outcome = await host.request<Buffer>('/v1/records/content', {
-    query: { address: ROOT + address, consistent: true },
+    query: { address: ROOT + address, ...readOptions(host, true) },
     signal: AbortSignal.timeout(LARGE_TIMEOUT_MS),
   });
+  // The error names the latest of the conflicting versions.
+  if (outcome.result !== 'ok' && outcome.code === 'CONFLICT')
+    return ok(String(outcome.details?.pin ?? ABSENT));
   const isAbsent = outcome.result !== 'ok' && ['NOT_FOUND', 'GONE'].includes(outcome.code);
   return isAbsent ? ok(ABSENT) : mapOutput(outcome, pinOf);
 }
@@ -123,16 +126,24 @@ export class StoredData {
     );
     await inParallel(range(files), SMALL_REQUESTS, (i) => {
       if (i % 8 === 0) return this.#addRegister(`stored/lock-${i}`, { ifVersion: 0 });
-      if (i % 8 === 1) return this.#addRegister(`stored/setting-${i}`, { ack: 'quorum' });
+      if (i % 8 === 1) return this.#addRegister(`stored/setting-${i}`, {});
       return this.#addFile('file', `stored/file-${i}`, 100 + ((i * 997) % 8_000));
     });
+  }
+
+  /** Adds a fifth as many files as at the start. At 30 kB, their content arrives after their versions. */
+  async addBacklog(directory: string): Promise<void> {
+    await inParallel(range(this.#size.files / 5), SMALL_REQUESTS, (i) =>
+      this.#addFile('file', `stored/${directory}/${i}`, 30_000),
+    );
   }
 
   /** Adds signatures, certificates and revocations, once the cluster has enough hosts for a key. */
   async addKeys(): Promise<void> {
     const holders = this.#cluster.hosts.slice(0, HOLDERS);
     if (this.keys.length > 0 || holders.length < HOLDERS) return;
-    const shape = { threshold: THRESHOLD, participants: holders.map(({ peerId }) => peerId) };
+    const participants = holders.map(({ peerId }) => peerId);
+    const shape = { threshold: THRESHOLD, participants, ...this.#holder.unguarded };
     await this.#addSignatures(shape);
     await this.#addCertificates(shape);
     this.keys.push(KEY, CA);
@@ -197,7 +208,7 @@ export class StoredData {
   #put(host: Host, address: string, content: Buffer): Promise<unknown> {
     return insist(`the file ${address}`, () =>
       host.request('/v1/records/put', {
-        query: { address: ROOT + address, ack: 'quorum' },
+        query: { address: ROOT + address, ...writeOptions(host) },
         headers: { 'idempotency-key': `"${address}"` },
         body: content,
         signal: AbortSignal.timeout(LARGE_TIMEOUT_MS),
@@ -211,7 +222,7 @@ export class StoredData {
     this.#expectFile(what, address, pinOf(content));
   }
 
-  async #addRegister(address: string, mode: { ifVersion: 0 } | { ack: 'quorum' }): Promise<void> {
+  async #addRegister(address: string, mode: { ifVersion?: 0 }): Promise<void> {
     const [host, recorder] = [this.#nextHost(), new Recorder()];
     const request = { address, key: address, value: address, ...mode };
     await insist(`the file ${address}`, () => write({ recorder }, host, request));

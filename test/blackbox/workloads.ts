@@ -18,16 +18,16 @@ interface Entry {
   readonly startsFirst?: true;
 }
 
-const READS = ['read ordinary', 'read consistent', 'final-file'];
+const READS = ['read consistent', 'read listing', 'final-file'];
 
 export const WORKLOADS: Readonly<Record<string, Entry>> = {
   watches: { prepare: files.watches, needs: ['watch-event put'], startsFirst: true },
   conditional: { prepare: files.conditional, needs: ['write conditional', ...READS] },
   quorum: { prepare: files.quorum, needs: ['write quorum', ...READS] },
   stored: { prepare: stored, needs: ['read stored'] },
-  plain: { prepare: files.plain, needs: ['write plain', ...READS] },
+  offline: { prepare: files.offline, needs: ['write offline', 'read stale', 'final-file'] },
   mixed: { prepare: files.mixed, needs: ['write conditional', ...READS] },
-  conflicts: { prepare: files.conflicts, needs: ['write plain', 'final-file'] },
+  conflicts: { prepare: files.conflicts, needs: ['write offline', 'final-file'] },
   purges: { prepare: files.purges, needs: ['purge', 'final-content'] },
   encryption: { prepare: encryption, needs: ['encrypt', 'decrypt'] },
   signatures: { prepare: signatures, needs: ['sign', 'final-signature', 'sessions'] },

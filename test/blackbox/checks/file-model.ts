@@ -17,6 +17,8 @@ export interface Write extends WriteRequest {
   /** Infinite if an attempt got no response. */
   readonly end: number;
   readonly isConditional: boolean;
+  /** An unconditional write with default options, which needs a quorum. */
+  readonly isDefault: boolean;
   /** Whether two hosts may each have stored it, perhaps with different version numbers. */
   readonly mayHaveCopies: boolean;
 }
@@ -43,6 +45,7 @@ function writeOf(attempts: Operation<'write'>[]): Write {
     begin,
     end: isOpen ? Infinity : Math.max(...attempts.map((op) => op.end)),
     isConditional,
+    isDefault: !isConditional && input.ack === undefined,
     mayHaveCopies: !isConditional && hosts.size > 1,
   };
 }

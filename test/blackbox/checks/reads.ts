@@ -14,7 +14,7 @@ export const readValid: Check = function* (history) {
         yield contradiction('a read returned a value that nobody had written there', read);
       }
       const final = finals.find(({ input }) => !input.versions.some((one) => one.value === value));
-      // An ordinary read can return an unacknowledged write that is then lost with its only host.
+      // A stale read can return an unacknowledged write that is then lost with its only host.
       const mayBeLost = !read.input.consistent && losses.some(({ host }) => host === read.host);
       if (version > 0 && final && !mayBeLost) {
         yield contradiction(
@@ -51,8 +51,11 @@ export const readConsistent: Check = function* (history) {
       const { version, value, conflicts } = read.output;
       const missed = writes.flatMap((write) =>
         write.acks.filter(({ end, output }) => {
-          if (end >= read.begin || !(write.isConditional || output.ack === 'quorum')) return false;
+          if (end >= read.begin || !(write.isConditional || write.isDefault)) return false;
           if (output.version !== version) return output.version > version;
+          // Of two concurrent default writes, either may win.
+          if (write.isDefault && writes.some((one) => one.isDefault && one.value === value))
+            return false;
           // A rival with the same number is a conflict, unless it supersedes another copy.
           return value !== write.value && conflicts === 0 && !write.mayHaveCopies;
         }),
@@ -65,7 +68,7 @@ export const readConsistent: Check = function* (history) {
 
 export const staleReported: Check = function* (history) {
   for (const { writes, reads } of filesOf(history)) {
-    for (const read of reads.filter(({ input }) => input.isHostPaused)) {
+    for (const read of reads.filter(({ input }) => input.isHostPaused && !input.consistent)) {
       const { version, stale } = read.output;
       // NOT_FOUND has no `stale` field.
       if (stale || version === 0) continue;
@@ -82,9 +85,12 @@ export const staleReported: Check = function* (history) {
 };
 
 export const conflictReported: Check = function* (history) {
-  for (const { writes, finals } of filesOf(history)) {
+  for (const { writes, reads, finals } of filesOf(history)) {
+    const conflict = reads.find(({ output }) => output.conflicts > 0);
+    if (conflict && !history.isMixed && writes.every(({ isDefault }) => isDefault))
+      yield contradiction('default writes caused a conflict', conflict);
     // The history hides the second copy of a retried write, so its graph would be incomplete.
-    if (writes.some(({ mayHaveCopies }) => mayHaveCopies)) continue;
+    if (writes.some(({ isDefault, mayHaveCopies }) => isDefault || mayHaveCopies)) continue;
     for (const final of finals) {
       const superseded = new Set(final.input.versions.flatMap(({ parents }) => parents));
       const heads = excerpt(final, ({ id }) => !superseded.has(id));

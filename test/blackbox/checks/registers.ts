@@ -1,5 +1,5 @@
 /**
- * Linearizability of registers: addresses with only conditional writes, or only quorum writes.
+ * Linearizability of registers: addresses with only conditional writes, or only default writes.
  *
  * Every read names the write that it returns, so no search is needed (Gibbons and Korach, "Testing
  * shared memories"). Group each write with its reads. A linearization keeps each group together, so
@@ -20,11 +20,10 @@ interface Group {
 }
 
 const isRegister = ({ writes, purges, isOnlyConditional }: File): boolean =>
-  purges.length === 0 &&
-  (isOnlyConditional || writes.every((one) => one.ack === 'quorum' && !one.isConditional));
+  purges.length === 0 && (isOnlyConditional || writes.every(({ isDefault }) => isDefault));
 
 /** Two hosts can number a retried write differently. Each number then takes effect separately. */
-function groupsOf({ writes, reads }: File): Group[] {
+function groupsOf({ writes, reads, finals }: File): Group[] {
   const groups = new Map<string, Group>();
   function add(version: number, value: Value, began: Operation | undefined, ended: Operation) {
     const group = groups.get(`${version} ${value}`) ?? { version };
@@ -37,9 +36,12 @@ function groupsOf({ writes, reads }: File): Group[] {
   }
   for (const read of reads.filter(({ input }) => input.consistent)) {
     const { version, value, conflicts } = read.output;
-    // Among conflicting versions, two deletions or two copies of a write look the same.
+    const isTied = finals.some(({ input }) =>
+      input.versions.some((one) => one.version === version && one.isSibling),
+    );
+    // Among versions with one number, two deletions or two copies of a write look the same.
     const isAmbiguous =
-      conflicts > 0 &&
+      (conflicts > 0 || isTied) &&
       (value === null || writes.some((one) => one.value === value && one.mayHaveCopies));
     add(version, value, isAmbiguous ? undefined : read, read);
   }

@@ -62,9 +62,7 @@ export const retryResult: Check = function* (history) {
   for (const write of filesOf(history).flatMap(({ writes }) => writes)) {
     const [first, ...retries] = write.attempts;
     const isKnownToRetries =
-      write.ack === 'quorum' &&
-      first!.result === 'ok' &&
-      retries.every((op) => op.begin > first!.end);
+      write.isDefault && first!.result === 'ok' && retries.every((op) => op.begin > first!.end);
     if (write.mayHaveCopies && !isKnownToRetries) continue;
     if (new Set(write.acks.map(({ output }) => output.version)).size > 1) {
       yield contradiction(`${write.key} got different version numbers`, ...write.attempts);
@@ -122,8 +120,7 @@ export const conditionalFinal: Check = function* (history) {
     } of writes) {
       if (!isConditional || !ack) continue;
       const precedes = (other: Write): boolean =>
-        other.end < begin &&
-        other.attempts.every((op) => op.result === 'ok' && op.output.ack === 'quorum');
+        other.end < begin && other.isDefault && other.attempts.every((op) => op.result === 'ok');
       const mayDisplace = (one: Version): boolean =>
         writes.some(
           (other) => other.value === one.value && !other.isConditional && !precedes(other),
@@ -202,7 +199,7 @@ export const quorumOrder: Check = function* (history) {
   const versionOf = ({ acks }: Write): number => Math.max(...acks.map((op) => op.output.version));
   for (const { writes } of filesOf(history)) {
     const ordered = writes.filter(
-      ({ acks, ack, isConditional }) => acks.length > 0 && (isConditional || ack === 'quorum'),
+      ({ acks, isDefault, isConditional }) => acks.length > 0 && (isConditional || isDefault),
     );
     for (const later of ordered) {
       const earlier = ordered.find(

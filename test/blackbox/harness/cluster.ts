@@ -23,6 +23,7 @@ const MAX_HOSTS = 5;
 interface ClusterOptions {
   /** The initial number of hosts. */
   readonly size: number;
+  /** Starts the cluster with an administrator. Release 0.7 needs approvals only then. */
   readonly isHardened: boolean;
   readonly build: Build;
   readonly logs: string;
@@ -67,7 +68,7 @@ export class Cluster {
       if (i === 0) await this.#initialize(host, 'init', '--cluster', 'lab');
       else await this.join(host, this.hosts[0]!);
       await waitFor(`${host.name} to be ready`, async () => {
-        if (this.isHardened && i > 1) await this.approve(host, this.hosts[1]!);
+        if (i > 1) await this.approve(host, this.hosts[1]!);
         return must(await host.get<{ ready: boolean }>('/v1/status')).ready;
       });
       this.hosts.push(host);

@@ -2,7 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams as Child, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { accessSync, appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { accessSync, appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -16,12 +16,18 @@ const BACKLOG = 10;
 
 export interface Build {
   readonly program: string;
+  /** Release 0.7 rejects `stale` and `guard: null`, and behaves so without them. */
+  readonly is07: boolean;
+  /** Set for 0.7 in an upgrade. Clients then ask for the quorums that later releases use by default. */
+  readonly needsOptions: boolean;
 }
 
-export function buildAt(checkout: string): Build {
+export function buildAt(checkout: string, isUpgraded = false): Build {
   const program = join(checkout, 'bin/bzzz');
   accessSync(program);
-  return { program };
+  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
+  const is07 = version.startsWith('0.7.');
+  return { program, is07, needsOptions: is07 && isUpgraded };
 }
 
 /** Does nothing without the privilege. */
@@ -91,6 +97,11 @@ export class Host {
   /** Whether so many requests await a response that clients should not add to them. */
   get isBacklogged(): boolean {
     return this.#pending >= BACKLOG;
+  }
+
+  /** The fields of a new key that signs without a user. */
+  get unguarded(): object {
+    return this.build.is07 ? {} : { guard: null };
   }
 
   get isIdle(): boolean {

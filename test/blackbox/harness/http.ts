@@ -63,7 +63,7 @@ export async function call<T>(
   if (status < 300) return ok(json?.response?.data ?? json ?? body);
   const { code = `HTTP_${status}`, message = body, why = '', details } = json?.error ?? {};
   // An error with `details.version` belongs to a write that was stored.
-  const isRefusal = status < 499 && details?.version === undefined;
+  const isRefusal = details?.stored === false || (status < 499 && details?.version === undefined);
   return {
     result: isRefusal ? 'failed' : 'unknown',
     code: code.replace(/^UCXL-\d+-/, ''),

@@ -2,11 +2,13 @@
 import { hash } from 'node:crypto';
 import { base32nopad } from '@scure/base';
 import type { Host } from '../harness/host.ts';
+import type { Query } from '../harness/http.ts';
 import {
   all,
   busyAsRefusal,
   mapOutput,
   must,
+  now,
   type Outcome,
   type Output,
   ok,
@@ -41,13 +43,23 @@ export function newWrite(round: Round, address: string, rest: Partial<WriteReque
   return { address, key, value: key, ...rest };
 }
 
+/** Empty, except on an old host of an upgrade. */
+export const writeOptions = ({ build }: Host): Query =>
+  build.needsOptions ? { ack: 'quorum' } : {};
+
+/** Empty for a consistent read, except on an old host of an upgrade. */
+export function readOptions({ build }: Host, consistent: boolean): Query {
+  if (consistent) return build.needsOptions ? { consistent } : {};
+  return build.is07 ? {} : { stale: true };
+}
+
 export function write(
   round: Pick<Round, 'recorder'>,
   host: Host,
   request: WriteRequest,
 ): Promise<Outcome<Output<'write'>>> {
   const { key, value, address, ...options } = request;
-  const fields = { address: ROOT + address, ...options };
+  const fields = { address: ROOT + address, ...writeOptions(host), ...options };
   const headers = { 'idempotency-key': `"${key}"` };
   return round.recorder.record('write', host.name, request, async () => {
     const outcome: Outcome<Output<'write'>> =
@@ -61,7 +73,7 @@ export function write(
   });
 }
 
-/** Retries elsewhere after `BUSY` or an unknown result, and sometimes as if a response was lost. */
+/** Retries elsewhere after `BUSY`, `NO_QUORUM` or an unknown result, and sometimes as if a response was lost. */
 export async function writeWithRetries(
   round: Round,
   first: Host,
@@ -71,22 +83,23 @@ export async function writeWithRetries(
   for (let attempt = 0; attempt < 3; attempt++) {
     const outcome = await round.waitAtMost(PATIENCE_MS, write(round, host, request));
     const isFinal =
-      outcome?.result === 'ok' || (outcome?.result === 'failed' && outcome.code !== 'BUSY');
+      outcome?.result === 'ok' ||
+      (outcome?.result === 'failed' && !['BUSY', 'NO_QUORUM'].includes(outcome.code));
     if (isFinal && round.random.chance(0.8)) return;
     host = round.anyHost(isFinal ? undefined : host);
   }
 }
 
-/** Reads the latest version. `NOT_FOUND` and `GONE` are results like any other. */
+/** Reads the latest version. `NOT_FOUND`, `GONE` and `CONFLICT` are results like any other. */
 export async function fetchLatest(
   host: Host,
   address: string,
-  consistent = false,
+  consistent = true,
 ): Promise<Outcome<Output<'read'>>> {
   type File = { version: number; pin: string; bytes: string; conflicts?: number; stale: boolean };
   const outcome = await host.get<File>('/v1/records/get', {
     address: ROOT + address,
-    consistent: consistent || undefined,
+    ...readOptions(host, consistent),
   });
   if (outcome.result === 'ok') {
     const { version, pin, bytes, conflicts = 0, stale } = outcome.output;
@@ -99,23 +112,58 @@ export async function fetchLatest(
       matchesHash: pinOf(content) === pin,
     });
   }
-  if (outcome.code !== 'NOT_FOUND' && outcome.code !== 'GONE') return outcome;
-  const { version = 0, conflicts = 0, stale = false } = (outcome.details ?? {}) as Partial<File>;
+  if (!['NOT_FOUND', 'GONE', 'CONFLICT'].includes(outcome.code)) return outcome;
+  const {
+    version = 0,
+    conflicts = 0,
+    stale = false,
+    pin = null,
+  } = (outcome.details ?? {}) as Partial<File>;
   // The file exists, but its content is unreachable.
   if (outcome.code === 'NOT_FOUND' && version > 0) return outcome;
-  return ok({ version, value: null, conflicts, stale, matchesHash: true });
+  const value = outcome.code === 'CONFLICT' ? valueOfPin(pin) : null;
+  return ok({ version, value, conflicts, stale, matchesHash: true });
 }
 
 export function read(
   round: Round,
   host: Host,
   address: string,
-  wantsConsistent: boolean,
+  consistent = true,
 ): Promise<Outcome<Output<'read'>>> {
-  const input = { address, consistent: wantsConsistent || host.resolver === 'dht' };
-  return round.recorder.record('read', host.name, input, () =>
-    fetchLatest(host, address, wantsConsistent),
+  return round.recorder.record('read', host.name, { address, consistent }, () =>
+    fetchLatest(host, address, consistent),
   );
+}
+
+/** Lists a directory, and records that as a read of each file that it may have. */
+export async function list(
+  round: Round,
+  host: Host,
+  directory: string,
+  addresses: readonly string[],
+): Promise<void> {
+  type Found = { address: string; version: number; pin: string | null; conflicts?: number };
+  // Release 0.7 has no option for a consistent listing.
+  const consistent = !host.build.needsOptions;
+  const begin = now();
+  const outcome = await host.get<{ found: Found[] }>('/v1/records/discover', {
+    address: `${ROOT}${directory}/**`,
+    removed: true,
+  });
+  const times = { begin, end: now() };
+  for (const address of addresses) {
+    const result = mapOutput(outcome, ({ found }) => {
+      const {
+        version = 0,
+        pin = null,
+        conflicts = 0,
+      } = found.find((one) => one.address.endsWith(`/${address}`)) ?? {};
+      return { version, value: valueOfPin(pin), conflicts, stale: false, matchesHash: true };
+    });
+    const input = { address, consistent, isListing: true } as const;
+    round.recorder.operations.push({ kind: 'read', host: host.name, ...times, input, ...result });
+  }
 }
 
 interface Entry {
@@ -136,10 +184,16 @@ const versionOf = ({ id, version, pin, parents }: Entry, isSibling: boolean): Ve
   isSibling,
 });
 
+/** Returns the host's own copy of a history. */
 export async function fetchVersions(host: Host, address: string): Promise<Version[]> {
   const entries: Entry[] = [];
   for (;;) {
-    const query = { address: ROOT + address, limit: PAGE, before: entries[0]?.version };
+    const query = {
+      address: ROOT + address,
+      limit: PAGE,
+      before: entries[0]?.version,
+      ...readOptions(host, false),
+    };
     const outcome = await host.get<Entry[]>('/v1/records/history', query);
     const page = outcome.result !== 'ok' && outcome.code === 'NOT_FOUND' ? [] : must(outcome);
     entries.unshift(...page);

@@ -10,6 +10,7 @@ import type { Round, Workload } from '../round.ts';
 import {
   fetchLatest,
   fetchVersions,
+  list,
   newWrite,
   PATIENCE_MS,
   pinOf,
@@ -25,16 +26,13 @@ const BURST_WRITERS = 16;
 const PROBE_WRITE_MS = 8_000;
 const WATCH_DELAY_MS = 20_000;
 
-const anyAddress = (round: Round, group: string): string =>
-  `${round.name}/${group}-${round.random.pick([1, 2])}`;
-
 const sometimesDelete = (round: Round): Partial<WriteRequest> =>
   round.random.chance(0.1) ? { value: null } : {};
 
 /** Reads on one host, and writes on one or, for contention, two at once. */
 async function compareAndSwap(round: Round, address: string): Promise<void> {
   const { random } = round;
-  const ask = () => read(round, round.anyHost(), address, random.chance(0.5));
+  const ask = () => read(round, round.anyHost(), address);
   const seen = (await round.waitAtMost(PATIENCE_MS, ask())) ?? (await ask());
   if (seen.result !== 'ok') return;
   const ifVersion = seen.output.version;
@@ -50,17 +48,25 @@ async function compareAndSwap(round: Round, address: string): Promise<void> {
   );
 }
 
-/** Clients that write a group of addresses, and read each right afterward on a random host. */
+/** Clients that write the files of a directory, and then read or list them on a random host. */
 function clients(
   group: string,
   meanMs: number,
   act: (round: Round, address: string) => Promise<unknown>,
+  consistent = true,
 ): Workload {
   return async () => async (round) => {
+    const directory = `${round.name}/${group}`;
+    const addresses = [`${directory}/1`, `${directory}/2`];
     await round.every(meanMs, async () => {
-      const address = anyAddress(round, group);
+      const address = round.random.pick(addresses);
       await act(round, address);
-      await round.waitAtMost(0, read(round, round.anyHost(), address, round.random.chance(0.6)));
+      const host = round.anyHost();
+      const request: Promise<unknown> =
+        consistent && round.random.chance(0.3)
+          ? list(round, host, directory, addresses)
+          : read(round, host, address, consistent);
+      await round.waitAtMost(0, request);
     });
     return async () => {};
   };
@@ -68,29 +74,36 @@ function clients(
 
 export const conditional = clients('conditional', 1_500, compareAndSwap);
 
-export const quorum = clients('quorum', 1_800, (round, address) => {
-  const request = newWrite(round, address, { ack: 'quorum', ...sometimesDelete(round) });
+export const quorum = clients('quorum', 1_200, (round, address) => {
+  const request = newWrite(round, address, sometimesDelete(round));
   return writeWithRetries(round, round.anyHost(), request);
 });
 
-export const plain = clients('plain', 2_500, (round, address) => {
-  const ack = round.random.pick([{}, {}, { ack: 'local' }, { ack: 'one' }] as const);
-  const request = newWrite(round, address, { ...ack, ...sometimesDelete(round) });
-  return writeWithRetries(round, round.anyHost(), request);
-});
+export const offline = clients(
+  'offline',
+  3_500,
+  (round, address) => {
+    const ack = round.random.pick([{ ack: 'local' }, { ack: 'local' }, { ack: 'one' }] as const);
+    const request = newWrite(round, address, { ...ack, ...sometimesDelete(round) });
+    return writeWithRetries(round, round.anyHost(), request);
+  },
+  false,
+);
 
 export const mixed = clients('mixed', 2_500, (round, address) => {
   if (round.random.chance(0.6)) return compareAndSwap(round, address);
-  const request = newWrite(round, address, round.random.chance(0.5) ? { ack: 'quorum' } : {});
+  const request = newWrite(round, address, {});
   return round.waitAtMost(PATIENCE_MS, write(round, round.anyHost(), request));
 });
 
-/** Two hosts write a new address at once, and nobody resolves the conflict. */
+/** Two hosts write a new address at once without a quorum, and nobody resolves the conflict. */
 export const conflicts: Workload = async () => async (round) => {
   await round.every(20_000, () => {
     const address = `${round.name}/${round.unique('conflict')}`;
     const hosts = round.random.shuffle(round.hosts).slice(0, 2);
-    return Promise.all(hosts.map((host) => write(round, host, newWrite(round, address, {}))));
+    return Promise.all(
+      hosts.map((host) => write(round, host, newWrite(round, address, { ack: 'local' }))),
+    );
   });
   return async () => {};
 };
@@ -129,7 +142,7 @@ export const purges: Workload = async () => async (round) => {
         let isReadable = false;
         await round.eventually(`${host.name} ${isKept ? 'keeps' : 'erases'} ${value}`, async () => {
           isReadable =
-            must(await fetchLatest(host, `*=${pinOf(value)}/${address}`)).value === value;
+            must(await fetchLatest(host, `*=${pinOf(value)}/${address}`, false)).value === value;
           return isReadable === isKept;
         });
         round.recorder.observe('final-content', host.name, { address, value, isReadable });
@@ -232,18 +245,18 @@ export async function preparePauseProbe(
 ): Promise<() => Promise<void>> {
   const address = `${round.name}/${round.unique('pause')}`;
   const writeOn = (host: Host) =>
-    round.waitAtMost(
-      PROBE_WRITE_MS,
-      write(round, host, newWrite(round, address, { ack: 'quorum' })),
-    );
+    round.waitAtMost(PROBE_WRITE_MS, write(round, host, newWrite(round, address, {})));
+  const consistent = round.random.chance(0.7);
   await writeOn(paused[0]!);
   return async () => {
     if ((await writeOn(writer))?.result !== 'ok') return;
     for (const host of paused) {
-      const input = { address, consistent: host.resolver === 'dht', isHostPaused: true } as const;
+      const input = { address, consistent, isHostPaused: true } as const;
       await round.waitAtMost(
         100,
-        round.recorder.record('read', host.name, input, () => fetchLatest(host, address)),
+        round.recorder.record('read', host.name, input, () =>
+          fetchLatest(host, address, consistent),
+        ),
       );
     }
   };
@@ -251,7 +264,7 @@ export async function preparePauseProbe(
 
 /** Replaces the latest version conditionally. @returns `ok` or an error code. */
 async function advance(round: Round, host: Host, address: string): Promise<string> {
-  const seen = await read(round, host, address, true);
+  const seen = await read(round, host, address);
   if (seen.result !== 'ok') return seen.code;
   const outcome = await write(
     round,
@@ -271,10 +284,9 @@ export async function settleFiles(round: Round): Promise<void> {
         const code = await advance(round, round.anyHost(), address);
         return code === 'ok' || (code === 'CONFLICT' && ++refusals === 3);
       });
-    } else if (requests.some(({ ack }) => ack === 'quorum')) {
-      await round.eventually(`${address} accepts a quorum write`, async () => {
-        const request = newWrite(round, address, { ack: 'quorum' });
-        return must(await write(round, round.anyHost(), request)).ack === 'quorum';
+    } else if (requests.some(({ ack }) => ack === undefined) && !address.includes('/purge-')) {
+      await round.eventually(`${address} accepts a write`, async () => {
+        return (await write(round, round.anyHost(), newWrite(round, address, {}))).result === 'ok';
       });
     }
     let views: Input<'final-file'>[] = [];
@@ -282,7 +294,7 @@ export async function settleFiles(round: Round): Promise<void> {
       views = await Promise.all(
         round.hosts.map(async (host) => {
           const versions = await fetchVersions(host, address);
-          const { version, value, conflicts } = must(await read(round, host, address, false));
+          const { version, value, conflicts } = must(await fetchLatest(host, address, false));
           return { address, versions, latest: { version, value, conflicts } };
         }),
       );

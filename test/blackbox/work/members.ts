@@ -8,17 +8,29 @@ import type { Round, Workload } from '../round.ts';
 const memberOn = async (host: Host, member: Host): Promise<Roster['members'][number] | undefined> =>
   must(await host.get<Roster>('/v1/roster')).members.find(({ peerId }) => peerId === member.peerId);
 
-/** Asks two hosts in turn, as a hardened cluster requires. @returns whether one reported success. */
-async function request(round: Round, change: 'remove' | 'demote', member: Host): Promise<boolean> {
+/** Asks two hosts in turn, because both must approve. @returns whether one reported success. */
+export async function requestChange(
+  round: Round,
+  change: 'remove' | 'demote',
+  member: Host,
+  mayForce = false,
+): Promise<boolean> {
   const input = { change, member: member.name };
   for (const host of round.random.shuffle(round.hosts).slice(0, 2)) {
-    const { result } = await round.recorder.record('change-member', host.name, input, async () =>
-      mapOutput(
-        await host.post<{ epoch: number }>(`/v1/roster/${change}`, { peer: member.peerId }),
-        ({ epoch }) => ({ epoch }),
-      ),
-    );
-    if (result === 'ok') return true;
+    const ask = (more: object) =>
+      round.recorder.record('change-member', host.name, input, async () =>
+        mapOutput(
+          await host.post<{ epoch: number }>(`/v1/roster/${change}`, {
+            peer: member.peerId,
+            ...more,
+          }),
+          ({ epoch }) => ({ epoch }),
+        ),
+      );
+    let outcome = await ask({});
+    if (mayForce && outcome.result !== 'ok' && outcome.code === 'CONFLICT')
+      outcome = await ask({ force: true });
+    if (outcome.result === 'ok') return true;
   }
   return false;
 }
@@ -47,7 +59,7 @@ export const members: Workload = async (cluster) => async (round) => {
   await sleep(random.between(0, 15_000));
   const hasJoined = await round.eventually(`${guest.name} joins`, async () => {
     if (guest.peerId === '') await cluster.join(guest, inviter);
-    if (cluster.isHardened) await cluster.approve(guest, round.anyHost(inviter));
+    await cluster.approve(guest, round.anyHost(inviter));
     const member = await memberOn(guest, guest);
     if (member === undefined) return false;
     const input = { change: 'admit', member: guest.name };
@@ -57,10 +69,10 @@ export const members: Workload = async (cluster) => async (round) => {
     return true;
   });
   if (hasJoined) {
-    if (random.chance(0.5)) await request(round, 'demote', round.anyHost());
+    if (random.chance(0.5)) await requestChange(round, 'demote', round.anyHost());
     await sleep(random.between(2_000, 8_000));
     await round.eventually(`${guest.name} is removed`, async () => {
-      if (await request(round, 'remove', guest)) return true;
+      if (await requestChange(round, 'remove', guest)) return true;
       const views = await Promise.all(round.hosts.map((host) => memberOn(host, guest)));
       return views.every((member) => member === undefined);
     });

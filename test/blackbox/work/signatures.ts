@@ -29,6 +29,7 @@ const createKey = (
   host.post('/v1/keys', {
     name,
     suite,
+    ...host.unguarded,
     // With 2 of 5, both sides of a partition can sign, and must later agree on one signature.
     threshold: suite === 'ed25519' ? 2 : majorityOf(holders),
     participants: holders.map(({ peerId }) => peerId),

@@ -20,7 +20,7 @@ export const stored: Workload = async (_, data) => async (round) => {
     const host = round.anyHost();
     const request: Promise<unknown> =
       ifVersion === undefined
-        ? read(round, host, address, true)
+        ? read(round, host, address)
         : write(round, host, newWrite(round, address, { ifVersion }));
     return round.waitAtMost(PATIENCE_MS, request);
   });
