@@ -6,8 +6,8 @@
  *
  * About once a minute the node's identity key signs the head. This *checkpoint* covers all rows so
  * far. After a crash, the next start signs the remaining rows and records how many there were. When
- * the log is full, its oldest rows are deleted. The last row deleted or archived is called the
- * *floor*.
+ * the log is full, its oldest rows leave the chain, and only some are kept (kept-rows.ts). The last row
+ * that was dropped or archived is called the *floor*.
  * @module
  */
 
@@ -21,7 +21,8 @@ import type { Env, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { Timer } from '../base/task.ts';
 import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
-import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './layout.ts';
+import { KeptRows } from './kept-rows.ts';
+import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, KEY_BYTES, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
 import { type AuditRetention, MAX_RETENTION_MS } from './schemas.ts';
 
@@ -80,8 +81,6 @@ const MAX_QUEUED = 4_096;
 const BATCH_SIZE = 512;
 /** How many checkpoints of deleted rows are kept. */
 const MAX_OLD_CHECKPOINTS = 65_536;
-/** The estimated size of a row's database key, which counts towards the capacity. */
-const KEY_BYTES = 24;
 
 const HEAD_KEY = 'audit';
 const stateSchema = z.object({
@@ -134,6 +133,7 @@ async function hasCheckpoint(
 
 /** The write side of the audit log. `AuditReader` is the read side. */
 export class AuditLog {
+  readonly kept: KeptRows;
   readonly #deps: AuditLogDeps;
   readonly #options: AuditLogOptions;
   readonly #checkpointMs: number;
@@ -164,7 +164,14 @@ export class AuditLog {
   /** Serializes checkpoints and deletions. */
   readonly #maintenance = new SerialQueue();
 
-  private constructor(options: AuditLogOptions, deps: AuditLogDeps, head: Head, floor: number) {
+  private constructor(
+    options: AuditLogOptions,
+    deps: AuditLogDeps,
+    head: Head,
+    floor: number,
+    kept: KeptRows,
+  ) {
+    this.kept = kept;
     this.#deps = deps;
     this.#options = options;
     this.#openedAt = this.#grownAt = deps.clock.now();
@@ -187,7 +194,7 @@ export class AuditLog {
     const saved = await loadSavedHead(deps);
     const isNewer = saved !== undefined && saved.seq > floor.seq;
     const { seq, hash } = isNewer && saved.hasCheckpoint ? saved : floor;
-    const log = new AuditLog(options, deps, { seq, hash }, floor.seq);
+    const log = new AuditLog(options, deps, { seq, hash }, floor.seq, await KeptRows.open(deps));
     const isIntact = !isNewer || (saved.hasCheckpoint && (await log.#has(saved)));
     await log.#readEnd(saved?.floor === floor.seq ? saved : undefined);
     const details = { unsealed: log.#head.seq - seq, ...(isIntact ? {} : { changed: true }) };
@@ -425,7 +432,7 @@ export class AuditLog {
     // Finish a deletion that a failed write interrupted, or its rows would count as live.
     if (this.#cleared < this.#floor) await this.#clearBelowFloor();
     if (this.#bytes <= this.#maxBytes) return;
-    const { kv } = this.#deps;
+    const { kv, clusterId, signer } = this.#deps;
     const target = this.#bytes - this.#maxBytes + this.#maxBytes / DROP_DIVISOR;
     let through: Head | undefined;
     let size = 0;
@@ -437,7 +444,9 @@ export class AuditLog {
     if (through === undefined) return;
     const details = { from: this.#floor + 1, to: through.seq };
     const event: AuditEvent = { actor: 'self', action: 'audit.dropped', outcome: 'ok', details };
-    this.#dropped += await this.#moveFloor(through, event);
+    const floor = await floorOf(kv, clusterId, signer.peerId);
+    const kept = await this.kept.keep(floor, through.seq, this.#maxBytes);
+    this.#dropped += Math.max(0, (await this.#moveFloor(through, event)) - kept);
     this.#deps.log.warn(details, 'audit log is full; dropped the oldest entries');
   }
 

@@ -4,7 +4,7 @@
  * covers all earlier rows. Other members store copies, so that a rewritten log can be detected. In
  * JSON and on the wire, a checkpoint is called a "seal".
  *
- * Checkpoints have three uses (see `Use`), and each use has its own signature domain. Otherwise an
+ * Checkpoints have several uses (see `Use`), and each use has its own signature domain. Otherwise an
  * attacker could delete the oldest rows without a trace, and present a regular checkpoint as proof
  * that they had been archived.
  * @module
@@ -34,9 +34,9 @@ export interface Checkpoint extends Head {
 
 /**
  * `seal` is a regular checkpoint. `floor` marks the last row that was archived or dropped.
- * `archive/…` ends an archive file.
+ * `archive/…` ends an archive file. `kept/…` covers a segment of kept-rows.ts.
  */
-type Use = 'seal' | 'floor' | `archive/${string}`;
+type Use = 'seal' | 'floor' | `archive/${string}` | `kept/${number}`;
 
 /** The `Use` of the checkpoint that ends an archive. The argument is the row before the archive. */
 export const archiveAfter = ({ seq, hash }: Head): Use => `archive/${seq}/${hash}`;

@@ -7,6 +7,7 @@
  * | `r/<number>` | a row                                                            |
  * | `s/<number>` | the signed checkpoint of that row                                |
  * | `floor`      | a signed checkpoint of the last row that was archived or dropped |
+ * | `k/…`, `g/…` | rows below the floor, and their segments; see kept-rows.ts       |
  * | `w/…`, `i/…` | other members' checkpoints; see witness.ts                       |
  *
  * Numbers are 12 hex digits, so they sort as text. The first ten identify a block of 256 rows.
@@ -19,10 +20,14 @@ import type { Head } from './row.ts';
 
 const DIGITS = 12;
 const BLOCK_ROWS = 256;
+/** The estimated size of a row's database key, which counts towards the capacity. */
+export const KEY_BYTES = 24;
 
 const hexOf = (seq: number): string => seq.toString(16).padStart(DIGITS, '0');
 export const rowKey = (seq: number): string => `r/${hexOf(seq)}`;
 export const checkpointKey = (seq: number): string => `s/${hexOf(seq)}`;
+export const keptKey = (seq: number): string => `k/${hexOf(seq)}`;
+export const segmentKey = (after: number): string => `g/${hexOf(after)}`;
 export const FLOOR_KEY = 'floor';
 
 /**
@@ -44,10 +49,10 @@ export async function floorOf(kv: KeyValue, clusterId: ClusterId, self: PeerId):
 
 export type StoredRow = readonly [seq: number, bytes: Uint8Array];
 
-/** Yields rows (`r`) or checkpoints (`s`) in order, starting at number `from`. */
+/** Yields the entries of one kind in order, starting at number `from`. */
 export async function* entriesFrom(
   kv: KeyValue,
-  kind: 'r' | 's',
+  kind: 'r' | 's' | 'k' | 'g',
   from: number,
 ): AsyncGenerator<StoredRow> {
   const begin = hexOf(from);
@@ -82,4 +87,23 @@ export async function* blocksBefore(
     }
     yield rows;
   }
+}
+
+/**
+ * Yields the kept rows up to number `to` in blocks, newest block first. Their numbers are sparse, so
+ * it splits a prefix only if that has more rows than a block.
+ */
+export async function* keptBlocksBefore(
+  kv: KeyValue,
+  to: number,
+  prefix = '',
+): AsyncGenerator<readonly StoredRow[]> {
+  if (to < 1 || prefix > hexOf(to)) return;
+  const rows: StoredRow[] = [];
+  for await (const [key, bytes] of kv.entries(`k/${prefix}`))
+    if (rows.push([Number.parseInt(key.slice(2), 16), bytes]) > BLOCK_ROWS) break;
+  if (rows.length <= BLOCK_ROWS) yield rows.filter(([seq]) => seq <= to);
+  else
+    for (let digit = 15; digit >= 0; digit--)
+      yield* keptBlocksBefore(kv, to, prefix + digit.toString(16));
 }

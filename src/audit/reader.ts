@@ -16,8 +16,9 @@ import type { AuditLog } from './audit-log.ts';
 import { ChainVerifier, type Fault, type Proof } from './chain.ts';
 import { archiveAfter, openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { type AuditFilter, matches, mayMatch } from './filter.ts';
+import { BULK_PREFIXES } from './kept-rows.ts';
 import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
-import { blocksBefore, entriesFrom, floorOf, type StoredRow } from './layout.ts';
+import { blocksBefore, entriesFrom, floorOf, keptBlocksBefore, type StoredRow } from './layout.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
 import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './schemas.ts';
 import type { Witness } from './witness.ts';
@@ -49,6 +50,11 @@ function read([, bytes]: StoredRow): readonly AuditRow[] {
     return [];
   }
 }
+
+/** Whether a query can match the rows that a full log does not keep. */
+const coversBulk = ({ key, action = '' }: AuditQuery): boolean =>
+  key === undefined &&
+  BULK_PREFIXES.some((prefix) => prefix.startsWith(action) || action.startsWith(prefix));
 
 /** Any method may take seconds on a long log. */
 export class AuditReader {
@@ -89,7 +95,7 @@ export class AuditReader {
       ? this.#newest(filter, limit)
       : this.#after(after, filter, limit));
     // Read the floor only now, because a full log may drop rows during the scan.
-    const { floor } = log.state;
+    const floor = coversBulk(query) ? log.state.floor : log.kept.completeAfter(log.state.floor);
     // Without a start, a full page of the newest rows covers only the time of those rows.
     const isRecent = isBackward && since === undefined && page.rows.length >= limit;
     if (floor <= (after ?? 0) || isRecent) return page;
@@ -99,7 +105,7 @@ export class AuditReader {
 
   /** The time of the first readable row after the floor, or else the present time. */
   async #oldestTime(floor: number): Promise<string> {
-    for await (const stored of this.#rowsAfter(floor)) {
+    for await (const stored of this.#searchable(floor)) {
       const [row] = read(stored);
       if (row !== undefined) return row.time;
     }
@@ -116,6 +122,7 @@ export class AuditReader {
     const { proofs, witnesses } = await witness.collect();
     const witnessed = proofs.filter(({ timeMs }) => timeMs >= since);
     const own = await this.#ownProofs();
+    const kept = await log.kept.verify(log.state.floor, since);
     for (;;) {
       const floor = await this.#floor();
       const check = new ChainVerifier(floor, [...own, ...witnessed]);
@@ -123,7 +130,7 @@ export class AuditReader {
       // Start over if a full log dropped rows in the meantime.
       if ((await this.#floor()).seq !== floor.seq) continue;
       const checked = check.end();
-      const faults = [...rewrittenBelowFloor(witnessed, own, floor), ...checked.faults];
+      const faults = [...kept, ...rewrittenBelowFloor(witnessed, own, floor), ...checked.faults];
       return { valid: faults.length === 0, peerId: signer.peerId, ...checked, faults, witnesses };
     }
   }
@@ -168,12 +175,11 @@ export class AuditReader {
   }
 
   async #newest(filter: AuditFilter, limit: number): Promise<AuditPage> {
-    const { kv, log } = this.#deps;
-    const { last, floor } = log.state;
+    const { last } = this.#deps.log.state;
     const prefilter = mayMatch(filter);
     const found: AuditRow[] = [];
     const start = Math.min(last, (filter.before ?? Number.POSITIVE_INFINITY) - 1);
-    for await (const block of blocksBefore(kv, start, floor)) {
+    for await (const block of this.#blocksBefore(start)) {
       const rows = block.filter(([, bytes]) => prefilter(bytes)).flatMap(read);
       found.unshift(...rows.filter((row) => matches(row, filter)));
       // Use the later of the block's first and last timestamps. Either may say 1970 on a host
@@ -190,13 +196,42 @@ export class AuditReader {
     const prefilter = mayMatch(filter);
     const rows: AuditRow[] = [];
     let next = after;
-    for await (const [seq, bytes] of this.#rowsAfter(after)) {
+    for await (const [seq, bytes] of this.#searchable(after)) {
       next = seq;
       if (!prefilter(bytes)) continue;
       rows.push(...read([seq, bytes]).filter((row) => matches(row, filter)));
       if (rows.length >= limit) break;
     }
     return { rows, next };
+  }
+
+  /** The rows of the chain, and then the kept rows before it, newest block first. */
+  async *#blocksBefore(start: number): AsyncGenerator<readonly StoredRow[]> {
+    const { kv, log } = this.#deps;
+    let to = start;
+    for await (const block of blocksBefore(kv, start, log.state.floor)) {
+      to = (block[0]?.[0] ?? to + 1) - 1;
+      yield block;
+    }
+    yield* keptBlocksBefore(kv, Math.min(to, log.state.floor));
+  }
+
+  /** The kept rows, and then those of the chain. A full log can move rows during the scan. */
+  async *#searchable(after: number): AsyncGenerator<StoredRow> {
+    const { kv, log } = this.#deps;
+    let last = after;
+    const kept = async function* (to: number): AsyncGenerator<StoredRow> {
+      for await (const stored of entriesFrom(kv, 'k', last + 1)) {
+        if (stored[0] > to) return;
+        yield stored;
+      }
+    };
+    for await (const stored of this.#rowsAfter(after)) {
+      if (stored[0] > last + 1) yield* kept(Math.min(stored[0] - 1, log.state.floor));
+      last = stored[0];
+      yield stored;
+    }
+    if (last < log.state.floor) yield* kept(log.state.floor);
   }
 
   /**

@@ -4,7 +4,8 @@
  */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
-import { rowKey } from '../../src/audit/layout.ts';
+import type { AuditLog } from '../../src/audit/audit-log.ts';
+import { keptKey, rowKey } from '../../src/audit/layout.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import { MAX_RETENTION_MS } from '../../src/audit/schemas.ts';
 import { inheritRpc } from '../../src/audit/witness.ts';
@@ -181,12 +182,13 @@ describe('the audit log', () => {
     const host = new AuditHost(ann);
     const log = await host.open({ maxBytes: 64_000 });
     for (let i = 0; i < 20; i++) {
-      for (let n = 0; n < 20; n++) log.append(event('key.sign'));
+      for (let n = 0; n < 20; n++) log.append(event('record.put'));
       await settle(host);
       await log.checkpoint();
     }
     const { floor, used, dropped } = log.state;
-    expect(dropped).toBe(floor);
+    // The row of the start is kept.
+    expect(dropped).toBe(floor - 1);
     expect(floor).toBeGreaterThan(50);
     expect(used).toBeLessThan(1.2);
     const { rows } = await host.reader(log).page({ action: 'audit.dropped' });
@@ -197,6 +199,53 @@ describe('the audit log', () => {
     // The warning about dropped rows asks for an archive, so archiving clears it.
     await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
     expect(log.state.dropped).toBe(0);
+  });
+
+  describe('under a flood of file writes', () => {
+    const options = { maxBytes: 200_000 };
+    /** Each round has two signatures among its rows. */
+    async function flood(host: AuditHost, log: AuditLog, action: string, rounds: number) {
+      for (let round = 0; round < rounds; round++) {
+        for (let n = 0; n < 20; n++) log.append(event(n % 10 === 0 ? 'key.signed' : action));
+        await settle(host);
+        await log.checkpoint();
+      }
+    }
+    const SIGNED = { action: 'key.signed', limit: 1_000 };
+
+    it("keeps a key's rows, until newer ones of their kind displace them", async () => {
+      const host = new AuditHost(ann);
+      await flood(host, await host.open(options), 'record.put', 200);
+      const log = await host.open(options);
+      const reader = host.reader(log);
+      expect(log.state.floor).toBeGreaterThan(2_600);
+      const all = await reader.page(SIGNED);
+      expect([all.rows.length, all.deletedBefore]).toEqual([400, undefined]);
+      expect((await reader.page({ ...SIGNED, after: 0 })).rows).toEqual(all.rows);
+      const before = all.rows[100]!.seq;
+      expect((await reader.page({ ...SIGNED, before, limit: 5 })).rows).toEqual(
+        all.rows.slice(95, 100),
+      );
+      expect(await reader.page({ action: 'record', after: 0 })).toHaveProperty('deletedBefore');
+      await flood(host, log, 'key.sign', 80);
+      const later = await reader.page(SIGNED);
+      expect(later.rows[0]!.seq).toBeGreaterThan(all.rows[0]!.seq);
+      expect(later).toHaveProperty('deletedBefore');
+      expect(await reader.verify()).toMatchObject({ valid: true });
+    });
+
+    it.each([
+      ['before', rowKey(2)],
+      ['after', keptKey(2)],
+    ])('detects that a row was deleted %s it was kept', async (when, name) => {
+      const host = new AuditHost(ann);
+      const log = await host.open(options);
+      await flood(host, log, 'record.put', when === 'before' ? 1 : 70);
+      expect(host.map.delete(`audit!${name}`)).toBe(true);
+      await flood(host, log, 'record.put', 70);
+      const { faults } = await host.reader(log).verify();
+      expect(faults).toMatchObject([{ line: 1, what: 'changed' }]);
+    });
   });
 
   it('follows a change of its capacity', async () => {

@@ -1,0 +1,183 @@
+/**
+ * A separate budget for the rows that bulk traffic must not push out of the audit log. A hash chain
+ * can drop only its oldest rows, whatever they record. Before it does, all but the bulk rows are copied
+ * here, where only newer rows of their kind displace them.
+ *
+ * The copies have gaps, so the chain cannot prove them. They are stored in *segments*, each of which
+ * covers a range of row numbers, and has the host's signature over the rows kept from that range.
+ * @module
+ */
+import { z } from 'zod';
+import type { ClusterId } from '../base/brands.ts';
+import { decode, encode, field } from '../base/codec.ts';
+import type { Clock, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
+import type { Fault } from './chain.ts';
+import { CHECKPOINT_BYTES, openCheckpoint, signCheckpoint } from './checkpoint.ts';
+import { entriesFrom, KEY_BYTES, keptKey, type StoredRow, segmentKey } from './layout.ts';
+import { decodeRow, type Head, hashOf } from './row.ts';
+
+/** Files, channels and jobs, and the rows that a full log adds itself. */
+export const BULK_PREFIXES = ['record.', 'channel.', 'job.submit', 'audit.dropped'] as const;
+
+/** A segment is written in one batch. */
+const SEGMENT_BYTES = 1_048_576;
+/** Signed in place of the hash if the chain was broken, so that the copy cannot hide tampering. */
+const BROKEN = '0'.repeat(64);
+
+const segmentSchema = z.object({
+  /** The range starts after this row. */
+  after: field.uint,
+  to: field.uint,
+  rows: field.uint,
+  bytes: field.uint,
+  seal: field.bytesUpTo(CHECKPOINT_BYTES),
+});
+type Segment = z.infer<typeof segmentSchema>;
+
+export interface KeptRowsDeps {
+  readonly kv: KeyValue;
+  readonly clusterId: ClusterId;
+  readonly signer: Signer;
+  readonly clock: Clock;
+}
+
+const hashOfAll = (rows: readonly StoredRow[]): string => hashOf(encode(rows));
+
+/** Returns undefined for corrupt data, which verification reports. */
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Calls of `keep` must not overlap. */
+export class KeptRows {
+  readonly #deps: KeptRowsDeps;
+  /** Oldest first. */
+  #segments: readonly Segment[];
+
+  private constructor(deps: KeptRowsDeps, segments: readonly Segment[]) {
+    this.#deps = deps;
+    this.#segments = segments;
+  }
+
+  static async open(deps: KeptRowsDeps): Promise<KeptRows> {
+    const segments: Segment[] = [];
+    for await (const [, bytes] of entriesFrom(deps.kv, 'g', 0)) {
+      const segment = attempt(() => decode('audit log segment', segmentSchema, bytes, 1_024));
+      if (segment !== undefined) segments.push(segment);
+    }
+    return new KeptRows(deps, segments);
+  }
+
+  /** The number of the last row that may have been deleted although it was not a bulk row. */
+  completeAfter(floor: number): number {
+    return this.#segments.reduceRight(
+      (from, { after, to }) => (to >= from ? Math.min(after, from) : from),
+      floor,
+    );
+  }
+
+  /**
+   * Copies the rows that the chain is about to drop, and deletes the oldest copies beyond `maxBytes`.
+   * @returns by how much the number of copies has grown.
+   * @throws DISK_FAILED.
+   */
+  async keep(floor: Head, through: number, maxBytes: number): Promise<number> {
+    // A crash may have come between an earlier copy and the move of the floor.
+    const copied = this.#segments.at(-1)?.to ?? 0;
+    const begin = (after: number) => ({ after, rows: [] as StoredRow[], size: 0, isBroken: false });
+    let open = begin(Math.max(floor.seq, copied));
+    let [prev, growth] = [floor.hash, 0];
+    for await (const [seq, bytes] of entriesFrom(this.#deps.kv, 'r', floor.seq + 1)) {
+      if (seq > through) break;
+      const row = attempt(() => decodeRow(bytes));
+      open.isBroken ||= row?.prev !== prev;
+      prev = hashOf(bytes);
+      if (seq <= copied) continue;
+      if (!BULK_PREFIXES.some((prefix) => row?.action.startsWith(prefix))) {
+        open.rows.push([seq, bytes]);
+        open.size += bytes.length + KEY_BYTES;
+      }
+      if (seq < through && open.size < Math.min(SEGMENT_BYTES, maxBytes / 8)) continue;
+      await this.#add(open, seq);
+      growth += open.rows.length - (await this.#trim(maxBytes));
+      open = begin(seq);
+    }
+    return growth;
+  }
+
+  async #add(
+    open: { after: number; rows: readonly StoredRow[]; size: number; isBroken: boolean },
+    to: number,
+  ): Promise<void> {
+    const { kv, clusterId, signer, clock } = this.#deps;
+    const { rows, size, isBroken } = open;
+    // Replace an empty segment, so that bulk rows alone take no space here.
+    const last = this.#segments.at(-1);
+    const after = last?.rows === 0 && last.to === open.after ? last.after : open.after;
+    const head = { seq: to, hash: isBroken ? BROKEN : hashOfAll(rows), timeMs: clock.wallMs() };
+    const seal = signCheckpoint(clusterId, signer, head, `kept/${after}`);
+    const segment = { after, to, rows: rows.length, bytes: size, seal };
+    await kv.batch([
+      ...rows.map(([seq, value]): KeyValueOp => ({ type: 'put', key: keptKey(seq), value })),
+      { type: 'put', key: segmentKey(after), value: encode(segment) },
+    ]);
+    this.#segments = [...this.#segments.filter((one) => one.after !== after), segment];
+  }
+
+  /** @returns the number of rows deleted. */
+  async #trim(maxBytes: number): Promise<number> {
+    let excess = this.#segments.reduce((sum, { bytes }) => sum + bytes, -maxBytes);
+    let deleted = 0;
+    for (const segment of this.#segments) {
+      if (excess <= 0) break;
+      const rows = await this.#rowsOf(segment);
+      const keys = [segmentKey(segment.after), ...rows.map(([seq]) => keptKey(seq))];
+      await this.#deps.kv.batch(keys.map((key) => ({ type: 'del', key })));
+      this.#segments = this.#segments.slice(1);
+      excess -= segment.bytes;
+      deleted += rows.length;
+    }
+    return deleted;
+  }
+
+  async #rowsOf(range: Pick<Segment, 'after' | 'to'>): Promise<readonly StoredRow[]> {
+    const rows: StoredRow[] = [];
+    for await (const row of entriesFrom(this.#deps.kv, 'k', range.after + 1)) {
+      if (row[0] > range.to) break;
+      rows.push(row);
+    }
+    return rows;
+  }
+
+  /**
+   * Reports the segments that do not match their signatures, and the rows outside all segments.
+   * @param since ignore the segments that were signed before this time.
+   */
+  async verify(floor: number, since: number): Promise<readonly Fault[]> {
+    const { clusterId, signer } = this.#deps;
+    const faults: Fault[] = [];
+    let end = 0;
+    const checkGap = async (to: number): Promise<void> => {
+      const [stray] = to > end ? await this.#rowsOf({ after: end, to }) : [];
+      if (stray !== undefined) faults.push({ line: stray[0], what: 'moved' });
+    };
+    for (const segment of this.#segments) {
+      const { after, to, seal } = segment;
+      await checkGap(after);
+      end = to;
+      const signed = attempt(() => openCheckpoint(clusterId, seal, { use: `kept/${after}` }));
+      const hash = hashOfAll(await this.#rowsOf(segment));
+      const isGenuine = signed?.signer === signer.peerId && signed.seq === to;
+      const isValid = isGenuine && (signed.hash === hash || signed.timeMs < since);
+      // A full log may have deleted the segment in the meantime.
+      if (!isValid && this.#segments.includes(segment))
+        faults.push({ line: after + 1, to, what: 'changed' });
+    }
+    await checkGap(floor);
+    return faults;
+  }
+}
