@@ -30,6 +30,36 @@ it.each(['audit', 'audit --cluster'])('%s reports a user without entries', async
   );
 });
 
+describe('audit', () => {
+  it('merges the logs of all hosts, and names one that fails', async () => {
+    const { bzzz, hosts } = await setUp({});
+    const row = { seq: 1, actor: 'self', action: 'key.sign', outcome: 'ok' };
+    for (const [i, host] of hosts.slice(0, 2).entries())
+      host.serve = () => ({ rows: [{ ...row, time: `2027-01-0${2 - i}T00:00:00Z` }], next: 1 });
+    expect(JSON.parse((await bzzz('audit --json')).stdout)).toMatchObject({
+      rows: [{ host: 'b' }, { host: 'a' }],
+      missing: [{ name: 'c' }],
+    });
+    expect((await bzzz('audit --after 0')).code).toBe(2);
+    const one = JSON.parse((await bzzz('audit --after 0 --endpoint b --json')).stdout);
+    expect(one).toEqual({ rows: [{ ...row, time: '2027-01-01T00:00:00Z' }], next: 1 });
+  });
+
+  it("verify fails if any host's log is invalid or unread", async () => {
+    const { bzzz, hosts } = await setUp({});
+    const codes: number[] = [];
+    for (const change of [{}, { valid: false }, undefined]) {
+      for (const host of hosts) host.serve = () => ({ valid: true, faults: [], witnesses: [] });
+      hosts[2]!.serve = () => {
+        if (change === undefined) throw new BzzzError('UNAUTHORISED', 'refused');
+        return { valid: true, faults: [], witnesses: [], ...change };
+      };
+      codes.push((await bzzz('audit verify --json')).code);
+    }
+    expect(codes).toEqual([0, 1, 1]);
+  });
+});
+
 it.each(['remove b', 'replace b c'])('roster %s refuses before it prints a plan', async (words) => {
   const { bzzz } = await setUp({
     '/v1/roster': { hardened: false },

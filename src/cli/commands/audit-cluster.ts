@@ -45,7 +45,7 @@ function queryOf(options: AuditOptions): ClusterQuery {
   if (other !== undefined) {
     throw new BzzzError('BAD_USAGE', `--${other} cannot be used with --cluster`, {
       why: '--cluster lists the past signatures and decryptions of all hosts',
-      hint: "omit --cluster to search one host's log",
+      hint: 'omit --cluster to search all entries',
     });
   }
   const invalid = (name: keyof AuditOptions, expected: string): BzzzError =>

@@ -18,6 +18,7 @@ import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
 import { callerNameText, callerText } from '../../base/caller-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Named } from '../../roster/reference.ts';
+import { allHosts, type HostResponse, warnSkipped } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -34,6 +35,7 @@ import {
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table, visible } from '../terminal/text.ts';
+import { askHosts, type HostRow, hostOf, mergeRows } from './audit-hosts.ts';
 import {
   type AuditOptions,
   auditNotices,
@@ -54,44 +56,80 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
     since: parseOptionalTime('--since', since),
     until: parseOptionalTime('--until', until),
   };
-  const client = await context.client({ waitForStart: true });
-  const page = (after?: number): Promise<AuditPage> =>
+  const clients = await allHosts(context);
+  const isMerged = clients.length > 1;
+  if (isMerged && query.after !== undefined) {
+    throw new BzzzError('BAD_USAGE', '--after needs a single host', {
+      why: 'each host numbers the lines of its own log',
+      hint: 'add --endpoint HOST, or use --since',
+    });
+  }
+  const page = (client: ControlClient, after?: number): Promise<AuditPage> =>
     client.invoke('GET /v1/audit', {
       query: { ...query, ...times, ...(after === undefined ? {} : { after }) },
       timeoutMs: context.timeoutMs ?? VERIFY_MS,
     });
-  const gapOf = ({ deletedBefore }: AuditPage): readonly string[] =>
-    deletedBefore === undefined ? [] : [visible(deletedEntries(deletedBefore))];
-  let current = await page();
+  const gapsOf = (pages: readonly HostResponse<AuditPage>[]): readonly string[] =>
+    pages.flatMap(({ client, value: { deletedBefore: time } }) =>
+      time === undefined ? [] : visible(deletedEntries(time, isMerged ? client.name : undefined)),
+    );
+  const { responses, missing } = await askHosts(context, clients, (one) => page(one));
+  const [{ client, value: first }] = responses;
+  const limit = Number(query.limit ?? DEFAULT_LIMIT);
+  const rows = isMerged ? mergeRows(responses).slice(-limit) : first.rows;
+  const headOf = (head: readonly string[]) => (isMerged ? ['HOST', ...head] : head);
   if (!follow) {
     const nameOf = await namesOrIds(context, client);
-    context.result(current, ({ rows }) =>
-      table(HEAD, cellsOf(context, rows, nameOf), widthOf(context)),
+    const hosts = responses.map(({ client: one, value: { deletedBefore } }) => ({
+      ...hostOf(one),
+      deletedBefore,
+    }));
+    context.result(isMerged ? { rows, hosts, missing } : first, () =>
+      table(headOf(HEAD), cellsOf(context, rows, nameOf), widthOf(context)),
     );
-    context.warn(gapOf(current));
-    if (!context.showsProgress) {
-      if (query.user && current.rows.length === 0) context.warn([noUserEntries(query.user)]);
+    context.warn(gapsOf(responses));
+    if (isMerged && rows.length === limit)
+      context.inform(`showing the newest ${limit} matching entries; use --limit N to show more`);
+    if (isMerged || !context.showsProgress) {
+      if (query.user && rows.length === 0) context.warn([noUserEntries(query.user)]);
       return;
     }
-    const notices = await auditNotices(client, { ...query, ...times }, current);
+    const notices = await auditNotices(client, { ...query, ...times }, first);
     for (const notice of notices) context.inform(visible(notice));
     return;
   }
-  const head = context.quiet ? QUIET_HEAD : HEAD;
+  const widths = isMerged ? [HOST_WIDTH, ...WIDTHS] : WIDTHS;
+  const padded = (cell: string, column: number): string => cell.padEnd(widths[column] ?? 0);
+  const head = headOf(context.quiet ? QUIET_HEAD : HEAD);
   if (!context.json) context.data(table([], [head.map(padded)]));
   const namesIn = streamNames(context, client);
-  for (;;) {
-    // The lines of JSON are entries, and have no place for this warning.
-    context.warnAlways(gapOf(current));
-    if (context.json) for (const row of current.rows) context.data(`${JSON.stringify(row)}\n`);
+  const print = async (more: readonly HostRow[]): Promise<void> => {
+    if (context.json) for (const row of more) context.data(`${JSON.stringify(row)}\n`);
     else {
-      const nameOf = await namesIn(current.rows);
-      const cells = cellsOf(context, current.rows, nameOf).map((line) => line.map(padded));
+      const cells = cellsOf(context, more, await namesIn(more)).map((line) => line.map(padded));
       context.data(table([], cells, widthOf(context)));
     }
-    await sleep(FOLLOW_MS, undefined, { signal: context.signal });
-    current = await page(current.next);
-  }
+  };
+  // The lines of JSON are entries, and have no place for this warning.
+  context.warnAlways(gapsOf(responses));
+  await print(rows);
+  // Each host has its own loop, so that one that is down does not hold up the others.
+  const followHost = async (one: ControlClient): Promise<never> => {
+    let next = responses.find((response) => response.client === one)?.value.next;
+    for (let isDown = next === undefined; ; ) {
+      await sleep(FOLLOW_MS, undefined, { signal: context.signal });
+      const value = await page(one, next).catch((thrown: unknown) => {
+        if (!isMerged || context.signal.aborted) throw thrown;
+        if (!isDown) warnSkipped(context, one.name, thrown);
+      });
+      isDown = value === undefined;
+      if (value === undefined) continue;
+      context.warnAlways(gapsOf([{ client: one, value }]));
+      await print(isMerged ? mergeRows([{ client: one, value }]) : value.rows);
+      next = value.next;
+    }
+  };
+  await Promise.all(clients.map(followHost));
 }
 
 const HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'SUBJECT'];
@@ -99,7 +137,7 @@ const HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'SUBJECT'];
 const QUIET_HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'ABOUT'];
 /** Fixed column widths for `--follow`, where rows are printed as they arrive. */
 const WIDTHS = [6, 24, 16, 18, 7];
-const padded = (cell: string, column: number): string => cell.padEnd(WIDTHS[column] ?? 0);
+const HOST_WIDTH = 12;
 
 /** With `--full`, rows are never truncated. */
 const widthOf = ({ full, tableWidth }: Context): number =>
@@ -108,10 +146,11 @@ const widthOf = ({ full, tableWidth }: Context): number =>
 /** With `--full`, the details are appended as `name=value` pairs, without a column heading. */
 export const cellsOf = (
   context: Context,
-  rows: readonly AuditRow[],
+  rows: readonly HostRow[],
   nameOf: NameLookup,
 ): readonly (readonly string[])[] =>
   rows.map((row) => [
+    ...(row.host === undefined ? [] : [row.host]),
     String(row.seq),
     row.time,
     actorText(context, row, nameOf),
@@ -168,28 +207,35 @@ const detailsText = ({ quiet }: Context, { details = {} }: AuditRow): string =>
  */
 const delimited = (text: string): string => (/^"|\s.*=/s.test(text) ? JSON.stringify(text) : text);
 
-/** Verifies an archive file offline or, without a file, the daemon's log. */
+/** Verifies an archive file offline or, without a file, the log of each host. */
 async function verify(
   context: Context,
   file: string | undefined,
   since: string | undefined,
 ): Promise<number> {
-  let found: AuditVerified;
-  let members: readonly Named[] = [];
   if (file === undefined) {
-    const client = await context.client({ waitForStart: true });
     const query = { since: parseOptionalTime('--since', since) };
     const timeoutMs = context.timeoutMs ?? VERIFY_MS;
-    found = await client.invoke('GET /v1/audit/verify', { query, timeoutMs });
-    members = await membersToShow(context, client);
-  } else {
-    refuseOptions({ since }, 'for an archive');
-    const { checkReadable, fileSource } = await import('../../backup/file-io.ts');
-    const { verifyArchive } = await import('../../audit/archive.ts');
-    await checkReadable(file);
-    found = await verifyArchive(fileSource(file)());
+    const clients = await allHosts(context);
+    const { responses, missing } = await askHosts(context, clients, (client) =>
+      client.invoke('GET /v1/audit/verify', { query, timeoutMs }),
+    );
+    const members = await membersToShow(context, responses[0].client);
+    const hosts = responses.map(({ value }) => value);
+    const worst = hosts.find(({ valid }) => !valid) ?? responses[0].value;
+    // A log that could not be read has not been verified.
+    const valid = worst.valid && missing.length === 0;
+    context.result(clients.length > 1 ? { ...worst, valid, hosts, missing } : worst, () =>
+      hosts.map((one) => verifiedText(context, one, members, true)).join('\n'),
+    );
+    return valid ? 0 : 1;
   }
-  context.result(found, (v) => verifiedText(context, v, members, file === undefined));
+  refuseOptions({ since }, 'for an archive');
+  const { checkReadable, fileSource } = await import('../../backup/file-io.ts');
+  const { verifyArchive } = await import('../../audit/archive.ts');
+  await checkReadable(file);
+  const found = await verifyArchive(fileSource(file)());
+  context.result(found, () => verifiedText(context, found, [], false));
   return found.valid ? 0 : 1;
 }
 
@@ -275,13 +321,20 @@ async function* rowsOf(
   }
 }
 
+/** With several hosts, the lowest score is the cluster's. */
 async function score(context: Context): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const clients = await allHosts(context);
+  const { responses } = await askHosts(context, clients, (one) =>
+    one.invoke('GET /v1/audit/score'),
+  );
+  const { client, value } = responses.reduce((a, b) => (b.value.score < a.value.score ? b : a));
+  const host = clients.length > 1 ? client.name : undefined;
   // Scripts expect the points that a fix would add.
   const sign = context.io.out.isTTY === true ? '-' : '+';
-  context.result(await client.invoke('GET /v1/audit/score'), (s) =>
+  context.result({ ...value, host }, (s) =>
     fields([
       ['score', `${s.score} of 100`],
+      ...(host === undefined ? [] : [['lowest on', host] as const]),
       ...s.findings.map(
         ({ points, text, remedy }) =>
           [`${sign}${points}`, `${text}: ${context.advice(remedy)}`] as const,
@@ -293,7 +346,7 @@ async function score(context: Context): Promise<void> {
 export function addAudit(program: Command, act: Act): void {
   const command = program
     .command('audit')
-    .description('Show the audit log of this host, or who used the keys of the cluster')
+    .description('Show the audit log of this host, or with a login those of all hosts')
     .examples(
       'bzzz audit --since 2h',
       'bzzz audit --cluster --user ada',
@@ -342,7 +395,10 @@ export function addAudit(program: Command, act: Act): void {
       'Check the audit log for modified or missing entries (exit code 1 if any are found)',
     )
     .examples('bzzz audit verify')
-    .argument('[file]', 'Archive to verify (default: the audit log of this host)')
+    .argument(
+      '[file]',
+      'Archive to verify (default: the audit log of this host, or with a login of all hosts)',
+    )
     .action(act((context, _options, [file]) => verify(context, file, allowOnly('since').since)));
   command
     .command('archive')

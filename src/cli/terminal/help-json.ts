@@ -15,6 +15,10 @@ export const JSON_OUTPUT: HelpTable = {
           '{kind:"message", channel, sender, peerId, time, message} or {kind:"lagged", missed?, upstream?}',
         ],
         [
+          'audit',
+          'With a login, {rows, hosts, missing}, and each row has `host`. `audit verify` adds `hosts` and `missing`, and `audit score` adds `host`.',
+        ],
+        [
           'audit --cluster',
           "{operations, more, omitted, hosts, missing}. In an operation, `time` is the median of the hosts' times, and `via` has the serving hosts. `callers` has each client that a host names, and `disputed` is true if they differ. `user` is null for a token or a dispute. `hosts` has each attesting host with its `outcome`, and `entries` their audit entries. `key`, `what` and `approvedBy` have all values that any host reports, and `disputedApprovers` those whom some holder did not count. `results` counts the completed sessions or decrypted inputs. `outcome` is the first of `ok`, `refused`, `failed` and `unknown` that any host reports, and `cached` is true if the signature already existed.",
         ],
