@@ -71,7 +71,7 @@ describe('a command that cannot be undone', () => {
   });
 
   it.each(LOSSES)(
-    'does not ask a script for %s, as in the first release: %j',
+    'does not ask a script for %s, because its arguments name the loss: %j',
     async (_name, args) => {
       expect((await run(args)).code).toBe(0);
       expect((await run([...args, '--json'], { terminal: true })).code).toBe(0);
@@ -128,6 +128,10 @@ describe('a command that cannot be undone', () => {
     const { code, stderr } = await forget();
     expect([code, h.node.calls.length]).toEqual([2, 1]);
     expect(stderr).toMatch(/erase its old share[\s\S]*not confirmed by shelf/);
+    const script = await run(['key', 'forget', 'release', '--json']);
+    expect([script.code, h.node.calls.length]).toEqual([2, 1]);
+    expect(script.stdout).toContain('--yes release');
+    expect((await run(['key', 'forget', 'release', '--yes', 'release'])).code).toBe(0);
   });
 
   it('key resolve and key trust show what depends on a key that they would retire', async () => {
@@ -141,6 +145,7 @@ describe('a command that cannot be undone', () => {
       expect((await run(['key', ...args], { terminal: true, input: 'no\n' })).stderr).toMatch(
         USAGE,
       );
+      expect([(await run(['key', ...args])).code, h.node.calls]).toEqual([2, []]);
     }
   });
 
@@ -220,8 +225,15 @@ describe('a command that cannot be undone', () => {
       expect([no.code, no.stderr, h.node.calls]).toEqual([2, expect.stringMatching(loss), []]);
       expect((await run([...APPROVE, '--yes', 'other'])).code).toBe(2);
       expect((await run([...APPROVE, '--yes', 'release'], { terminal: true })).code).toBe(0);
+      expect(h.node.calls).toHaveLength(1);
+    });
+
+    it('lets a script approve a retirement only with the name of the key', async () => {
+      serve(changeSession(null));
+      for (const more of [[], ['--yes'], ['--json'], ['--quiet']])
+        expect([(await run([...APPROVE, ...more])).code, h.node.calls]).toEqual([2, []]);
+      serve(changeSession(withoutUs));
       expect((await run(APPROVE)).code).toBe(0);
-      expect(h.node.calls).toHaveLength(2);
     });
 
     it('shows what depends on the key before a retirement', async () => {

@@ -471,7 +471,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     await succeeds(b, 'key', 'retire', 'asks');
     for (const node of [a, c]) {
       const { sessionId } = await awaitPendingChange(node, 'asks');
-      await succeeds(node, 'session', 'approve', sessionId);
+      await succeeds(node, 'session', 'approve', sessionId, '--yes', 'asks');
     }
     await expect.poll(() => c.get('/v1/keys/asks'), POLL).toMatchObject({ status: 'retired' });
     await succeeds(b, 'token', 'revoke', 'reviewer');

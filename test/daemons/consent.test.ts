@@ -37,7 +37,7 @@ const shows = (who: readonly TestNode[], name: string, is: (key: Key) => boolean
   );
 const approve = async (node: TestNode, key: string): Promise<void> => {
   const { sessionId } = await awaitPendingChange(node, key);
-  const ran = await node.cli(['session', 'approve', sessionId.slice(0, 16)]);
+  const ran = await node.cli(['session', 'approve', sessionId.slice(0, 16), '--yes', key]);
   expect(ran.code, ran.stderr).toBe(0);
 };
 const sign = (node: TestNode, name: string, text: string) =>

@@ -138,7 +138,7 @@ describe('the holders of a key', () => {
     }
     expect(await a.json<Key>(['key', 'retire', 'over'])).toMatchObject({ status: 'retired' });
     const { sessionId } = await awaitPendingChange(b, 'over');
-    expect((await b.cli(['session', 'approve', sessionId.slice(0, 16)])).code).toBe(0);
+    await b.json(['session', 'approve', sessionId.slice(0, 16), '--yes', 'over']);
     await c.start();
     await shows(holders, 'over', 'retired', 0);
     for (const node of holders) {

@@ -90,7 +90,8 @@ async function requestText(
 
 /**
  * Asks the operator, unless there is no terminal or `--yes` was given. To approve a change that
- * retires the key or removes this host's share, the operator must type the key's name.
+ * retires the key or removes this host's share, the operator must type the key's name. A request's
+ * ID does not show that it retires a key, so a script must then pass the name too.
  * @param yes the value of `--yes`, or true if the option was given without a value.
  * @returns the ID to approve. After a prompt it is the full ID of the session that was shown.
  * @throws BAD_USAGE if the operator declines; CONFLICT if there is nothing to approve.
@@ -103,7 +104,12 @@ export async function confirmApproval(
 ): Promise<string> {
   if (typeof yes === 'string' || context.json || !context.interactive) {
     const name = yes === true ? undefined : yes;
-    await confirmLoss(context, name, () => approvePrompt(client, id));
+    const loss = await approvePrompt(client, id).catch((thrown: unknown) => {
+      // A token that may not read the request cannot approve a retirement either.
+      if (toBzzzError(thrown).code !== 'UNAUTHORISED') throw thrown;
+    });
+    if (loss?.retires) await requireName(context, name, loss);
+    else if (loss) await confirmLoss(context, name, async () => loss);
     return id;
   }
   const session = await currentSession(client, id);

@@ -10,7 +10,7 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirmLoss, type Prompt, YES } from '../terminal/confirm.ts';
+import { confirmLoss, type Prompt, requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames, nameLookup } from '../terminal/host-names.ts';
@@ -29,12 +29,21 @@ async function show<T>(
   context.result(result, () => keyText(context, key, names));
 }
 
-/** Adopting a configuration in which the key is retired retires it here too. */
-const lossText = async (
+/** Adopting a configuration in which the key is retired retires it here too, which no argument says. */
+async function confirmAdoption(
+  context: Context,
   client: ControlClient,
-  key: KeyView,
-  adopted: NonNullable<KeyView['conflicts']>[number] | undefined,
-): Promise<string> => (adopted?.terms === null ? fetchUsageText(client, key) : '');
+  {
+    key,
+    adopted,
+  }: { key: KeyView; adopted: NonNullable<KeyView['conflicts']>[number] | undefined },
+  yes: string | undefined,
+  text: string,
+): Promise<void> {
+  const prompt: Prompt = { text, subject: 'key', names: [key.name, key.keyId] };
+  if (adopted?.terms !== null) return confirmLoss(context, yes, async () => prompt);
+  await requireName(context, yes, { ...prompt, text: text + (await fetchUsageText(client, key)) });
+}
 
 interface ResolveOptions {
   readonly with: string;
@@ -49,14 +58,12 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   const peerId = resolveMember(members, options.with);
   const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
-  await confirmLoss(context, options.yes, async () => {
-    const difference =
-      conflict === undefined
-        ? `This host already has that configuration.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, nameOf)).join('')}`
-        : conflictText(context, key, conflict, nameOf);
-    const text = `You are consenting to apply the configuration from ${nameOf(peerId)} to all holders of key ${visible(key.name)}.\n${difference}${await lossText(client, key, conflict)}`;
-    return { text, subject: 'key', names: [key.name, key.keyId] };
-  });
+  const difference =
+    conflict === undefined
+      ? `This host already has that configuration.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, nameOf)).join('')}`
+      : conflictText(context, key, conflict, nameOf);
+  const text = `You are consenting to apply the configuration from ${nameOf(peerId)} to all holders of key ${visible(key.name)}.\n${difference}`;
+  await confirmAdoption(context, client, { key, adopted: conflict }, options.yes, text);
   // Send the hash of the configuration that the operator saw, so that the daemon cannot sign an
   // approval of a different one.
   const json = {
@@ -92,18 +99,15 @@ async function trust(
     });
   }
   const client = await context.client({ waitForStart: true });
-  await confirmLoss(context, yes, async () => {
-    const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
-    const conflict = key.conflicts?.find((one) => one.configHash === configHash);
-    const text =
-      `This host will adopt a different configuration of key ${visible(key.name)} without verifying the holders' consent.\n` +
-      (conflict === undefined
-        ? ''
-        : conflictText(context, key, conflict, await fetchNames(context, client))) +
-      (await lossText(client, key, conflict)) +
-      'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
-    return { text, subject: 'key', names: [key.name, key.keyId] };
-  });
+  const before = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const adopted = before.conflicts?.find((one) => one.configHash === configHash);
+  const text =
+    `This host will adopt a different configuration of key ${visible(before.name)} without verifying the holders' consent.\n` +
+    (adopted === undefined
+      ? ''
+      : conflictText(context, before, adopted, await fetchNames(context, client))) +
+    'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
+  await confirmAdoption(context, client, { key: before, adopted }, yes, text);
   const key = await client.invoke('POST /v1/keys/:name/trust', {
     params: { name },
     json: { configHash },
@@ -146,7 +150,8 @@ async function forget(
   }
   const client = await context.client({ waitForStart: true });
   if (key !== undefined && undo !== true) {
-    await confirmLoss(context, yes, () => forgetPrompt(context, client, key));
+    const prompt = await forgetPrompt(context, client, key);
+    if (prompt !== undefined) await requireName(context, yes, prompt);
   }
   const json = { key, creator, undo };
   const result = await client.invoke('POST /v1/keys/forget', { json });

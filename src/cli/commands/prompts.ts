@@ -160,7 +160,7 @@ export async function witnessedRemovePrompt(
 export async function approvePrompt(
   client: ControlClient,
   id: string,
-): Promise<Prompt | undefined> {
+): Promise<(Prompt & { readonly retires?: true }) | undefined> {
   const { change, keyId } = await client.invoke('GET /v1/sessions/:id', { params: { id } });
   if (change?.state !== 'open') return undefined;
   const { key, before, after, needs } = change;
@@ -172,7 +172,7 @@ export async function approvePrompt(
       `${when}, key ${visible(key)} will be retired on all hosts.\n` +
       `A retired key cannot ${verbOf(view.suite)} and its name cannot be reused. This cannot be undone.\n` +
       (await fetchUsageText(client, view));
-    return { text, subject: 'key', names };
+    return { text, subject: 'key', names, retires: true };
   }
   const { peerId } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const holds = ({ parties }: typeof before): boolean =>

@@ -243,12 +243,6 @@ async function approve(
       plan.hosts.map((pair) => pair.new),
     );
   }
-  if (yes === undefined && !context.interactive) {
-    throw new BzzzError('BAD_USAGE', 'the replacement was not confirmed', {
-      why: 'nothing was changed',
-      hint: `review the list, then repeat the command with --yes ${typed.old}`,
-    });
-  }
   await requireName(context, yes, { text: '', subject: 'old host', names: [typed.old] });
   const { keys, additions } = plan;
   const json = { changes: keys.flatMap(({ changes }) => changes), additions, reason };

@@ -1,7 +1,9 @@
 /**
- * Confirmation prompts for destructive commands. The user confirms by typing the name of what will
- * be lost. Non-interactive runs are not prompted, because existing scripts would not supply an
- * answer.
+ * Confirmation of destructive commands. On a terminal, the user types the name of what will be lost.
+ *
+ * A script loses only what its command line asks to lose. If the arguments name the loss, as in
+ * `rm --purge FILE`, use {@link confirm} or {@link confirmLoss}, which let a script proceed. For any
+ * other loss use {@link requireName}, which fails unless the script passes `--yes NAME`.
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -27,8 +29,8 @@ export const YES = [
 ] as const;
 
 /**
- * Returns normally if the command may proceed: the user typed the name, `yes` is the name, or the
- * run is non-interactive.
+ * Confirms a loss that the arguments name. Returns normally if the user typed the name, `yes` is the
+ * name, or the run is non-interactive.
  * @param prepare builds the prompt, or returns undefined if nothing would be lost.
  * @throws BAD_USAGE for a wrong name.
  */
@@ -66,12 +68,22 @@ export async function confirmLoss(
   context.io.err.write(`warning: ${prompt.text}`);
 }
 
-/** Like {@link confirm}, but requires the name in non-interactive runs too. */
+/**
+ * Confirms a loss that the arguments do not name.
+ * @throws BAD_USAGE for a wrong name, or if there is neither `yes` nor a terminal.
+ */
 export async function requireName(
   context: Context,
   yes: string | undefined,
   { text, subject, names }: Prompt,
 ): Promise<void> {
+  if (yes === undefined && !context.interactive) {
+    context.io.err.write(text);
+    throw new BzzzError('BAD_USAGE', 'this command requires confirmation', {
+      why: 'there is no terminal, so nothing was changed',
+      hint: `review the effects, then repeat the command with --yes ${names[0]}`,
+    });
+  }
   if (yes === undefined)
     context.io.err.write(`${text}Type the name of the ${subject} to confirm: `);
   const answer = yes ?? (await readLine(context.io.stdin));
