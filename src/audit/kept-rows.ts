@@ -32,7 +32,7 @@ const segmentSchema = z.object({
   bytes: field.uint,
   seal: field.bytesUpTo(CHECKPOINT_BYTES),
 });
-type Segment = z.infer<typeof segmentSchema>;
+type Segment = Omit<z.infer<typeof segmentSchema>, 'seal'> & { readonly seal: Uint8Array };
 
 export interface KeptRowsDeps {
   readonly kv: KeyValue;

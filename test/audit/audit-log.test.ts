@@ -202,11 +202,11 @@ describe('the audit log', () => {
   });
 
   describe('under a flood of file writes', () => {
-    const options = { maxBytes: 200_000 };
-    /** Each round has two signatures among its rows. */
+    const options = { maxBytes: 100_000 };
+    /** Each round has four signatures among its rows. */
     async function flood(host: AuditHost, log: AuditLog, action: string, rounds: number) {
       for (let round = 0; round < rounds; round++) {
-        for (let n = 0; n < 20; n++) log.append(event(n % 10 === 0 ? 'key.signed' : action));
+        for (let n = 0; n < 20; n++) log.append(event(n % 5 === 0 ? 'key.signed' : action));
         await settle(host);
         await log.checkpoint();
       }
@@ -215,10 +215,10 @@ describe('the audit log', () => {
 
     it("keeps a key's rows, until newer ones of their kind displace them", async () => {
       const host = new AuditHost(ann);
-      await flood(host, await host.open(options), 'record.put', 200);
+      await flood(host, await host.open(options), 'record.put', 100);
       const log = await host.open(options);
       const reader = host.reader(log);
-      expect(log.state.floor).toBeGreaterThan(2_600);
+      expect(log.state.floor).toBeGreaterThan(1_300);
       const all = await reader.page(SIGNED);
       expect([all.rows.length, all.deletedBefore]).toEqual([400, undefined]);
       expect((await reader.page({ ...SIGNED, after: 0 })).rows).toEqual(all.rows);
@@ -227,7 +227,7 @@ describe('the audit log', () => {
         all.rows.slice(95, 100),
       );
       expect(await reader.page({ action: 'record', after: 0 })).toHaveProperty('deletedBefore');
-      await flood(host, log, 'key.sign', 80);
+      await flood(host, log, 'key.sign', 70);
       const later = await reader.page(SIGNED);
       expect(later.rows[0]!.seq).toBeGreaterThan(all.rows[0]!.seq);
       expect(later).toHaveProperty('deletedBefore');
@@ -240,9 +240,9 @@ describe('the audit log', () => {
     ])('detects that a row was deleted %s it was kept', async (when, name) => {
       const host = new AuditHost(ann);
       const log = await host.open(options);
-      await flood(host, log, 'record.put', when === 'before' ? 1 : 70);
+      await flood(host, log, 'record.put', when === 'before' ? 1 : 40);
       expect(host.map.delete(`audit!${name}`)).toBe(true);
-      await flood(host, log, 'record.put', 70);
+      await flood(host, log, 'record.put', 40);
       const { faults } = await host.reader(log).verify();
       expect(faults).toMatchObject([{ line: 1, what: 'changed' }]);
     });
