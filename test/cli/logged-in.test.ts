@@ -47,7 +47,7 @@ describe('audit', () => {
 
   it("verify fails if any host's log is invalid or unread", async () => {
     const { bzzz, hosts } = await setUp({});
-    const codes: number[] = [];
+    const codes: unknown[] = [];
     for (const change of [{}, { valid: false }, undefined]) {
       for (const host of hosts) host.serve = () => ({ valid: true, faults: [], witnesses: [] });
       hosts[2]!.serve = () => {
