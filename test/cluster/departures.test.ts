@@ -55,6 +55,7 @@ it('a dead host with a file is removed only by force, and the command names the 
   await until('the version has arrived', () => cluster.founder.get(history));
   await dead.kill();
   const remove = ['roster', 'remove', dead.peerId];
+  await cluster.second(cluster.founder, 'remove', dead);
   expect((await cluster.founder.cli([...remove, '--json'])).code).toBe(8);
   const { code, stderr } = await cluster.founder.cli([...remove, '--force']);
   expect(code).toBe(0);

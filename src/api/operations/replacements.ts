@@ -105,9 +105,10 @@ async function removeOldHosts(
   const isConnected = (peer: PeerId): number => Number(network.direct.connected().includes(peer));
   const members = hosts.map(({ old }) => old).filter((peer) => roster.view.members.has(peer));
   if (members.length > 0) requireHardened(roster.view);
+  const options = { force, together: members, signal, onProgress };
   // A lost host must not wait for the handover of another.
   for (const peer of members.toSorted((a, b) => isConnected(a) - isConnected(b))) {
-    await departures.depart(peer, { force, signal, onProgress }, async () => {
+    await departures.depart(peer, options, async () => {
       if (roster.view.members.has(peer)) await tryApprove(node, { kind: 'remove', peer }, caller);
     });
   }

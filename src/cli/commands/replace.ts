@@ -17,6 +17,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { denyOnAll } from './approval-hosts.ts';
 import { lostFilesText } from './content/unreadable.ts';
 import { type DepartureFlags, riskText, warnOfLoss, withForce, withHandover } from './departure.ts';
@@ -103,8 +104,9 @@ export async function replace(
   hosts: Hosts,
   options: ReplaceOptions,
 ): Promise<number> {
+  const { yes, recovery, force } = options;
+  if (options.deny) refuseOptions({ recovery, force }, 'with --deny');
   if (options.deny && !options.dryRun) return deny(context, hosts, options.reason ?? '');
-  const { yes, recovery } = options;
   const expected =
     recovery === undefined
       ? undefined
@@ -123,7 +125,7 @@ export async function replace(
   }
   if (options.dryRun) {
     const known = await fetchMembers(context, client);
-    const files = context.json ? '' : await lossesText(client, plan, options.force);
+    const files = context.json ? '' : await lossesText(client, plan, force);
     await show(context, client, plan, (view, nameOf) => {
       const progress = view.requested ? `${progressText(view, nameOf)}\n` : '';
       return reviewText(view, known, nameOf) + files + progress;

@@ -198,10 +198,10 @@ export function addRoster(program: Command, act: Act): void {
     .addHelpText(
       'after',
       `
-The command waits up to 3 seconds for an online host to hand over its data. If only that host
-has some large file, or this host is a learner, it waits while the data arrives at 256 KiB/s
-or more. After Ctrl-C or --timeout the removal continues, and \`bzzz roster deny HOST\` cancels
-it. An approval that the leader has already collected stays valid until the roster changes.
+The command waits while an online host hands over its data. Without --force, it fails if the
+removal would lose content, the last reader of an encrypted file or a key's threshold.
+After Ctrl-C or --timeout the removal continues, and \`bzzz roster deny HOST\` cancels it.
+An approval that the leader has already collected stays valid until the roster changes.
 
 With --json, the field \`loss\` is present if data may be lost:
   count, files  The files whose latest content no online host has, and up to 100 addresses

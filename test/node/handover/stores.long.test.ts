@@ -161,8 +161,12 @@ it('loses the files of a dead host only by force, and reports them before and af
   const report = { loss: { files, complete: true, writes: 'below-quorum' } };
   expect(await founder.call('GET', '/v1/roster/loss?hosts=stolen&force')).toMatchObject(report);
   await stop(host);
-  await expect(remove(host)).rejects.toThrow(/it is offline, and no online host has the content/);
-  expect(await remove(host, true)).toMatchObject(report);
+  const refused = founder.call('POST', '/v1/roster/remove', { peer: host.peerId });
+  await expect(refused).rejects.toThrow(/it is offline, and no online host has the content/);
+  await founder.call('POST', '/v1/roster/recover', { voters: ['founder'], confirm: 'lab' });
+  const forced = { peer: host.peerId, force: true };
+  await vi.waitUntil(() => founder.node.leadership.election.isLeader, WAIT);
+  expect(await founder.call('POST', '/v1/roster/remove', forced)).toMatchObject(report);
 });
 
 it('waits for a member that is fetching the access list, but not for one that has none', async () => {
