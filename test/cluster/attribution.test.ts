@@ -301,7 +301,9 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
         guard: null,
       });
       const request = async () =>
-        expect((await n1.cli(['roster', 'remove', 'n3'])).stderr).toContain('APPROVAL_REQUIRED');
+        expect((await n1.cli(['roster', 'remove', 'n3', '--force'])).stderr).toContain(
+          'APPROVAL_REQUIRED',
+        );
       await request();
       const first = await cardOf(n1, 'Remove n3');
       expect(await textOf(first, 'Requested by')).toMatch(/^Unix user \S+ on n1 \(this host\)$/);
@@ -337,7 +339,7 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
       await request();
       const approve = await commandOf(await cardOf('admin', 'Remove n3'), 'Approve');
       expect(approve).toBe(`bzzz roster remove ${n3.peerId}`);
-      await users.admin.json(approve.split(' ').slice(1));
+      await users.admin.json([...approve.split(' ').slice(1), '--force']);
       await first.waitFor({ state: 'detached' });
       expect((await rosterOf(n1)).removed).toMatchObject([{ name: 'n3' }]);
     });

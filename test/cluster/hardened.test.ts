@@ -218,10 +218,12 @@ describe('a new cluster', () => {
     await spare.kill();
     await until('the host has left', async () => (await namesOn(a)) === 'n1,n2');
     await b.kill();
-    expect(await expectWaiting(a, 'roster', 'remove', 'n2')).toContain('roster recover --voters');
+    expect(await expectWaiting(a, 'roster', 'remove', 'n2', '--force')).toContain(
+      'roster recover --voters',
+    );
     await a.json(['roster', 'recover', '--voters', 'n1', '--yes', 'lab']);
     await hasWarning(a, 'can change the members alone');
-    await a.json(['roster', 'remove', 'n2']);
+    await a.json(['roster', 'remove', 'n2', '--force']);
     await cluster.add();
   });
 });

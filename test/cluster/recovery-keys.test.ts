@@ -117,7 +117,8 @@ it('counts the files that only a departing host can read, and decrypts them afte
   );
   await expect(office.sh('bzzz leave', 'wrong')).rejects.toThrow(counted);
   await cellar.cli(['roster', 'remove', 'office', '--force']);
-  expect((await attic.cli(['roster', 'remove', 'office'])).stderr).toMatch(counted);
+  expect((await attic.cli(['roster', 'remove', 'office', '--json'])).code).toBe(8);
+  expect((await attic.cli(['roster', 'remove', 'office', '--force'])).stderr).toMatch(counted);
 
   const lost = '2 files are encrypted only for hosts that are no longer members';
   await until('status warns', async () => (await attic.sh('bzzz status')).includes(lost));

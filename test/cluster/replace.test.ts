@@ -96,7 +96,13 @@ it(
     const names = { office: 'n3', shed: 'n4' };
     // The token below approves only the keys.
     await cluster.second(attic, 'remove', office);
-    const requested = type(attic, steps('recovery:replace', names), 'n3\n').catch(String);
+    const refused = await attic.cli([...REPLACE, '--yes', 'n3']);
+    expect([refused.code, refused.stderr]).toEqual([
+      8,
+      expect.stringContaining('threshold: all-three'),
+    ]);
+    const forced = `${steps('recovery:replace', names).trim()} --force`;
+    const requested = type(attic, forced, 'n3\n').catch(String);
     await until('the request', async () => (await planOn(cellar)).pending);
     const listed = await cellar.cli(['session', 'ls']);
     expect(listed.stdout).toContain('pending approval: bzzz roster replace n3 n4\n');

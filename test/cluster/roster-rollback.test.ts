@@ -46,7 +46,8 @@ it('one voter removes the others, which then name the command that helps', async
   await haveVoters([attic, office, shed], 3);
   // Fill the cache with entries that will be undone.
   await chainOf(attic);
-  await cluster.change(office, 'remove', attic);
+  await cluster.second(office, 'remove', attic);
+  await office.post('/v1/roster/remove', { peer: attic.peerId, force: true });
   const advice = `bzzz roster recover --voters HOST,... --from-epoch ${goodEpoch} `;
   for (const node of [attic, cellar]) {
     await until('it knows', async () =>

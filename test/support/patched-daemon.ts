@@ -44,7 +44,7 @@ export const removeMember = (
       const { members } = await by!.get<{ members: { peerId: string }[] }>('/v1/roster');
       if (!members.some((member) => member.peerId === peerId)) return true;
       await Promise.all(
-        [by, second].map((node) => node?.post('/v1/roster/remove', { peer: peerId })),
+        [by, second].map((node) => node?.post('/v1/roster/remove', { peer: peerId, force: true })),
       );
       return false;
     },
