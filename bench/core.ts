@@ -248,8 +248,8 @@ async function measureFiles(side: HttpCluster): Promise<void> {
   const recipient = await run('age-keygen -y identity');
   const lines = {
     encrypt: {
-      bzzz: `bzzz encrypt files --recipient ${recipient} --file plain --out out.age`,
-      age: `age --recipient ${recipient} --output out.age plain`,
+      bzzz: `bzzz encrypt files --recipient ${recipient} --file plain --out out`,
+      age: `age --recipient ${recipient} --output out plain`,
     },
     decrypt: {
       bzzz: 'bzzz decrypt files --file sealed --out out',
@@ -257,7 +257,7 @@ async function measureFiles(side: HttpCluster): Promise<void> {
     },
   };
   await run(lines.encrypt.bzzz);
-  await run('mv out.age sealed');
+  await run('mv out sealed');
   for (const line of Object.values(lines.decrypt)) {
     await run(line);
     assert.equal(await run('cmp out plain'), '');
