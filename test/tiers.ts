@@ -126,7 +126,6 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/tpm',
   'cluster/transit-agent',
   'cluster/user-approvals',
-  'cluster/user-downgrade',
   'cluster/user-listener',
   'cluster/user-outages',
   'cluster/user-recovery',

@@ -81,28 +81,6 @@ for (const version of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as 
       }
     });
 
-    it('cannot join until it is upgraded, and its operator can learn why', async () => {
-      const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
-      const joiner = await cluster.create();
-      if (version === '0.1.0') {
-        // Only 0.1 rejects unknown fields, so it never contacts the cluster. The guide explains it.
-        const { stderr } = await joiner.cli(['join', invitation]);
-        for (const text of [stderr, readPage('docs/how-to/upgrade.md')])
-          expect(text).toContain('Unrecognized key');
-        joiner.program = bzzzPath;
-        await joiner.json(['join', invitation]);
-        await joiner.start();
-      } else {
-        await joiner.json(['join', invitation]);
-        joiner.spawn();
-        const line = await until('the refusal', async () => (await loggedBy(joiner, refusal))[0]);
-        expect(line).toContain(UPGRADE_PATH);
-        expect(await memberCount()).toBe(2);
-        await upgrade(joiner);
-      }
-      expect(await memberCount()).toBe(3);
-    });
-
     it('signs again once it is upgraded', async () => {
       const { founder } = cluster;
       await upgrade(cluster.node(1));
@@ -111,6 +89,29 @@ for (const version of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as 
       expect(await founder.post('/v1/sign', request)).toHaveProperty('signature');
       expect(await refusalsOn(founder)).toEqual([]);
       expect(await loggedBy(founder, `n2 ${refusal}`)).toHaveLength(1);
+    });
+
+    it('cannot join until it is upgraded, and its operator can learn why', async () => {
+      await cluster.harden();
+      const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
+      const joiner = await cluster.create();
+      if (version < '0.5.0') {
+        // It cannot read the invitation. The guide explains the message of 0.1.
+        const { stderr } = await joiner.cli(['join', invitation]);
+        expect(stderr).toContain(version === '0.1.0' ? 'Unrecognized key' : 'INVALID_INVITATION');
+        expect(readPage('docs/how-to/upgrade.md')).toContain('Unrecognized key');
+        joiner.program = bzzzPath;
+        await cluster.join(joiner, invitation);
+        await joiner.start();
+      } else {
+        await cluster.join(joiner, invitation);
+        joiner.spawn();
+        const line = await until('the refusal', async () => (await loggedBy(joiner, refusal))[0]);
+        expect(line).toContain(UPGRADE_PATH);
+        expect(await memberCount()).toBe(2);
+        await upgrade(joiner);
+      }
+      expect(await memberCount()).toBe(3);
     });
   });
 }

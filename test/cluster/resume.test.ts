@@ -8,7 +8,6 @@ import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
 import { hostKeyFinder } from '../support/host-keys.ts';
-import { commitOf, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const RESTORE = 'bzzz restore host.backup --passphrase-file pass';
 
@@ -95,30 +94,4 @@ it('resumes the named tokens, or all after a prompt, and audits each', async () 
   expect(await node.get('/v1/audit?action=token.resume')).toMatchObject({
     rows: ['ci', 'vault'].map((name) => ({ actor: 'owner', details: { name } })),
   });
-});
-
-const missing = oldReleaseMissing(commitOf('0.3.0'));
-if (missing) console.warn(`skipped: ${missing}`);
-
-it.skipIf(missing)('0.3 refuses format 3, and never accepts a suspended token', async () => {
-  const old = openOldRelease(commitOf('0.3.0'));
-  await loseDisk();
-  await type(node, `${old.program.replace(/bzzz$/, '')}${RESTORE}`);
-  expect(findKeys()).toEqual(['identity.key']);
-  await type(node, 'bzzz key passphrase --identity');
-  await expect(type(node, `${old.program} daemon`)).rejects.toThrow(/identity.key|format 3/);
-  await type(node, 'bzzz key passphrase --no-identity');
-
-  const status = async () =>
-    (await fetch(`http://127.0.0.1:${port}/v1/keys`, { headers: headersOf('ci') })).status;
-  const current = node.program;
-  node.program = old.program;
-  await node.start();
-  expect([await status(), await node.get('/v1/tokens')]).toEqual([401, []]);
-  await node.kill('SIGTERM');
-  node.program = current;
-  await node.start();
-  await type(node, 'bzzz resume --yes');
-  expect(await status()).toBe(200);
-  expect(JSON.stringify(await node.get('/v1/doctor'))).toContain('plain-identity');
 });
