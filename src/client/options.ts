@@ -21,7 +21,7 @@ const isData = (value: unknown): boolean =>
   typeof value === 'string' || ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 const isBlob = (value: unknown): boolean => typeof Object(value).stream === 'function';
 const isParameter = (value: unknown): boolean =>
-  value === undefined || typeof value === 'boolean' || Number.isFinite(value) || isText(value);
+  ['undefined', 'boolean', 'string'].includes(typeof value) || Number.isFinite(value);
 
 export const oneOf = (...words: readonly unknown[]): Rule => [
   `one of ${words.join(', ')}`,
@@ -46,8 +46,9 @@ const ID: Rule = [
   '32 lowercase hex digits',
   (value) => typeof value === 'string' && /^[\da-f]{32}$/.test(value),
 ];
+/** The daemon knows which of a route's parameters may be empty. */
 const PARAMETERS: Rule = [
-  'an object of non-empty strings, numbers and booleans',
+  'an object of strings, numbers and booleans',
   (value) => isPlain(value) && Object.values(value).every(isParameter),
 ];
 
@@ -210,7 +211,7 @@ function checkRouteInput(route: string, input: unknown): void {
   const names = [...route.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => name);
   const unknown = Object.keys(path).find((name) => !names.includes(name));
   if (unknown !== undefined) throw refusal('call', `${route} has no parameter "path.${unknown}"`);
-  const missing = names.find((name) => path[name] === undefined);
+  const missing = names.find((name) => (path[name] ?? '') === '');
   if (missing !== undefined) throw refusal('call', `${route} needs "path.${missing}"`);
   if (body !== undefined && route.startsWith('GET '))
     throw refusal('call', `${route} takes no "body"`);

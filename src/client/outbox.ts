@@ -124,7 +124,8 @@ export class Outbox {
     // Serialize additions, so that writes are sent in the order in which they were made.
     const added = await this.#additions.run(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
-      await this.load();
+      // Another program may have queued the write that this one follows.
+      await this.#reload();
       this.#checkCapacity(content.length);
       const isInferred = write.ifVersion === undefined;
       const address = isInferred ? canonicalAddress(write.address) : undefined;

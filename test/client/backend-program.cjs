@@ -43,7 +43,7 @@ module.exports = async (library) => {
     mock: await withClient(library, { backend: 'mock' }, async (bzzz) =>
       signs(bzzz, (await bzzz.createKey('mock')).name),
     ),
-    offline: await withClient(library, nobody, async (bzzz) => [
+    offline: await withClient(library, { ...nobody, backend: 'hybrid' }, async (bzzz) => [
       (await bzzz.put(ADDRESS, 'later')).queued,
       await bzzz.sign('release', 'hello').catch(codeOf),
     ]),

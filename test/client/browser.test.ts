@@ -42,6 +42,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
     await daemon?.stop();
   });
 
+  const HYBRID = { backend: 'hybrid' } as const;
   const named = (task: string) => ({ key: 'release', task });
   clientSuite('on the backend mock', () => {
     return subjectIn(browser, url, named('mock'), { backend: 'mock' });
@@ -49,7 +50,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
   clientSuite('on the backend real', () => {
     return subjectIn(browser, url, named('real'), { backend: 'real' });
   });
-  clientSuite('on the backend hybrid', () => subjectIn(browser, url, named('hybrid'), {}));
+  clientSuite('on the backend hybrid', () => subjectIn(browser, url, named('hybrid'), HYBRID));
   clientSuite('on a page that came over plain HTTP', () => {
     return subjectIn(browser, `http://${LAB}:${daemon.port}/`, named('plain'), {});
   });
@@ -90,7 +91,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
     it('survives a daemon outage and a page reload, and is delivered once', async () => {
       const note = 'ucxl://shared:test@lab:reload/note';
       const page = await openTab(context, url);
-      const before = await connectIn(page, {});
+      const before = await connectIn(page, HYBRID);
       await before.put(note, 'text 0');
       await daemon.stop();
       for (const text of texts(10).slice(1)) {
@@ -100,7 +101,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
       await page.route(url, (route) => route.fulfill({ contentType: 'text/html', body: 'page' }));
       await page.reload();
       await page.unrouteAll();
-      const bzzz = await connectIn(page, {});
+      const bzzz = await connectIn(page, HYBRID);
       expect(await bzzz.pending()).toHaveLength(9);
       expect((await bzzz.get(note)).text()).toBe('text 9');
       await daemon.start();

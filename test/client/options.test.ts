@@ -136,10 +136,10 @@ describe.each([
     await expectRefusal(() => bzzz.get(FILE, { stale: true, consistent: true }), '"stale"');
     await expectRefusal(() => bzzz.put(FILE, new Blob([]) as never, { optimistic: true }), 'Blob');
     const call = (route: string, input: object) => () => bzzz.call(route as 'GET /v1/keys', input);
-    await expectRefusal(call('GET /v1/keys/{name}', {}), '"path.name"');
+    await expectRefusal(call('GET /v1/keys/{name}', { path: { name: '' } }), '"path.name"');
     await expectRefusal(call('GET /v1/keys', { path: { name: 'k' } }), '"path.name"');
     await expectRefusal(call('GET /v1/keys', { body: {} }), '"body"');
-    await expectRefusal(call('GET /v1/keys', { query: { prefix: '' } }), '"query"');
+    await expectRefusal(call('GET /v1/keys', { query: { prefix: null } }), '"query"');
     await expectRefusal(call('GET /v1/keys?limit=1', { query: { prefix: 'a' } }), '"query"');
   });
 });

@@ -182,6 +182,16 @@ it('writes continue each other although another program delivers them', async ()
   }
 });
 
+it('two offline programs that share an outbox take turns at one address', async () => {
+  const { mine, other, latest } = twoPrograms({}, true);
+  for (const one of [mine, other]) setMode(one, 'down');
+  for (const [i, one] of [mine, other, mine, other].entries())
+    await one.during(one.bzzz.put(PAGE, `text ${i}`, { optimistic: true }));
+  for (const one of [mine, other]) setMode(one, 'up');
+  await other.during(other.bzzz.settled());
+  expect([await latest(), await other.bzzz.pending()]).toEqual(['text 3', []]);
+});
+
 it('a write that release 0.7 queued is delivered, but answers no default read', async () => {
   const { mine, other, latest } = twoPrograms();
   await other.during(other.bzzz.put(PAGE, 'stored'));

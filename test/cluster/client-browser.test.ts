@@ -34,7 +34,7 @@ describe.skipIf(lacksBrowser('the connector on the page of a host'))('in a brows
     return subjectIn(browser, url, { key: KEY, task: 'real' }, { tokens, backend: 'real' });
   });
   clientSuite('on the backend hybrid', () => {
-    return subjectIn(browser, url, { key: KEY, task: 'hybrid' }, { tokens });
+    return subjectIn(browser, url, { key: KEY, task: 'hybrid' }, { tokens, backend: 'hybrid' });
   });
 
   clientSuite('on a network that loses connections', () => {
@@ -45,7 +45,7 @@ describe.skipIf(lacksBrowser('the connector on the page of a host'))('in a brows
     const context = await newContext(browser);
     const page = await openTab(context, url);
     const address = 'ucxl://shared:test@lab:reload/note';
-    const before = await connectIn(page, { tokens });
+    const before = await connectIn(page, { tokens, backend: 'hybrid' });
     await before.put(address, 'text 0');
     await host.kill('SIGKILL');
     for (let i = 1; i < 10; i++) {
