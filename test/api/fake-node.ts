@@ -538,7 +538,10 @@ export function fakeNode(): FakeNode {
     exportKey: async (name, format) => note('exportKey', [name, format], '-----BEGIN\n'),
     sign: async (request) => {
       const { message } = request;
-      const bytes = message instanceof Uint8Array ? message : await buffer(message);
+      const bytes =
+        message instanceof Uint8Array
+          ? message
+          : await buffer(message as AsyncIterable<Uint8Array>);
       return note('sign', [request], signed(bytes));
     },
     encrypt: (key, message) =>
