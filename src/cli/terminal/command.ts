@@ -79,6 +79,11 @@ async function requireDisk(context: Context, command: Command, name: string): Pr
   });
 }
 
+/** Spares the other commands from loading the check. A pipe or terminal is a socket, which has `ref`. */
+const mayWriteFile = (command: Command, { out }: Io): boolean =>
+  command.options.some(({ long }) => long === '--out') &&
+  (command.getOptionValue('out') !== undefined || !('ref' in out));
+
 /**
  * Creates the {@link Act} for one run.
  * @param finish receives the exit code.
@@ -108,7 +113,7 @@ export const createAct =
         )
       : [...command.processedArgs];
     await requireDisk(context, command, name);
-    if (command.options.some(({ long }) => long === '--out'))
+    if (mayWriteFile(command, io))
       await (await import('./own-input.ts')).protectInputs(context, command);
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));

@@ -67,9 +67,6 @@ interface ConnectOptions {
 const INIT_HINT = `run \`bzzz init --cluster NAME\` or \`bzzz join INVITATION\`, then start \`bzzz daemon\`; ${IF_SET_UP_BEFORE}`;
 /** The client package cannot start a daemon. */
 const TOKEN_HINT = `run ${LOGIN_COMMAND}, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon`;
-/** CI systems substitute an empty string for a secret that is missing or withheld from a job. */
-const EMPTY_TOKEN_HINT =
-  'BZZZ_TOKEN is set but empty; set it to an API token, and in CI, check that the job can read that secret';
 /** The timeout of a call without `--timeout`. */
 const CALL_MS = 30_000;
 /**
@@ -300,8 +297,7 @@ export class Context {
     const onRemoteHeaders =
       tokenObservers.get(this.io.err) ?? tokenWarnings(({ message }) => onWarning(message));
     tokenObservers.set(this.io.err, onRemoteHeaders);
-    const setupHint = isClientPackage() ? TOKEN_HINT : INIT_HINT;
-    const startHint = this.io.env.BZZZ_TOKEN?.trim() === '' ? EMPTY_TOKEN_HINT : setupHint;
+    const startHint = isClientPackage() ? TOKEN_HINT : INIT_HINT;
     const clientOf = (endpoint: Endpoint | undefined, failover?: Failover): ControlClient =>
       new ControlClient({
         ...(isNew ? { startHint } : {}),
