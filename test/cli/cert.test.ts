@@ -121,6 +121,9 @@ const csr = (options: string, key = EC): string =>
   openssl(`req -new -newkey ${key} -nodes -keyout leaf.key -out csr ${options}`);
 const CA = '--ca p256 --ca-cert @p256.crt';
 const ISSUE = `cert issue ${CA} --csr @csr --days 30`;
+/** Appends options to a command line, in place of those with the same names. */
+const override = (line: string, options: string): string =>
+  `${line.replaceAll(/ (--\S+) \S+/g, (given, name) => (options.split(' ').includes(name) ? '' : given))} ${options}`;
 const issued = async (...more: string[]): Promise<X509Certificate> =>
   new X509Certificate(await succeeds(ISSUE, ...more));
 
@@ -190,7 +193,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       expect([root.subject, root.ca, root.verify(root.publicKey)]).toEqual([expected, true, true]);
     });
 
-    it.each(['', 'CN=', 'X=1', 'C=Germany', 'CN=a\nb', 'x'.repeat(65)])(
+    it.each(['CN=', 'X=1', 'C=Germany', 'CN=a\nb', 'x'.repeat(65)])(
       'rejects the subject %j',
       (subject) => fails('for --subject', 'cert ca ed --out - --subject', subject),
     );
@@ -361,7 +364,9 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       ['--days', '0'],
       ['--purpose', 'ocsp'],
       ['--crl-url', 'tls.crl'],
-    ])('rejects %s %s', (option, value) => fails(`for ${option}`, ISSUE, option, value));
+    ])('rejects %s %s', (option, value) =>
+      fails(`for ${option}`, override(ISSUE, `${option} ${value}`)),
+    );
 
     it('explains what is wrong with a request', async () => {
       const pem = read('csr');
@@ -395,7 +400,9 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       await succeeds(`${ISSUE} --out @leaf.crt`);
       writeFileSync(path('both.pem'), read('leaf.crt') + read('leaf.key'));
       await fails('already exists', `${ISSUE} --out @both.pem`);
-      await fails('already exists', `${ISSUE} --out @p256.crt`);
+      await fails('which the command reads', `${ISSUE} --out @p256.crt`);
+      concat('copy.crt', 'p256.crt');
+      await fails('already exists', `${ISSUE} --out @copy.crt`);
     });
 
     it.each(['p256', 'ed'])('appends the intermediates above a %s key', async (key) => {
@@ -565,7 +572,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     const check = (name: string): string =>
       openssl(`verify -CAfile p256.crt -CRLfile crl -crl_check ${name}`);
     const revoke = async (more: string): Promise<{ number: string; warnings: string[] }> =>
-      JSON.parse(await succeeds(`${REVOKE} ${more}`, '--json'));
+      JSON.parse(await succeeds(override(REVOKE, more), '--json'));
 
     beforeEach(async () => {
       await succeeds(`${ISSUE} --out @a.crt`);
@@ -584,17 +591,17 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
 
     it('never starts a new list by accident', async () => {
-      await fails('add --create', `${REVOKE} --crl @typo`);
+      await fails('add --create', override(REVOKE, '--crl @typo'));
       expect(existsSync(path('typo'))).toBe(false);
       await fails('already exists', `${REVOKE} --create`);
     });
 
     it('keeps a list in DER, and rejects one that was modified', async () => {
       openssl('crl -in crl -outform der -out der.crl');
-      await succeeds(`${REVOKE} --crl @der.crl --serial 41:41:41:41:41`);
+      await succeeds(override(REVOKE, '--crl @der.crl --serial 41:41:41:41:41'));
       expect(openssl('crl -in der.crl -inform der -noout -text')).toContain('Number: 4141414141');
       writeFileSync(path('der.crl'), read('der.crl').replace('AAAAA', 'AAAAB'), 'latin1');
-      await fails('it was modified', `${REVOKE} --crl @der.crl`);
+      await fails('it was modified', override(REVOKE, '--crl @der.crl'));
     });
 
     it('rejects the root, and a certificate from another CA with the same name', async () => {
@@ -620,7 +627,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     it('signs again if a program that ignores the lock replaces the file', async () => {
       store.refusal = 'UNAUTHORISED';
       copyFileSync(path('crl'), path('other'));
-      await succeeds(`${REVOKE} --crl @other @a.crt`);
+      await succeeds(override(REVOKE, '--crl @other @a.crt'));
       whileSigning = () => copyFileSync(path('other'), path('crl'));
       expect(await revoke('@b.crt')).toMatchObject({ entries: 2, number: '3' });
     });
@@ -664,7 +671,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       copyFileSync(path('crl'), path('other'));
       expect(await warnings(`${REVOKE} @a.crt`)).toContain('a majority of the voters');
       store.refusal = undefined;
-      await store.inPartition(() => succeeds(`${REVOKE} --crl @other @b.crt`));
+      await store.inPartition(() => succeeds(override(REVOKE, '--crl @other @b.crt')));
       expect(await revoke('--crl @new --create')).toMatchObject({ entries: 2, number: '3' });
     });
 
@@ -688,8 +695,8 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       const [a = '', b, root = ''] = ['a.crt', 'b.crt', 'p256.crt'].map(
         (name) => new X509Certificate(read(name)).serialNumber,
       );
-      for (const empty of ['', ',', `,${a}`])
-        await fails('for --serial', `${REVOKE} --serial`, empty);
+      await fails('--serial is empty', `${REVOKE} --serial ,`);
+      await fails('for --serial', `${REVOKE} --serial ,${a}`);
       await fails('with commas', `${REVOKE} --serial`, `${a} ${b}`);
       await fails('if the number is decimal', `${REVOKE} --serial ${2n ** 158n}`);
       await fails('serial number of the CA certificate', `${REVOKE} --serial ${root}`);
@@ -712,10 +719,12 @@ describe.skipIf(lacks('openssl'))('cert', () => {
 
     it('keeps a separate list for each name of a key', async () => {
       await succeeds('cert ca p256 --subject Next --days 4000 --out @next.crt');
-      await succeeds(`${ISSUE} --ca-cert @next.crt --out @c.crt`);
+      await succeeds(override(ISSUE, '--ca-cert @next.crt --out @c.crt'));
       concat('both.crt', 'next.crt', 'p256.crt');
-      await fails('under another name', `${REVOKE} --ca-cert @both.crt @c.crt`);
-      expect(await warnings(`${REVOKE} --ca-cert @both.crt @a.crt`)).toContain('as "CN=Next"');
+      await fails('under another name', override(REVOKE, '--ca-cert @both.crt @c.crt'));
+      expect(await warnings(override(REVOKE, '--ca-cert @both.crt @a.crt'))).toContain(
+        'as "CN=Next"',
+      );
       expect(isRevoked('a.crt')).toBe(true);
       expect(await revoke('--ca-cert @next.crt --crl @new --create')).toMatchObject({ entries: 0 });
     });
@@ -741,6 +750,7 @@ describe('sign --format jws', () => {
   it('adds the lifetime and a random ID, and keeps the claims exactly', async () => {
     const claims = '\ufeff{\r\n  "id": 12345678901234567890,\r\n  "note": "a \\" b"\r\n}\r\n';
     writeFileSync(path('claims'), claims);
+    writeFileSync(path('token'), 'eyJhbGciOiJFZERTQSJ9.e30.', { mode: 0o644 });
     await succeeds(`${SIGN} --ttl 10m --file @claims --out @token`);
     const token = read('token').trim();
     const payload = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();

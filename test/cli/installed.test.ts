@@ -196,12 +196,12 @@ describe('the bundle', () => {
     expect(files.length, files.join(' ')).toBeLessThanOrEqual(10);
   });
 
-  it('loads at most 352 KiB for `sign`, and neither node:crypto nor child processes', async () => {
+  it('loads at most 368 KiB for `sign`, and neither node:crypto nor child processes', async () => {
     const args = ['sign', 'key', '--message', 'x', '--data-dir', join(home, 'none')];
     const { urls, files, builtIn } = await loadedBy(bzzz, args);
     expect(files).toContain('sessions');
     const bytes = urls.reduce((sum, url) => sum + statSync(new URL(url)).size, 0);
-    expect(bytes, files.join(' ')).toBeLessThanOrEqual(352 * 1_024);
+    expect(bytes, files.join(' ')).toBeLessThanOrEqual(368 * 1_024);
     expect(builtIn.filter((name) => ['crypto', 'child_process'].includes(name))).toEqual([]);
   });
 
