@@ -263,6 +263,18 @@ describe('key versions', () => {
       expect((await write(path, body)).status, path).toBe(404);
   });
 
+  it('the native route takes its key from the header too', async () => {
+    const { ciphertext = '' } = (await write('encrypt/data', { plaintext: TEXT })).json.data;
+    const statusOf = async (key: string | undefined, fields = {}) => {
+      const headers = { 'content-type': 'application/json', ...(key && { 'x-bzzz-key': key }) };
+      const body = { ciphertext: ciphertext.split(':')[2], ...fields };
+      return (await send(bzzz, { line: 'POST decrypt', headers, body })).status;
+    };
+    expect(await statusOf('data')).toBe(200);
+    for (const key of ['other', undefined]) expect(await statusOf(key)).toBe(400);
+    expect(await statusOf('other', { key: 'data' })).toBe(400);
+  });
+
   it('a key with its own version also answers to version 1', async () => {
     const { data } = (await send(bzzz, { line: 'GET transit/keys/other' })).json;
     expect(Object.keys(data.keys ?? {})).toEqual(['1', `${data.latest_version}`]);
