@@ -391,9 +391,7 @@ export interface Connector {
   ): AsyncGenerator<ChannelEvent, void, undefined>;
   /**
    * Calls any JSON route, as in `call('POST /v1/tokens/{id}/rotate', { path: { id: 'ci' }, body: {}
-   * })`. Routes that change state time out after 60 seconds by default. `POST /v1/keys` gets none
-   * of the defaults of `createKey`, and in Node.js warns if it creates an unguarded key in a
-   * hardened cluster.
+   * })`. Routes that change state time out after 60 seconds by default.
    */
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Lists the outbox, oldest first: pending writes, and dead letters, which have `refused` set. */

@@ -23,7 +23,7 @@ import { type TestUser, Users } from '../support/users.ts';
 const WAIT_MS = 60_000;
 const NO_QUORUM = /INSUFFICIENT_PARTIES/;
 
-/** These keys are also used with host tokens. */
+/** These keys are also used with host tokens, or by the owner. */
 const FOR_TOKENS = { '--suite': '--no-guard --suite' };
 
 let cluster: Cluster;
@@ -74,7 +74,7 @@ const age: Tool = {
   programs: ['age'],
   key: 'backups',
   async setUp() {
-    await sh('age', steps('age:key'), steps('age:recovery-key'));
+    await sh('age', steps('age:key', FOR_TOKENS), steps('age:recovery-key'));
     await sh('age', 'mkdir documents; echo minutes > documents/a', steps('age:encrypt'));
   },
   async use() {
@@ -436,13 +436,15 @@ describe('the transit API', () => {
     }
   });
 
-  it('checks the token against the key of the ciphertext, not the key in the path', async () => {
+  it('needs the key of the ciphertext in the path, and a token for it', async () => {
     const { data } = await transit('decrypt:one', 'encrypt/one', { plaintext });
-    expect(await transit('decrypt:one', 'decrypt/two', data)).toMatchObject({
-      data: { plaintext },
-    });
+    expect(await transit('decrypt:one', 'decrypt/two', data)).toMatchObject(
+      failure(400, 'NOT_DECRYPTABLE'),
+    );
     for (const may of ['decrypt:two', 'read', 'sign']) {
-      expect(await transit(may, 'decrypt/two', data)).toMatchObject(failure(403, 'UNAUTHORISED'));
+      expect(await transit(may, 'decrypt/two,one', data)).toMatchObject(
+        failure(403, 'UNAUTHORISED'),
+      );
     }
     expect((await transit('decrypt:two', 'encrypt/one', { plaintext })).status).toBe(403);
   });
@@ -475,7 +477,7 @@ describe('the transit API', () => {
     const refused = [
       transit('sign:ed', 'keys/ec'),
       transit('sign:ed', 'sign/ec', { input }),
-      transit('sign:ed', 'verify/ec', { input, signature: 'vault:v1:' }),
+      transit('sign:ed', 'verify/ec', { input, signature: 'vault:v1:AAAA' }),
       transit('read', 'sign/ed', { input }),
     ];
     expect((await Promise.all(refused)).map(({ status }) => status)).toEqual([403, 403, 403, 403]);
