@@ -207,6 +207,13 @@ it('returns every key to 2 of 3 by replacing the third host', async () => {
   shed = await machines.addHost('shed');
   const join = guide('replace:join', { '--admin ada=ada.pub': '' });
   await machines.follow(guide('replace:keygen', { 'ada.pub': '' }) + join + guide('hosts:approve'));
+  // An approval adds the recovery key that the new host reports over its connection.
+  for (const node of [attic, cellar]) {
+    await until(`shed is connected to ${node.name}`, async () => {
+      const peers = await node.get<{ name: string; ready: boolean }[]>('/v1/peers');
+      return peers.some(({ name, ready }) => name === 'shed' && ready);
+    });
+  }
   const replace = 'bzzz roster replace office shed --yes office';
   const approve = `${steps('recovery:replace').trim()} --no-wait`;
   expect(await machines.follow(`attic$ ${approve}\ncellar$ ${approve}`, 'office')).toMatch(
