@@ -378,7 +378,7 @@ export const changed = z.strictObject({ epoch: count });
 export const force = z
   .boolean()
   .exactOptional()
-  .meta({ description: 'Remove the host without waiting for it to hand over its data' });
+  .meta({ description: 'Skip the handover, and remove the host even if files or keys are lost' });
 const dataLoss = z.strictObject({
   count: count.meta({ description: 'Files whose latest content no remaining online host has' }),
   files: z

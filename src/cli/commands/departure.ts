@@ -41,19 +41,6 @@ export function withHandover<T>(
   );
 }
 
-/** Adds `force` to a request. Release 0.6 rejects the field, and never waits. */
-export async function withForce<T>(
-  force: boolean | undefined,
-  request: (fields: { readonly force?: true }) => Promise<T>,
-): Promise<T> {
-  if (!force) return request({});
-  return request({ force }).catch((thrown: unknown) => {
-    const { code, message } = toBzzzError(thrown);
-    if (code !== 'BAD_REQUEST' || !/\bforce\b/.test(message)) throw thrown;
-    return request({});
-  });
-}
-
 const WRITES: Readonly<Record<DataLoss['writes'], string | undefined>> = {
   none: undefined,
   'below-quorum': 'recent writes that had not reached a quorum',

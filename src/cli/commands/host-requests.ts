@@ -21,7 +21,7 @@ type Request<T> = (host: ControlClient) => Promise<T>;
 
 import { PROBE_MS } from '../terminal/all-hosts.ts';
 import type { OnProgress } from '../terminal/routes.ts';
-import { withForce, withHandover } from './departure.ts';
+import { withHandover } from './departure.ts';
 
 /** The other hosts learn of a new leader within a heartbeat. */
 const LEADER_POLLS = { forMs: 2_000, everyMs: 200 } as const;
@@ -126,9 +126,10 @@ export async function approveOnAll(
   const approve: Approve = async (host, call) =>
     validated(
       s.rosterApproval,
-      await withForce(force, (more) =>
-        host.invoke('POST /v1/roster/approve', { ...call, json: { change, peer, ...more } }),
-      ),
+      await host.invoke('POST /v1/roster/approve', {
+        ...call,
+        json: { change, peer, ...(force && { force }) },
+      }),
     );
   const responses = await (change === 'remove' && !force
     ? approveRemoval(context, hosts, peer, approve)

@@ -159,11 +159,6 @@ async function set(context: Context, file: string, yes: string | undefined): Pro
 async function clear(context: Context, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const { cluster } = await client.invoke('GET /v1/roster');
-  if (yes === undefined && !context.interactive) {
-    throw new BzzzError('BAD_USAGE', 'deleting the recovery list requires confirmation', {
-      hint: `add --yes ${cluster}`,
-    });
-  }
   const text =
     `Without a recovery list, this host no longer protects the keys of cluster ${cluster} against\n` +
     "stolen identity keys. It can save no snapshots, and other hosts' new snapshots will lack its shares.\n";

@@ -20,7 +20,7 @@ import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../termin
 import { refuseOptions } from '../terminal/option-rules.ts';
 import { denyOnAll } from './approval-hosts.ts';
 import { lostFilesText } from './content/unreadable.ts';
-import { type DepartureFlags, riskText, warnOfLoss, withForce, withHandover } from './departure.ts';
+import { type DepartureFlags, riskText, warnOfLoss, withHandover } from './departure.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
 import {
   commandText,
@@ -247,20 +247,20 @@ async function approve(
   }
   await requireName(context, yes, { text: '', subject: 'old host', names: [typed.old] });
   const { keys, additions } = plan;
-  const json = { changes: keys.flatMap(({ changes }) => changes), additions, reason };
+  const json = {
+    changes: keys.flatMap(({ changes }) => changes),
+    additions,
+    reason,
+    ...(force && { force }),
+  };
   const view = await withHandover(context, (call) =>
-    withForce(force, (more) =>
-      plan.requested
-        ? client.invoke('POST /v1/replacements/:id/approve', {
-            ...call,
-            params: { id: plan.id },
-            json: { ...json, ...more },
-          })
-        : client.invoke('POST /v1/replacements', {
-            ...call,
-            json: { ...json, ...more, ...hostsOf(plan) },
-          }),
-    ),
+    plan.requested
+      ? client.invoke('POST /v1/replacements/:id/approve', {
+          ...call,
+          params: { id: plan.id },
+          json,
+        })
+      : client.invoke('POST /v1/replacements', { ...call, json: { ...json, ...hostsOf(plan) } }),
   );
   if (!isSilent && view.keys.some(({ state }) => state === 'approval'))
     context.io.err.write(`other operators approve with: ${commandText(view, known)}\n`);

@@ -166,11 +166,6 @@ export async function harden(
     const { yes } = options;
     if (yes === undefined || !(context.json || context.quiet))
       context.io.err.write(`${list}\n${EFFECTS}`);
-    if (yes === undefined && !context.interactive) {
-      throw new BzzzError('BAD_USAGE', 'hardening requires confirmation', {
-        hint: `review the list, then repeat the command with --yes ${confirm}`,
-      });
-    }
     await requireName(context, yes, { text: '', subject: 'cluster', names: [confirm] });
     result = await client.invoke('POST /v1/roster/harden', { json: { confirm, head } });
   }

@@ -14,7 +14,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { type DepartureFlags, FORCE, warnOfLoss, withForce, withHandover } from './departure.ts';
+import { type DepartureFlags, FORCE, warnOfLoss, withHandover } from './departure.ts';
 import { removePrompt, witnessedRemovePrompt } from './prompts.ts';
 import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
 import {
@@ -119,9 +119,7 @@ async function remove(context: Context, peer: string, flags: DepartureFlags): Pr
   refuseLogin(client, 'removing a host');
   await confirmLoss(context, yes, () => removePrompt(client, peer, force));
   const done = await withHandover(context, (call) =>
-    withForce(force, (more) =>
-      client.invoke('POST /v1/roster/remove', { ...call, json: { peer, ...more } }),
-    ),
+    client.invoke('POST /v1/roster/remove', { ...call, json: { peer, ...(force && { force }) } }),
   );
   context.result(done, (d) =>
     fields([

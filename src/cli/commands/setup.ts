@@ -29,7 +29,7 @@ import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
-import { type DepartureFlags, FORCE, warnOfLoss, withForce, withHandover } from './departure.ts';
+import { type DepartureFlags, FORCE, warnOfLoss, withHandover } from './departure.ts';
 import { leavePrompt } from './prompts.ts';
 import type { ChoiceOptions, Choices } from './setup-choices.ts';
 
@@ -547,7 +547,7 @@ Both hosts must be online for each join.`,
         'It skips hosts that are offline, full or stalled for 15 seconds, and fails if none is left.\n' +
         'It hands over files, signing results, key certificates, the access list, CA records\n' +
         'and audit checkpoints, but no shares.\n' +
-        'Without a terminal, there is no confirmation prompt.',
+        "Without --force, it fails if a key's threshold or a file's last reader would be lost.",
     )
     .option(...YES)
     .option(...FORCE)
@@ -556,7 +556,7 @@ Both hosts must be online for each join.`,
         const client = await context.client({ waitForStart: true });
         await confirmLoss(context, yes, () => leavePrompt(client, force));
         const left = await withHandover(context, (call) =>
-          withForce(force, (query) => client.invoke('POST /v1/leave', { ...call, query })),
+          client.invoke('POST /v1/leave', { ...call, query: force ? { force } : {} }),
         );
         context.result(left, (l) => fields([['left at epoch', l.epoch]]));
         warnOfLoss(context, left.loss);
