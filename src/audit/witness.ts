@@ -85,7 +85,7 @@ export class Witness {
     });
   }
 
-  /** Sends `heir` the stored checkpoints of a member's log. It needs the tag `handover/1`. */
+  /** Sends `heir` the stored checkpoints of a member's log. */
   async bequeath(member: PeerId, heir: PeerId): Promise<void> {
     const seals = await this.#all(member);
     if (seals.length > 0) await inheritRpc.call(this.#deps.direct, heir, { seals });
