@@ -12,14 +12,18 @@ export const encryption: Workload = async () => async (round) => {
   const file = join(reader.home, 'secret');
   writeFileSync(file, value);
   const input = { address, value, reader: reader.name };
-  const { result } = await recorder.record('encrypt', reader.name, input, async () =>
-    mapOutput(
-      await reader.command('put', address, '--file', file, '--for', reader.peerId),
-      () => ({}),
-    ),
-  );
+  // On a busy machine, the first fault can begin before the command has ended.
+  const isStored = await round.eventually(`${reader.name} stores ${address}`, async () => {
+    const { result } = await recorder.record('encrypt', reader.name, input, async () =>
+      mapOutput(
+        await reader.command('put', address, '--file', file, '--for', reader.peerId),
+        () => ({}),
+      ),
+    );
+    return result === 'ok';
+  });
   return async () => {
-    if (result !== 'ok') return;
+    if (!isStored) return;
     for (const host of [reader, round.anyHost(reader)]) {
       await round.eventually(`${host.name} decrypts or refuses ${address}`, async () => {
         const outcome = await recorder.record('decrypt', host.name, { address }, async () =>
