@@ -69,7 +69,7 @@ describe.each([
 
   it.each([
     [undefined, /"path" is required/],
-    [{ Path: path }, /"path" is required/],
+    [{ Path: path }, /unknown option "Path"/],
     [{ path: 'm/0/undefined' }, /invalid derivation path/],
     [{ path: "m/44'/0" }, /hardened/],
     [{ path, timeout: 1 }, /unknown option "timeout"/],
