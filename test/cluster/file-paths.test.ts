@@ -114,7 +114,8 @@ it('an address accepts a host name or peer ID as its agent', async () => {
   expect((await run(b, ['put', at('n1'), '-'])).stderr).toContain('REFUSED_BY_POLICY');
   expect((await run(b, ['get', at('nobody')])).code).toBe(4);
   const watch = await run(b, ['watch', at('nobody'), '--exec', './missing']);
-  expect(watch.stderr).toContain('warning: no host is named nobody');
+  expect([watch.code, watch.stderr]).toEqual([4, expect.stringContaining('no host is named')]);
+  expect((await run(b, ['ls', '*.md'])).code).toBe(2);
 });
 
 describe('versions', () => {

@@ -145,7 +145,11 @@ describe('version sync and resolution', () => {
     await setBackend(one, 'sync', 'local');
     expect(await write(one, at('here'))).toMatchObject({ ack: 'local', holders: [self] });
     await write(cluster.node(1), at('there'));
-    expect(await resolves(cluster.node(1), at('here'))).toBe(false);
+    // The only voter exchanges no versions, so the others have no quorum for a read.
+    const query = new URLSearchParams({ address: at('here'), stale: 'true' });
+    await expect(cluster.node(1).get(`/v1/records/resolve?${query}`)).rejects.toMatchObject({
+      code: 'NOT_FOUND',
+    });
     await expect(resolve(one, at('there'))).rejects.toMatchObject({
       code: 'NOT_FOUND',
       why: expect.stringContaining('BZZZ_SYNC_BACKEND'),

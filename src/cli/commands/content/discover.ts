@@ -55,14 +55,13 @@ interface DiscoverFlags extends ReadFlags {
   readonly since?: string;
 }
 
-/** Like `patternArgument`, but warns about a pattern such as `*.md`, which would match nothing. */
-async function searchArgument(
-  context: Context,
-  client: ControlClient,
-  text: string,
-): Promise<string> {
-  if (isPlainPath(text) && hasLiteralStar(text) && !context.quiet) {
-    context.warn(['"*" is a wildcard only as a whole name, as in handbook/*/index.md']);
+/** Like `patternArgument`, but refuses a pattern such as `*.md`, which would match nothing. */
+async function searchArgument(client: ControlClient, text: string): Promise<string> {
+  if (isPlainPath(text) && hasLiteralStar(text)) {
+    throw new BzzzError('BAD_USAGE', `invalid pattern ${text}`, {
+      why: '"*" is a wildcard only as a whole name, as in handbook/*/index.md',
+      hint: 'specify the directory; a file with "*" in its name also has a ucxl:// address',
+    });
   }
   return patternArgument(client, text);
 }
@@ -76,7 +75,7 @@ async function pageReader(
 ): Promise<(after: string | undefined) => Promise<DiscoverResponse>> {
   const removed = options.removed === true ? 'true' : undefined;
   const since = parseOptionalTime('--since', options.since) ?? '';
-  const address = await searchArgument(context, client, pattern);
+  const address = await searchArgument(client, pattern);
   return async (after) => {
     const query = { address, removed, after };
     const all = await client.invoke('GET /v1/records/discover', { query });
@@ -190,10 +189,12 @@ async function watch(
     );
   }
   const client = await readingClient(context, { stale: stale === true });
-  const address = await searchArgument(context, client, pattern);
+  const address = await searchArgument(client, pattern);
   const unknown = unknownHostIn(address);
   if (unknown !== undefined) {
-    context.io.err.write(`warning: no host is named ${unknown}, so nothing will match\n`);
+    throw new BzzzError('NOT_FOUND', `no host is named ${unknown}`, {
+      hint: 'run `bzzz roster` to list the hosts',
+    });
   }
   if (!isPlainPath(pattern)) {
     const { watchWarnings } = await import('../../../ucxl/unlisted.ts');
