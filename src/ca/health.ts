@@ -167,11 +167,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         'constraints',
         `Firefox and rustls reject the certificates of CA ${name}, because its name constraints have an invalid DNS name, such as an IP address`,
         ca.nameConstraints
-          ? quoting(
-              'once every client runs 0.6 or later, run',
-              `bzzz cert ca ${name} --days 7305`,
-              ', and replace the root on clients',
-            )
+          ? quoting('run', `bzzz cert ca ${name} --days 7305`, ', and replace the root on clients')
           : quoting(
               'get a chain with valid constraints and a later expiry, and run',
               `bzzz cert adopt ${name} --ca-cert FILE`,

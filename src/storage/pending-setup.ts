@@ -1,7 +1,8 @@
 /**
  * What `bzzz init` and `bzzz join` leave to the daemon: the options `--admin` and `--recovery`, and the
  * first entry of a new roster. The commands store them before the identity, so a host never exists
- * without them, and the daemon applies them * (src/node/initial-setup.ts). A digest remains, to tell a repeated command from a different one.
+ * without them, and the daemon applies them (src/node/initial-setup.ts). A digest remains, to tell a
+ * repeated command from a different one.
  * @module
  */
 

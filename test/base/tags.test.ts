@@ -40,14 +40,8 @@ it('knows whether a peer supports a tag only from a current announcement', () =>
   expect(answers()).toEqual(['yes', 'yes', 'unknown']);
 });
 
-it('announces the tags that clients of 0.3 and daemons of 0.6 check', () => {
-  const checked = [
-    'versions',
-    'channel-tail',
-    'ecdsa-delegate',
-    'ip-root',
-    'key-history',
-    'owned-keys',
-  ];
-  expect(BASELINE_TAGS).toEqual(checked.map((name) => `${name}/1`));
+it('announces the tags that daemons of 0.7 check', () => {
+  expect([...BASELINE_TAGS, ...TAGS]).toEqual(
+    expect.arrayContaining(['handover/1', 'paths/1', 'rest/1', 'transfer/1']),
+  );
 });
