@@ -36,6 +36,7 @@ describe('adding and editing users', () => {
     [{ allow: [['release', 'x509']], may: ['sign:release'] }, 'both a limited and an unlimited'],
     [{ allow: [['release', 'x509:dns=a']] }, 'never expire'],
     [{ allow: [['release', 'x509:dns=a,max=1d,acme=any']] }, 'would have no effect'],
+    [{ may: ['keys:rel'], allow: [['release', 'raw']] }, 'needs the limit path'],
     [{ may: ['revoke:release'] }, 'revoke:release would have no effect'],
     [{ may: ['decrypt:backups/db'] }, 'decrypt:backups/db would have no effect'],
     [{ may: ['write', 'write:a/'] }, 'write:a/ would have no effect'],

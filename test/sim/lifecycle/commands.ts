@@ -196,10 +196,15 @@ export async function reshareKey(
   );
 }
 
-/** Every honest operator approves the open changes that one of them has asked for. */
+/** Every honest operator approves the open changes that one of them has asked for, and still approves. */
 export async function approveChanges(world: World): Promise<void> {
+  const answers = world.online.flatMap((host) => world.viewOf(host)?.changes ?? []);
+  const isCalledOff = (id: string): boolean => {
+    const given = answers.filter(({ sessionId }) => sessionId === id).map(({ answer }) => answer);
+    return given.includes('denied') && !given.includes('approved');
+  };
   for (const host of world.online) {
-    for (const id of waitingOn(world, host))
+    for (const id of waitingOn(world, host).filter((one) => !isCalledOff(one)))
       await command(world, host, 'approve', (party) => party.sessions.approve(id));
   }
 }

@@ -5,16 +5,22 @@
  */
 
 import { ownerlessCredentials, PUBLIC_ISSUERS } from '../../../access/claims.ts';
-import { parseUserPermission, type UserPermission } from '../../../access/permissions.ts';
+import {
+  matchingPrefix,
+  parseUserPermission,
+  prefixesOf,
+  type UserPermission,
+} from '../../../access/permissions.ts';
 import type { User } from '../../../access/types.ts';
 import { permissionPattern } from '../../../auth/permissions.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { ClusterKey } from '../../../client/admin/hosts.ts';
 import { checkRulesFitSuite } from '../../../mpc/changes/rule-checks.ts';
 import { newRuleTexts } from '../../../mpc/policy/formats/new-rules.ts';
+import { limitsPath } from '../../../mpc/policy/formats/path-limit.ts';
 import { parseRule, ruleText } from '../../../mpc/policy/formats/rule-text.ts';
 import { isAcmeRule } from '../../../mpc/policy/formats/x509-limits.ts';
-import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
+import { isDecryptionSuite, isDerivationSuite } from '../../../threshold/suite-names.ts';
 
 const invalid = (message: string, why: string, hint: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, { why, hint });
@@ -108,6 +114,15 @@ function checkedRules(
   if (key === undefined) return rulesOf(user);
   checkSuite(name, key, false);
   checkRulesFitSuite(fresh, key.suite);
+  const isOwner = matchingPrefix(prefixesOf(user), key.name) !== undefined;
+  const pathless = fresh.find((rule) => rule.form !== 'ssh' && !limitsPath(rule));
+  if (pathless !== undefined && isOwner && isDerivationSuite(key.suite)) {
+    throw invalid(
+      `rule ${ruleText(pathless)} needs the limit path`,
+      `the owner of key ${name} may sign at every path, and would lose all derived keys`,
+      'add path=any, a pattern such as path=m/0/*, or path=m for only the key itself',
+    );
+  }
   const stored = rulesOf(user).filter((rule) => !rulesOf(added).includes(rule));
   return newRuleTexts(rulesOf(user), key.suite, {
     stored: stored.map((rule) => ruleText(parseRule(rule))),
