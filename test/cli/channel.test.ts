@@ -80,7 +80,7 @@ it.each<[string[], Partial<Options>, RegExp]>([
   [['publish', 'a', '-'], { input: Uint8Array.of(0xff) }, /not valid UTF-8/],
   [['publish', 'a'], { terminal: true }, /no message specified/],
   [['publish', 'a'], { input: '' }, /no message specified/],
-  [['subscribe', ''], {}, /invalid channel name/],
+  [['subscribe', ''], {}, /NAME is empty/],
   [['subscribe', 'a', 'b'], {}, /unexpected argument b/],
   [['subscribe', 'a', '--exec', 'echo hi'], {}, /program echo hi not found/],
 ])('bad input %# is refused with its cause', async (args, options, cause) => {

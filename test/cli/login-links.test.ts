@@ -97,7 +97,7 @@ it('does not let --without hide any other difference', async () => {
 it('refuses an empty second link, as from a command that failed', async () => {
   const { link, home } = await setUp();
   const { stderr } = await inProcess(['login', formatLink(link), ''], { home });
-  expect(stderr).toContain('cannot use the second link');
+  expect(stderr).toContain('SECOND-LINK is empty');
 });
 
 it('lets no single host refuse or accept a login', async () => {

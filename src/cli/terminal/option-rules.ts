@@ -67,6 +67,7 @@ function checkGlobalOptions(command: Command): void {
  */
 export function enforceOptionRules(program: Command): void {
   let mistake: BzzzError | undefined;
+  const repeated = new Set<Option>();
   const visit = (command: Command): void => {
     const values = new Map<string, unknown>();
     for (const option of command.options) {
@@ -75,12 +76,8 @@ export function enforceOptionRules(program: Command): void {
       command.on(`option:${option.name()}`, (text?: string | null) => {
         const value: unknown = command.getOptionValue(attribute);
         if (typeof text === 'string') mistake ??= valueError(option, text, Array.isArray(value));
-        if (typeof value !== 'object' && values.has(attribute) && values.get(attribute) !== value) {
-          const name = option.name().replace(/^no-/, '');
-          mistake ??= option.required
-            ? usage(`--${name} is specified more than once`, 'specify only one value')
-            : usage(`--${name} is specified in two ways`, 'remove one of the options');
-        }
+        if (typeof value !== 'object' && values.has(attribute) && values.get(attribute) !== value)
+          repeated.add(option);
         values.set(attribute, value);
       });
     }
@@ -89,6 +86,14 @@ export function enforceOptionRules(program: Command): void {
   visit(program);
   program.hook('preAction', (_, command) => {
     if (mistake !== undefined) throw mistake;
+    for (const option of repeated) {
+      // A parent receives the values for a subcommand's list of the same name, as in `backup verify`.
+      if (command.options.some((own) => own !== option && own.long === option.long)) continue;
+      const name = option.name().replace(/^no-/, '');
+      throw option.required
+        ? usage(`--${name} is specified more than once`, 'specify only one value')
+        : usage(`--${name} is specified in two ways`, 'remove one of the options');
+    }
     for (const [i, argument] of command.registeredArguments.entries()) {
       if (!MAY_BE_EMPTY.has(argument.name()) && [command.processedArgs[i]].flat().includes(''))
         throw empty(`the argument ${argument.name().toUpperCase()}`);

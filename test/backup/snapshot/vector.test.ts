@@ -331,8 +331,8 @@ it.each([
   [`${SIGN} -i -`, 2, 'only one input'],
   [`${SIGN} -i @n1.key -i @wrong.key`, 2, 'wrong.key does not open'],
   [`${SIGN} -i @n1.key -i @n1.key`, 5, 'add the recovery key (-i) or a backup of n2'],
-  [`${SIGN} -i @n1.key -i @n2.key --out @lab.snap`, 8, 'the file is a snapshot'],
-  [`${SIGN} -i @n1.key -i @n2.key --out @n2.key`, 8, 'reads this file'],
+  [`${SIGN} -i @n1.key -i @n2.key --out @lab.snap`, 8, 'which the command reads'],
+  [`${SIGN} -i @n1.key -i @n2.key --out @n2.key`, 8, 'which the command reads'],
 ])('rejects `%s`', async (line, expected, text) => {
   const { code, stdout, stderr } = await bzzz(line, 'hello');
   expect([code, stdout + stderr]).toEqual([expected, expect.stringContaining(text)]);

@@ -290,7 +290,7 @@ describe('backup verify', () => {
     expect(code).not.toBe(0);
   });
 
-  it.each(['verify', 'help'])('still lets a new backup have the name %s', async (name) => {
+  it.each(['./verify', 'help'])('lets a new backup have the name %s', async (name) => {
     const { stderr } = await run(
       `backup ${name} --passphrase-file @pass --socket @none --timeout 2s`,
     );
