@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { parseLink } from '../../src/access/link.ts';
+import { newKeyRequest } from '../../src/api/operations/keys.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
@@ -12,6 +13,7 @@ import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { constraintsExtension } from '../../src/ca/x509/name-constraints.ts';
 import { commonName } from '../../src/ca/x509/names.ts';
 import { rootMessage, type X509Key } from '../../src/ca/x509/templates.ts';
+import type { Node } from '../../src/node/node.ts';
 import { caProblemsOf } from '../../src/status/ca-facts.ts';
 import { readFormat } from '../../src/storage/format.ts';
 import { admin, firstList, user } from '../access/support.ts';
@@ -190,6 +192,15 @@ it('guards every new key once the cluster has users, unless told otherwise', asy
   const guarded = node.party.keys().flatMap(({ name, guard }) => (guard ? name : []));
   expect(guarded).toEqual(['brought', 'crew', 'made']);
   await expect(init(STAFF)).rejects.toThrow('differs from the request in: guard');
+});
+
+it.each([
+  ['its invitation', { suspension: { cause: 'invitation' }, reports: new Map() }, { approvals: 0 }],
+  ['a peer', { reports: new Map([['b', { head: 'ab' }]]) }, { approvals: 0 }],
+  ['nobody', { reports: new Map([['b', { head: null }]]) }, undefined],
+])('chooses the guard on a host that knows of an access list from %s', (_, replica, guard) => {
+  const node = { accessLists: { replica } } as unknown as Node;
+  expect(newKeyRequest(node, {}).guard).toEqual(guard);
 });
 
 it('constrains a new root in the standard encoding, unless told otherwise', async () => {

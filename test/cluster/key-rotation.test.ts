@@ -17,6 +17,9 @@ import { lacks } from '../support/programs.ts';
 import { retire } from '../support/retire.ts';
 import { type TestUser, Users } from '../support/users.ts';
 
+/** For the keys that a host's owner or token uses. */
+const UNGUARDED = { '--suite': '--no-guard --suite' };
+
 let cluster: Cluster;
 /** The host that age and the tokens use. Keys are retired from the other two. */
 let a: TestNode;
@@ -74,7 +77,7 @@ const SECRET = 'password: hunter2';
 it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async () => {
   const { sh } = shellOf('age');
   const configure = `printf 'creation_rules:\\n  - age: %s\\n' "$(head -n 1 recipients.txt)" > .sops.yaml`;
-  await sh(steps('age:key'), steps('age:recovery-key'));
+  await sh(steps('age:key', UNGUARDED), steps('age:recovery-key'));
   await sh('mkdir documents; echo minutes > documents/a', steps('age:encrypt'));
   await sh(
     configure,
@@ -82,7 +85,7 @@ it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async 
     'cp backup.tar.gz.age missed',
   );
 
-  await sh(steps('age:new-key'));
+  await sh(steps('age:new-key', UNGUARDED));
   await sh('age -e -i identity.txt -i identity-2.txt -o both documents/a');
   expect(await sh(steps('age:check'))).toContain('FAILED: backup.tar.gz.age');
   await sh(steps('age:encrypt-again'));
@@ -103,11 +106,7 @@ it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async 
 it.skipIf(lacks('age') || lacks('sops'))('SOPS with the transit API', async () => {
   const { sh } = shellOf('sops', ada);
   const { sh: onHost } = shellOf('sops');
-  await sh(
-    steps('sops:key', { '--suite': '--no-guard --suite' }),
-    steps('sops:configure'),
-    steps('sops:encrypt'),
-  );
+  await sh(steps('sops:key', UNGUARDED), steps('sops:configure'), steps('sops:encrypt'));
   await onHost(
     'cp db.yaml earlier.yaml',
     steps('transit:token'),
@@ -211,7 +210,7 @@ it('a request counts as pending only while it waits for approval', async () => {
 
 it.skipIf(lacks('age'))('age reaches a later identity without holders or a daemon', async () => {
   const { sh } = shellOf('offline');
-  await sh(steps('age:key', { backups: 'archive' }), steps('age:recovery-key'));
+  await sh(steps('age:key', { backups: 'archive', ...UNGUARDED }), steps('age:recovery-key'));
   await sh('echo minutes | age -R recipients.txt -o file.age');
   const decrypt = (): Promise<string> => sh('age -d -i identity.txt -i offline.key file.age');
   await Promise.all([b.kill(), c.kill()]);
