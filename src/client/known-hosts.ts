@@ -226,7 +226,7 @@ export interface LearnedHosts {
  * Like {@link agreedHosts} for a hardened link, whose witnesses change too. One of any two witnesses
  * is honest, and has verified that two hosts endorsed the change.
  *
- * Only the link can say that this is safe. One voter of an ordinary cluster can admit a host of its
+ * Only the link can say that this is safe. Before the hardening, one voter can admit a host of its
  * own and harden the cluster with it, and the honest hosts would report both truthfully.
  *
  * A removal counts only if it is reported as such, because an outdated host omits new members too.

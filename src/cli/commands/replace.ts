@@ -150,7 +150,7 @@ export async function replace(
   return failure?.exit ?? 0;
 }
 
-/** In a hardened cluster, the removal needs a second owner even if no key needs one. */
+/** The removal needs a second owner even if no key needs one. */
 async function reportWaitingRemovals(
   context: Context,
   client: ControlClient,
